@@ -21,7 +21,7 @@ install -D -m 644 deploy/systemd/wmall.tmpfiles "$tree/usr/lib/tmpfiles.d/wmall.
 install -D -m 644 -t "$tree/usr/share/doc/wmall-store/prometheus" deploy/prometheus/*.yml
 install -D -m 644 -t "$tree/usr/share/doc/wmall-store/grafana" deploy/grafana/*.json
 install -D -m 644 -t "$tree/usr/share/doc/wmall-store/guides" docs/guides/*.md
-install -D -m 644 -t "$tree/usr/share/doc/wmall-store" docs/configuration.md docs/health.md docs/alerts.md
+install -D -m 644 -t "$tree/usr/share/doc/wmall-store" docs/{configuration,health,alerts,runbook,metrics}.md
 "$program" man "$tree/usr/share/man/man1"
 gzip -9n "$tree"/usr/share/man/man1/*
 for shell in bash:bash-completion/completions/wmall zsh:zsh/vendor-completions/_wmall fish:fish/vendor_completions.d/wmall.fish; do

@@ -91,7 +91,12 @@ as_wmall=(chroot "$root" setpriv --reuid wmall --regid wmall --clear-groups sh -
   2>"$work/installed.log" &
 node=$!
 await inside wmall --config /tmp/net/client.toml status || { cat "$work/installed.log"; exit 1; }
-inside dpkg -i /package.deb >/dev/null
+# The next version, while the node runs: it goes on until it is started anew.
+dpkg-deb -R "$package" "$work/next"
+sed -i 's/^Version: .*/Version: 99.0.0/' "$work/next/DEBIAN/control"
+dpkg-deb --root-owner-group -b "$work/next" "$root/next.deb" >/dev/null
+inside dpkg -i /next.deb >/dev/null
+inside dpkg -s wmall-store | grep -qx 'Version: 99.0.0'
 inside wmall --config /tmp/net/client.toml status >/dev/null
 kill $node
 wait $node

@@ -19,6 +19,7 @@ mod peers;
 mod planner;
 mod records;
 mod report;
+mod simulated;
 mod small;
 mod snapshots;
 mod state;
@@ -81,11 +82,7 @@ impl Selection {
 fn main() -> Result<()> {
     let which = Selection(std::env::args().nth(1));
     // Collects traces where the environment names a collector.
-    wmall_runtime::logging::init(
-        &LogConfig { filter: "off".into(), ..LogConfig::default() },
-        "client",
-        "client",
-    );
+    wmall_runtime::logging::init(&LogConfig { filter: "off".into(), ..LogConfig::default() });
     let binary = std::env::var_os("WMALL_BIN").context("WMALL_BIN is not set; run `make bench`")?;
     let folder = tempfile::tempdir_in(std::env::var_os("WMALL_BENCH_DIR").unwrap_or(".".into()))?;
     let runtime = Runtime::new()?;

@@ -1,12 +1,16 @@
 //! How long operators wait for the status, for metrics and for the dashboard, in a cluster of a hundred data
-//! nodes with four disks each and 65,536 groups more.
+//! nodes with four disks each, 65,536 groups more and ten million chunks.
 //!
-//! All but three of the nodes are names and disks that register, without a process behind them.
+//! All but three of the nodes are names and disks that register, without a process behind them. Their chunks
+//! are in the metadata alone ([`crate::simulated`]). `WMALL_FILES=n` asks for another number of files,
+//! each of 4096 chunks.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
+use ed25519_zebra::{SigningKey, VerificationKey};
 use tokio::task::JoinSet;
 use wmall_client::{Client, ClientConfig};
 use wmall_proto::rpc::{
@@ -14,18 +18,20 @@ use wmall_proto::rpc::{
     Registration, Response,
 };
 use wmall_proto::status::ProcessFacts;
-use wmall_proto::{Incarnation, Release};
+use wmall_proto::{DiskId, Incarnation, Release};
 use wmall_tests::reader::Reader;
 use wmall_tests::{Cluster, http_get, wmall};
 use wmall_transport::{Endpoint, Identity, Target};
 
+use crate::asked;
 use crate::report::{Calls, Report};
+use crate::simulated::Simulated;
 
 const NODES: u16 = 97;
 const DISKS: u8 = 4;
 const GROUPS: &str = "65536";
 const ROUNDS: usize = 50;
-const LIMIT: Duration = Duration::from_secs(30);
+pub(crate) const LIMIT: Duration = Duration::from_secs(30);
 
 pub(crate) async fn run(report: &mut Report) -> Result<()> {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3"]);
@@ -34,13 +40,18 @@ pub(crate) async fn run(report: &mut Report) -> Result<()> {
         nodes.push(register(&cluster, number).await.with_context(|| format!("node {number}"))?);
     }
     cluster.run(&["pool", "create", "many", "--scheme", "3x", "--pgs", GROUPS]);
+    let keys = nodes.iter().flat_map(|node| node.keys.clone()).collect();
     let mut living = JoinSet::new();
     nodes.into_iter().for_each(|node| drop(living.spawn(node.live())));
     let is_up = |node: &serde_json::Value| node["state"] == "up";
     let all_up =
         |status: &serde_json::Value| status["nodes"].as_array().is_some_and(|all| all.iter().all(is_up));
     cluster.wait_status("all nodes are up", LIMIT * 2, all_up);
-    let store = Client::connect(&ClientConfig::load(Path::new(&cluster.config()))?).await?;
+    let config = ClientConfig::load(Path::new(&cluster.config()))?;
+    let store = Client::connect(&config).await?;
+    let begun = Instant::now();
+    let chunks = fill(&cluster, &config, &store, keys).await?;
+    eprintln!("{chunks} chunks are committed after {:.0} s", begun.elapsed().as_secs_f64());
     let mut times = Vec::new();
     for _ in 0..ROUNDS {
         let begun = Instant::now();
@@ -58,6 +69,22 @@ pub(crate) async fn run(report: &mut Report) -> Result<()> {
     let pages = timed(|| Ok(reader.page("/")))?;
     show(report, "its first page", pages, 100.0);
     Ok(())
+}
+
+/// Commits files to the new pool. Returns how many chunks there are then.
+async fn fill(
+    cluster: &Cluster,
+    config: &ClientConfig,
+    store: &Client,
+    keys: BTreeMap<DiskId, SigningKey>,
+) -> Result<u64> {
+    let topology = store.topology();
+    let pools = topology.pools.iter();
+    let pool = pools.max_by_key(|(_, table)| table.rows.len()).map(|(id, _)| *id).context("no pool")?;
+    let member = Target::metadata(&"metadata-1".parse()?, &cluster.address("metadata-1").parse()?);
+    let endpoint = Endpoint::client(&Identity::load(&config.identity_dir)?)?;
+    Simulated { endpoint, member, topology, pool, keys }.commit(asked("WMALL_FILES", 2442)).await?;
+    Ok(store.status().await?.chunks.total())
 }
 
 /// The times of an answer that has something to say.
@@ -80,6 +107,8 @@ struct Node {
     endpoint: Endpoint,
     member: Target,
     heartbeat: Heartbeat,
+    /// By which its disks would sign.
+    keys: Vec<(DiskId, SigningKey)>,
 }
 
 impl Node {
@@ -104,6 +133,11 @@ impl Node {
     }
 }
 
+/// By which a disk signs that is none.
+fn key_of(number: u16, disk: u8) -> SigningKey {
+    SigningKey::from(*blake3::hash(&[number.to_le_bytes()[0], disk]).as_bytes())
+}
+
 /// Has a node register that is nowhere.
 async fn register(cluster: &Cluster, number: u16) -> Result<Node> {
     let (name, net) = (format!("rack-{number}"), cluster.folder().display().to_string());
@@ -113,12 +147,12 @@ async fn register(cluster: &Cluster, number: u16) -> Result<Node> {
     let endpoint = Endpoint::client(&Identity::load(Path::new(&identity))?)?;
     let disk = |disk: u8| {
         let own = [number.to_le_bytes()[0], disk].repeat(8).try_into().unwrap_or([0; 16]);
-        let public_key = [own, own].concat().try_into().unwrap_or([0; 32]);
+        let public_key = VerificationKey::from(&key_of(number, disk)).into();
         let name = format!("disk-{disk}").parse()?;
         let incarnation = Incarnation(own);
         Ok(DiskRegistration {
             name,
-            weight: 1,
+            weight: 100,
             max_bytes: 1 << 40,
             incarnation,
             public_key,
@@ -138,6 +172,7 @@ async fn register(cluster: &Cluster, number: u16) -> Result<Node> {
     let incarnations: Vec<Incarnation> = registration.disks.iter().map(|disk| disk.incarnation).collect();
     let answer = endpoint.call(&member, &MetadataRequest::Register(registration).into(), LIMIT).await?;
     let Response::Registered(ids) = answer else { anyhow::bail!("another answer") };
+    let keys = ids.iter().map(|disk| disk.id).zip((1..=DISKS).map(|disk| key_of(number, disk))).collect();
     let beat = |(disk, incarnation): (RegisteredDisk, Incarnation)| DiskHeartbeat {
         disk: disk.id,
         incarnation,
@@ -165,5 +200,5 @@ async fn register(cluster: &Cluster, number: u16) -> Result<Node> {
         feed: 0,
         feed_epoch: 0,
     };
-    Ok(Node { endpoint, member, heartbeat })
+    Ok(Node { endpoint, member, heartbeat, keys })
 }

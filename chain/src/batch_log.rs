@@ -1,6 +1,10 @@
 //! Batches of transactions on disk: stored before this validator votes for a block with them, and removed
 //! once consensus lets them go and their blocks are durable.
 //!
+//! In memory are those alone of which a transaction may still take effect. The others wait for their blocks
+//! to be archived, which may take as long as the store is away; they are read again where a peer asks for
+//! them.
+//!
 //! A segment of the journal goes when no batch in it is wanted any more. After a restart the others come
 //! back, and consensus lets them go again.
 
@@ -8,7 +12,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
-use wmall_journal::{AppendError, Disk, Journal, Record};
+use wmall_journal::{AppendError, Disk, Journal, Position, Record};
 use wmall_ledger::{Malformed, Transaction, decode, encode, read_batch};
 use wmall_proto::exact::lower;
 use wmall_rbft::{Batch, ChainId, Digest};
@@ -36,10 +40,25 @@ impl HeldBatch {
     }
 }
 
+/// Where a batch is in the journal.
+#[derive(Debug, Clone, Copy)]
+struct Place {
+    segment: u64,
+    payload: u64,
+    length: usize,
+}
+
+/// A batch on disk, with its content as long as that is in memory.
+#[derive(Clone)]
+struct Stored {
+    place: Place,
+    content: Option<Arc<HeldBatch>>,
+}
+
 #[derive(Default)]
 struct Table {
-    /// The batches on disk, with the segment of each.
-    held: BTreeMap<Digest, (u64, Arc<HeldBatch>)>,
+    /// The batches on disk.
+    stored: BTreeMap<Digest, Stored>,
     /// Wanted batches by segment.
     segments: BTreeMap<u64, usize>,
     /// Counts batches on their way to the disk, by the segment that was the newest when they set out. They
@@ -58,10 +77,11 @@ fn lock(table: &Mutex<Table>) -> MutexGuard<'_, Table> {
 }
 
 impl Table {
-    fn insert(&mut self, digest: Digest, segment: u64, batch: Arc<HeldBatch>) {
+    fn insert(&mut self, digest: Digest, stored: Stored) {
+        let segment = stored.place.segment;
         // One that was dropped, and came again, is in two segments; the later one counts.
-        if let Some((before, _)) = self.held.insert(digest, (segment, batch)) {
-            self.forget(before);
+        if let Some(before) = self.stored.insert(digest, stored) {
+            self.forget(before.place.segment);
         }
         *self.segments.entry(segment).or_default() += 1;
     }
@@ -83,16 +103,15 @@ impl Table {
 }
 
 impl BatchLog {
-    /// Opens the log with all batches that it holds.
+    /// Opens the log. The contents of its batches stay on disk.
     pub(crate) fn open(disk: Arc<dyn Disk>, chain: &ChainId) -> Result<Self, RunError> {
-        let (reader, mut table) = (disk.clone(), Table::default());
+        let mut table = Table::default();
         let options = options(chain, "batches", SEGMENT_BYTES, QUEUE_BYTES);
         let journal = Journal::open(disk, options, |found| {
-            let bytes = found.read_payload(&*reader).map_err(|e| e.to_string())?;
-            let batch: Batch = decode(&bytes).map_err(|e| e.to_string())?;
-            let digest = batch.digest();
-            let held = HeldBatch::new(batch).map_err(|e| e.to_string())?;
-            table.insert(digest, found.position.segment, Arc::new(held));
+            let digest = Digest(found.meta.try_into().map_err(|_| "no digest")?);
+            let (segment, payload) = (found.position.segment, found.payload_offset);
+            let place = Place { segment, payload, length: found.payload_length as usize };
+            table.insert(digest, Stored { place, content: None });
             Ok(())
         });
         let journal = journal.map_err(|e| log_error("batches", e))?;
@@ -106,9 +125,9 @@ impl BatchLog {
         batch: Batch,
         done: impl FnOnce(Result<(), AppendError>) + Send + 'static,
     ) {
-        let (table, meta, payload) =
-            (self.table.clone(), digest.0.to_vec(), vec![Bytes::from(encode(&batch))]);
-        let record = Record { kind: BATCH, meta, payload, ..Record::default() };
+        let (table, meta, payload) = (self.table.clone(), digest.0.to_vec(), Bytes::from(encode(&batch)));
+        let length = payload.len();
+        let record = Record { kind: BATCH, meta, payload: vec![payload], ..Record::default() };
         let newest = self.newest();
         *lock(&table).storing.entry(newest).or_default() += 1;
         self.journal.append(vec![record], move |written| {
@@ -116,8 +135,10 @@ impl BatchLog {
             let held = written.map(|positions| (positions.first().copied(), HeldBatch::new(batch)));
             let outcome = held.map(|(position, held)| match held {
                 Ok(held) => {
-                    let segment = position.map_or(0, |position| position.segment);
-                    lock(&table).insert(digest, segment, Arc::new(held));
+                    let position = position.unwrap_or(Position { segment: 0, offset: 0 });
+                    let payload = Journal::payload_offset(position, digest.0.len());
+                    let place = Place { segment: position.segment, payload, length };
+                    lock(&table).insert(digest, Stored { place, content: Some(Arc::new(held)) });
                 }
                 Err(error) => tracing::error!(%error, "a batch that was checked can't be read"),
             });
@@ -130,22 +151,74 @@ impl BatchLog {
         self.journal.segments().last().copied().unwrap_or(0)
     }
 
-    /// A batch that is on disk.
+    /// Whether a batch is on disk.
+    pub(crate) fn has(&self, digest: &Digest) -> bool {
+        lock(&self.table).stored.contains_key(digest)
+    }
+
+    /// A batch that is on disk, with its transactions.
     pub(crate) fn get(&self, digest: &Digest) -> Option<Arc<HeldBatch>> {
-        lock(&self.table).held.get(digest).map(|(_, batch)| batch.clone())
+        let Stored { place, content } = self.stored(digest)?;
+        // Its transactions were checked when it came.
+        content.or_else(|| HeldBatch::new(self.read(digest, place)?).ok().map(Arc::new))
+    }
+
+    /// A batch that is on disk, as it came.
+    pub(crate) fn batch(&self, digest: &Digest) -> Option<Batch> {
+        let Stored { place, content } = self.stored(digest)?;
+        content.map_or_else(|| self.read(digest, place), |held| Some(held.batch.clone()))
+    }
+
+    fn stored(&self, digest: &Digest) -> Option<Stored> {
+        lock(&self.table).stored.get(digest).cloned()
+    }
+
+    fn read(&self, digest: &Digest, Place { segment, payload, length }: Place) -> Option<Batch> {
+        let read = self.journal.read_vec(segment, payload, length).map_err(|e| e.to_string());
+        let batch = read.and_then(|bytes| decode::<Batch>(&bytes).map_err(|e| e.to_string()));
+        let batch = batch.and_then(|batch| match batch.digest() == *digest {
+            true => Ok(batch),
+            false => Err("its bytes are not those that were written".into()),
+        });
+        batch.inspect_err(|error| tracing::error!(error, batch = %digest, "a batch can't be read")).ok()
     }
 
     /// All batches on disk.
-    pub(crate) fn all(&self) -> Vec<(Digest, Arc<HeldBatch>)> {
-        lock(&self.table).held.iter().map(|(digest, (_, batch))| (*digest, batch.clone())).collect()
+    pub(crate) fn all(&self) -> Vec<Digest> {
+        lock(&self.table).stored.keys().copied().collect()
+    }
+
+    /// The batches in memory: those of which a transaction may still take effect.
+    pub(crate) fn open_ones(&self) -> Vec<(Digest, Arc<HeldBatch>)> {
+        let table = lock(&self.table);
+        let open =
+            table.stored.iter().filter_map(|(digest, stored)| Some((*digest, stored.content.clone()?)));
+        open.collect()
+    }
+
+    /// Keeps the content of a batch in memory, since it will be asked for.
+    pub(crate) fn load(&self, digest: &Digest, held: Arc<HeldBatch>) {
+        if let Some(stored) = lock(&self.table).stored.get_mut(digest) {
+            stored.content = Some(held);
+        }
+    }
+
+    /// Lets go of contents in memory: none of their transactions takes effect any more.
+    pub(crate) fn unload(&self, digests: &[Digest]) {
+        let mut table = lock(&self.table);
+        for digest in digests {
+            if let Some(stored) = table.stored.get_mut(digest) {
+                stored.content = None;
+            }
+        }
     }
 
     /// Lets batches go, and with the last one of a segment its file.
     pub(crate) fn remove(&self, digests: &[Digest]) {
         let mut table = lock(&self.table);
         for digest in digests {
-            if let Some((segment, _)) = table.held.remove(digest) {
-                table.forget(segment);
+            if let Some(stored) = table.stored.remove(digest) {
+                table.forget(stored.place.segment);
             }
         }
         let newest = self.newest();
@@ -156,5 +229,45 @@ impl BatchLog {
                 tracing::warn!(%error, "old batches can't be removed");
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use wmall_chain_api::KeyFile;
+    use wmall_chain_runtime::records::Record as UserRecord;
+    use wmall_journal::sim::SimDisk;
+    use wmall_ledger::{Unsigned, join_batch};
+
+    use super::*;
+
+    #[test]
+    fn a_batch_that_is_used_up_is_on_disk_alone() {
+        let (disk, chain, key) = (SimDisk::new(), ChainId(Digest([3; 32])), KeyFile::generate().unwrap());
+        let body = UserRecord { topic: "t".into(), data: vec![7; 1000] }.body();
+        let transaction = key.sign(Unsigned::new(&chain, key.account(), 0, 1000, body));
+        let payload = join_batch(std::slice::from_ref(&transaction));
+        let batch = Batch::sign(&chain, key.public(), payload, &key.signer());
+        let digest = batch.digest();
+        let log = BatchLog::open(Arc::new(disk.clone()), &chain).unwrap();
+        let (sender, stored) = std::sync::mpsc::channel();
+        log.store(digest, batch.clone(), move |written| sender.send(written.is_ok()).unwrap());
+        assert!(stored.recv().unwrap());
+        assert_eq!(log.open_ones().len(), 1);
+        log.unload(&[digest]);
+        assert!(log.open_ones().is_empty());
+        let is_whole = |log: &BatchLog| {
+            let held = log.get(&digest).unwrap();
+            held.batch == batch && held.transactions == [transaction.clone()]
+        };
+        assert!(is_whole(&log) && log.open_ones().is_empty(), "whoever reads it keeps nothing in memory");
+        drop(log);
+        let log = BatchLog::open(Arc::new(disk), &chain).unwrap();
+        assert_eq!((log.all(), log.open_ones().len()), (vec![digest], 0));
+        assert!(is_whole(&log));
+        log.load(&digest, log.get(&digest).unwrap());
+        assert_eq!(log.open_ones().len(), 1);
+        log.remove(&[digest]);
+        assert!(!log.has(&digest) && log.get(&digest).is_none());
     }
 }

@@ -7,6 +7,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::mpsc::{Receiver, channel};
 
 use bincode::{Decode, Encode};
 use bytes::Bytes;
@@ -22,6 +23,7 @@ use crate::error::RunError;
 
 /// Journal kind of a block. Its meta is the height and the hash.
 const BLOCK: u8 = 1;
+const META: usize = 8 + 32;
 const SEGMENT_BYTES: u64 = 128 << 20;
 const QUEUE_BYTES: usize = 256 << 20;
 /// Keys of the index.
@@ -44,6 +46,34 @@ struct BlockPosition {
     payload: u64,
     length: u32,
     hash: Digest,
+}
+
+/// A block on its way to the disk.
+pub(crate) struct Appending {
+    height: u64,
+    hash: Digest,
+    length: u32,
+    written: Written,
+}
+
+/// The outcome of a write.
+enum Written {
+    /// The log had the block already.
+    Known,
+    Awaited(Receiver<Result<Vec<Position>, AppendError>>),
+    Ended(Result<Vec<Position>, AppendError>),
+}
+
+impl Appending {
+    /// Whether it need not be waited for.
+    pub(crate) fn is_written(&mut self) -> bool {
+        if let Written::Awaited(written) = &self.written
+            && let Ok(outcome) = written.try_recv()
+        {
+            self.written = Written::Ended(outcome);
+        }
+        !matches!(self.written, Written::Awaited(_))
+    }
 }
 
 /// The log.
@@ -158,6 +188,11 @@ impl BlockLog {
         };
         let journal = Journal::open(disk, options, |found| {
             let (height, place) = place_of(&found).ok_or("no block")?;
+            // The one before it found no room when both were written. It comes again, and this one behind it.
+            let before = index.get(&subtree_key((0, height.saturating_sub(1)))).map_err(|e| e.to_string())?;
+            if before.is_none() {
+                return Ok(());
+            }
             enter(&*index, (height, place), found.position).map_err(|e| e.to_string())
         });
         let journal = journal.map_err(|e| log_error("blocks", e))?;
@@ -238,6 +273,9 @@ impl BlockLog {
     pub(crate) fn prune(&self, before: Sequence) -> Result<(), RunError> {
         let Some(place) = self.place(before.0)? else { return Ok(()) };
         self.keep_from(before)?;
+        // The next start can't have the hashes of these from the journal any more.
+        self.index.flush();
+        self.index.failed().map_or(Ok(()), Err)?;
         let retired = self.journal.retire_below(place.segment);
         retired.map_err(|e| RunError::Write { log: "blocks", why: e.to_string() })
     }
@@ -254,21 +292,36 @@ impl BlockLog {
         Ok(self.place(height)?.map(|place| place.hash))
     }
 
-    /// Appends the block behind the last one, and waits until it is durable. One that is there already, after
-    /// a restart, is left as it is.
-    pub(crate) fn append(&self, block: &StoredBlock) -> Result<(), RunError> {
+    /// Appends the block behind the last one. It is part of the log after [`Self::finish`]. One that is there
+    /// already, after a restart, is left as it is.
+    pub(crate) fn begin(&self, block: &StoredBlock) -> Result<Appending, RunError> {
         let (height, hash) = (block.header.sequence.0, block.header.hash());
         if self.hash(height)? == Some(hash) {
-            return Ok(());
+            return Ok(Appending { height, hash, length: 0, written: Written::Known });
         }
         let payload = Bytes::from(encode(block));
         let (length, meta) = (payload.len() as u32, [&height.to_le_bytes()[..], &hash.0].concat());
-        let payload_offset = |position| Journal::payload_offset(position, meta.len());
-        let record = Record { kind: BLOCK, meta: meta.clone(), payload: vec![payload], ..Record::default() };
-        let written = self.journal.append_and_wait(vec![record]).map_err(|e| write_error("blocks", &e))?;
-        let Some(&position) = written.first() else { return Ok(()) };
-        let place =
-            BlockPosition { segment: position.segment, payload: payload_offset(position), length, hash };
+        let record = Record { kind: BLOCK, meta, payload: vec![payload], ..Record::default() };
+        let (sender, written) = channel();
+        self.journal.append(vec![record], move |outcome| {
+            // A receiver that is gone has given up on the answer.
+            let _ = sender.send(outcome);
+        });
+        Ok(Appending { height, hash, length, written: Written::Awaited(written) })
+    }
+
+    /// Waits until a block is durable, and enters it in the index. Blocks have to be finished in their order.
+    pub(crate) fn finish(&self, appending: Appending) -> Result<(), RunError> {
+        let Appending { height, hash, length, written } = appending;
+        let outcome = match written {
+            Written::Known => return Ok(()),
+            Written::Awaited(written) => written.recv().unwrap_or(Err(AppendError::Closed)),
+            Written::Ended(outcome) => outcome,
+        };
+        let positions = outcome.map_err(|e| write_error("blocks", &e))?;
+        let Some(&position) = positions.first() else { return Ok(()) };
+        let payload = Journal::payload_offset(position, META);
+        let place = BlockPosition { segment: position.segment, payload, length, hash };
         Ok(enter(&*self.index, (height, place), position)?)
     }
 
@@ -347,9 +400,48 @@ pub(crate) fn write_error(log: &'static str, error: &AppendError) -> RunError {
 mod tests {
     use wmall_archive::Kind;
     use wmall_journal::sim::SimDisk;
+    use wmall_ledger::Header;
     use wmall_proto::FileId;
+    use wmall_rbft::{Epoch, Time};
 
     use super::*;
+
+    fn block(height: u64) -> StoredBlock {
+        let none = Digest([0; 32]);
+        let header = Header {
+            sequence: Sequence(height),
+            epoch: Epoch(0),
+            time: Time(height),
+            parent: none,
+            proposal: none,
+            count: 0,
+            transactions: none,
+            receipts: none,
+            writes: none,
+        };
+        StoredBlock { proposed_ms: height, header, batches: Vec::new(), receipts: Vec::new() }
+    }
+
+    #[test]
+    fn blocks_behind_one_that_found_no_room_come_again_after_a_restart() {
+        let (folder, chain) = (tempfile::tempdir().unwrap(), ChainId(Digest([7; 32])));
+        let disk = SimDisk::new();
+        let open = || {
+            BlockLog::open(folder.path(), Arc::new(disk.clone()), &chain, || None::<std::iter::Empty<_>>)
+                .unwrap()
+        };
+        let write = |log: &BlockLog, height| log.finish(log.begin(&block(height)).unwrap()).unwrap();
+        let blocks = open();
+        (1..=2).for_each(|height| write(&blocks, height));
+        // The process stops when it hears of the third one, with these on the disk.
+        (4..=7).for_each(|height| drop(blocks.begin(&block(height)).unwrap()));
+        drop(blocks);
+        let blocks = open();
+        assert_eq!([2, 3, 4].map(|height| blocks.hash(height).unwrap().is_some()), [true, false, false]);
+        (3..=8).for_each(|height| write(&blocks, height));
+        drop(blocks);
+        assert_eq!(open().read(Sequence(8)).unwrap(), Some(block(8)));
+    }
 
     #[test]
     fn a_block_is_found_in_the_segment_that_has_it() {

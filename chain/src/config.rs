@@ -8,7 +8,7 @@ use wmall_chain_api::Hex;
 use wmall_proto::NodeName;
 use wmall_proto::address::Address;
 use wmall_runtime::config::{self, ConfigError};
-use wmall_runtime::logging::LogConfig;
+use wmall_runtime::logging::{LogConfig, TracesConfig};
 use wmall_runtime::ops::OpsConfig;
 
 /// `validator.toml`.
@@ -48,6 +48,9 @@ pub struct RawConfig {
     /// Logs.
     #[serde(default)]
     pub log: LogConfig,
+    /// Traces.
+    #[serde(default)]
+    pub traces: TracesConfig,
 }
 
 /// A validator that is not where the chain's state has it.
@@ -144,6 +147,7 @@ impl RawConfig {
             pool_transactions: default_pool(),
             ops: None,
             log: LogConfig::default(),
+            traces: TracesConfig::default(),
         }
     }
 

@@ -8,7 +8,7 @@ use wmall_ledger::Transaction;
 use wmall_rbft::{Certificate, Digest, PublicKey, Sequence, Verified};
 
 use crate::error::RunError;
-use crate::execution::ExecutedBlock;
+use crate::extend::ExecutedBlock;
 
 /// From this process.
 #[derive(Debug)]

@@ -1,25 +1,24 @@
 //! Executing blocks: a thread of its own, so that consensus goes on meanwhile.
 //!
-//! A block is executed over the state before it, appended to the block log, and only when it is durable there
-//! is it part of the state and reported. So a batch that consensus lets go is always in a durable block.
+//! While a block is on its way to the disk the next ones are executed (`extend.rs`). Each is reported once it
+//! is durable, so a batch that consensus lets go is always in a durable block.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender, channel};
 
 use tokio::sync::oneshot;
 use wmall_archive::{StoredBatch, StoredBlock};
-use wmall_chain_runtime::Modules;
-use wmall_ledger::{Block, Executed, Outcome, Skipped, State, Transaction, execute, read_batch};
-use wmall_rbft::{Certificate, Committed, Digest, Proposal, PublicKey, Sequence, SetChange, Time};
+use wmall_rbft::{Certificate, Committed, Sequence};
 
 use crate::batch_log::HeldBatch;
 use crate::error::RunError;
-use crate::pending::Lane;
+use crate::extend::{AddedBlock, ExecutedBlock, add_block, conclude, must_settle, replay_block};
 use crate::shared::Shared;
 use crate::snapshots::{LocalSnapshot, SnapshotError, take};
 
-/// Certified checkpoints that may wait in memory while blocks are fetched.
-const LAYERS: u64 = 64;
+/// Blocks that may be on their way to the disk.
+const MOST_UNWRITTEN: usize = 4;
 
 /// Work for the executor, done in order.
 pub(crate) enum Task {
@@ -56,43 +55,13 @@ pub(crate) async fn replay(executor: &Sender<Task>, blocks: Vec<StoredBlock>) ->
     replayed.await.map_err(|_| "the executor has ended")?
 }
 
-/// An executed block, as the engine wants to know of it.
-#[derive(Debug)]
-pub(crate) struct ExecutedBlock {
-    pub(crate) sequence: Sequence,
-    /// The digest that stands for the state behind it.
-    pub(crate) state: Digest,
-    pub(crate) change: Option<SetChange>,
-    /// When the state needs a block next.
-    pub(crate) wake_at: Option<Time>,
-    pub(crate) time: Time,
-    pub(crate) batches: Vec<Digest>,
-    /// Lanes that went on, with their next nonces.
-    pub(crate) lanes: Vec<(Lane, u64)>,
-    /// Whether it came from a peer: consensus hears of the state at its end, and not of each block.
-    pub(crate) is_fetched: bool,
-    /// Transactions that it has passed over.
-    pub(crate) passed_over: Vec<PassedOver>,
-}
-
-/// A transaction that took no effect and has used no nonce.
-#[derive(Debug)]
-pub(crate) struct PassedOver {
-    /// The validator that had it in its batch.
-    pub(crate) origin: PublicKey,
-    pub(crate) transaction: Transaction,
-    /// Whether it came before one that is missing, and is to wait for that.
-    pub(crate) is_early: bool,
-}
-
 /// The thread.
 pub(crate) struct Executor {
     shared: Arc<Shared>,
     report: Box<dyn Fn(Result<ExecutedBlock, RunError>) + Send>,
+    /// Executed blocks that are not reported yet, with the votes for them, where this validator heard these.
+    unwritten: VecDeque<(AddedBlock, Option<Committed>)>,
 }
-
-/// A batch with its origin and its transactions.
-type Opened = (PublicKey, Vec<Transaction>);
 
 impl Executor {
     /// Starts it. `report` hears of each block that [`Task::Execute`] asked for, and of the first error,
@@ -102,31 +71,72 @@ impl Executor {
         report: impl Fn(Result<ExecutedBlock, RunError>) + Send + 'static,
     ) -> std::io::Result<Sender<Task>> {
         let (sender, tasks) = channel();
-        let executor = Self { shared, report: Box::new(report) };
+        let executor = Self { shared, report: Box::new(report), unwritten: VecDeque::new() };
         std::thread::Builder::new().name("executor".into()).spawn(move || executor.run(&tasks))?;
         Ok(sender)
     }
 
-    fn run(&self, tasks: &Receiver<Task>) {
-        for task in tasks {
-            if let Err(error) = self.perform(task) {
+    fn run(mut self, tasks: &Receiver<Task>) {
+        loop {
+            let done = match self.next(tasks) {
+                Ok(Some(task)) => self.perform(task),
+                Ok(None) => return,
+                Err(error) => Err(error),
+            };
+            if let Err(error) = done {
                 return (self.report)(Err(error));
             }
         }
     }
 
-    fn perform(&self, task: Task) -> Result<(), RunError> {
+    /// The next task. Blocks that are durable are reported before it, and all of them before it is waited
+    /// for.
+    fn next(&mut self, tasks: &Receiver<Task>) -> Result<Option<Task>, RunError> {
+        loop {
+            let must_wait = self.unwritten.len() >= MOST_UNWRITTEN;
+            let is_written = self.unwritten.front_mut().is_some_and(|(first, _)| first.is_written());
+            if !(must_wait || is_written)
+                && let Ok(task) = tasks.try_recv()
+            {
+                return Ok(Some(task));
+            }
+            if !self.report_next()? {
+                return Ok(tasks.recv().ok());
+            }
+        }
+    }
+
+    /// Reports the next block once it is durable. Returns false if there is none.
+    fn report_next(&mut self) -> Result<bool, RunError> {
+        let Some((added, committed)) = self.unwritten.pop_front() else { return Ok(false) };
+        let block = conclude(&self.shared, added)?;
+        committed.into_iter().for_each(|committed| self.shared.record_committed(committed));
+        (self.report)(Ok(block));
+        Ok(true)
+    }
+
+    fn perform(&mut self, task: Task) -> Result<(), RunError> {
+        // All else goes by what is durable.
+        if !matches!(task, Task::Execute { .. }) {
+            while self.report_next()? {}
+        }
         match task {
             Task::Execute { committed, batches } => {
-                // A state that was fetched has overtaken it.
-                if committed.proposal.sequence > self.shared.state().head().sequence {
+                let (sequence, next) =
+                    (committed.proposal.sequence, self.shared.state().head().sequence.next());
+                if sequence > next {
+                    return Err(RunError::Folders(format!(
+                        "block {next} is missing before block {sequence}"
+                    )));
+                }
+                // A state that was fetched may have overtaken it.
+                if sequence == next {
                     let opened = batches.iter().map(|b| (b.batch.origin, b.transactions.clone())).collect();
                     let stored = batches
                         .iter()
                         .map(|b| StoredBatch { origin: b.batch.origin, payload: b.batch.payload.clone() });
-                    let done = add_block(&self.shared, &committed.proposal, opened, stored.collect(), None)?;
-                    self.shared.record_committed(committed);
-                    (self.report)(Ok(done));
+                    let added = add_block(&self.shared, &committed.proposal, opened, stored.collect(), None)?;
+                    self.unwritten.push_back((added, Some(committed)));
                 }
             }
             Task::Stable(certificate) => {
@@ -143,6 +153,10 @@ impl Executor {
             Task::Restore { snapshot, done } => {
                 // The state is as it was, if there is an error.
                 let restored = restore_now(&self.shared, &snapshot);
+                if restored.is_err() {
+                    // A half-built state takes room that the logs need.
+                    self.shared.state().tidy();
+                }
                 let _ = done.send(restored.map_err(|error| error.to_string()));
             }
             Task::Replay { blocks, done } => {
@@ -184,14 +198,22 @@ impl Executor {
         taking.map_err(|_| RunError::Ended("taking a snapshot"))
     }
 
-    fn replay(&self, blocks: Vec<StoredBlock>) -> Result<(), RunError> {
+    /// Executes blocks of peers. Users' transactions that were passed over in them wait again.
+    fn replay(&mut self, blocks: Vec<StoredBlock>) -> Result<(), RunError> {
         for block in blocks {
-            if block.header.sequence > self.shared.state().head().sequence {
-                let block = replay_block(&self.shared, block)?;
-                // Users' transactions that were passed over in it wait again.
-                (self.report)(Ok(block));
+            let sequence = block.header.sequence;
+            if sequence <= self.shared.state().head().sequence {
+                continue;
+            }
+            let added = replay_block(&self.shared, block)?;
+            self.unwritten.push_back((added, None));
+            let must_settle = must_settle(&self.shared, sequence);
+            while (must_settle || self.unwritten.len() >= MOST_UNWRITTEN) && self.report_next()? {}
+            if must_settle {
+                self.shared.change_state().settle()?;
             }
         }
+        while self.report_next()? {}
         Ok(())
     }
 }
@@ -213,82 +235,4 @@ fn restore_now(shared: &Shared, snapshot: &LocalSnapshot) -> Result<(), Snapshot
     shared.record_restored(height);
     shared.announce(|heights| (heights.executed, heights.stable) = (height.0, height.0));
     Ok(())
-}
-
-/// Executes a block whose header is known to be part of the chain.
-pub(crate) fn replay_block(shared: &Shared, block: StoredBlock) -> Result<ExecutedBlock, RunError> {
-    let proposal = block.proposal();
-    let open = |batch: &StoredBatch| {
-        Ok::<Opened, wmall_ledger::Malformed>((batch.origin, read_batch(&batch.payload)?))
-    };
-    let opened = block.batches.iter().map(open).collect::<Result<Vec<_>, _>>();
-    let opened = opened.map_err(|e| RunError::Folders(format!("block {}: {e}", block.header.sequence)))?;
-    let (wanted, sequence) = (block.header.hash(), block.header.sequence.0);
-    let done = add_block(shared, &proposal, opened, block.batches, Some(wanted))?;
-    if sequence.is_multiple_of(shared.config.checkpoint_interval * LAYERS) {
-        shared.change_state().settle()?;
-    }
-    Ok(ExecutedBlock { is_fetched: true, ..done })
-}
-
-/// Executes the next block, and makes it part of the log and of the state.
-fn add_block(
-    shared: &Shared,
-    proposal: &Proposal,
-    opened: Vec<Opened>,
-    batches: Vec<StoredBatch>,
-    wanted: Option<Digest>,
-) -> Result<ExecutedBlock, RunError> {
-    let (origins, transactions): (Vec<PublicKey>, Vec<Transaction>) = opened
-        .into_iter()
-        .flat_map(|(origin, transactions)| transactions.into_iter().map(move |t| (origin, t)))
-        .unzip();
-    let (block, Executed { header, outcomes, writes, change, wake_at }) = {
-        let state = shared.state();
-        let head = state.head();
-        let block = Block {
-            sequence: proposal.sequence,
-            epoch: proposal.epoch,
-            time: Time(proposal.time_ms.max(head.time.0 + 1)),
-            parent: head.hash,
-            proposal: proposal.digest(&shared.chain),
-            transactions,
-        };
-        let below: &dyn State = &*state;
-        let executed = execute(&Modules, below, &block)?;
-        (block, executed)
-    };
-    if wanted.is_some_and(|wanted| wanted != header.hash()) {
-        let why = format!("block {} leads elsewhere here than at a quorum of validators", header.sequence);
-        return Err(RunError::Folders(why));
-    }
-    let (mut lanes, mut passed_over, mut receipts) = (Vec::new(), Vec::new(), Vec::new());
-    for ((origin, transaction), outcome) in origins.into_iter().zip(block.transactions).zip(outcomes) {
-        let unsigned = &transaction.unsigned;
-        match outcome {
-            Outcome::Done(receipt) => {
-                lanes.push(((unsigned.sender, unsigned.lane), unsigned.nonce + 1));
-                receipts.push(receipt);
-            }
-            Outcome::Skipped(_, why) => {
-                let is_early = matches!(why, Skipped::Gap { .. });
-                // The one before it may come later, in a batch of another validator: no fault of this one.
-                if !is_early {
-                    shared.record_skipped(origin);
-                }
-                passed_over.push(PassedOver { origin, transaction, is_early });
-            }
-        }
-    }
-    let stored = StoredBlock { proposed_ms: proposal.time_ms, header, batches, receipts };
-    shared.blocks.append(&stored)?;
-    let StoredBlock { header, receipts, .. } = stored;
-    let sequence = header.sequence;
-    let boundary = sequence.0.is_multiple_of(shared.config.checkpoint_interval);
-    let state = shared.change_state().add(&header, writes, boundary)?;
-    shared.tracker().add((sequence.0, header.time), &receipts);
-    shared.announce(|heights| heights.executed = sequence.0);
-    let (time, batches) = (header.time, proposal.batches.clone());
-    let is_fetched = false;
-    Ok(ExecutedBlock { sequence, state, change, wake_at, time, batches, lanes, is_fetched, passed_over })
 }

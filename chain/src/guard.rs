@@ -2,26 +2,36 @@
 //! older copy, or another process signs with the key. It must not go on, or it might vote twice.
 
 use wmall_rbft::{
-    Certificate, Durable, Message, NewView, PublicKey, Seat, SignedVote, ViewChange, Vote, VoteKind,
+    Certificate, Durable, Message, PublicKey, Seat, SignedVote, View, ViewChange, Vote, VoteKind,
 };
 
-/// A vote of this validator that is not in its log, if a message that was checked has one.
-pub(crate) fn foreign_vote(durable: &Durable, key: &PublicKey, message: &Message) -> Option<Vote> {
+/// A promise that this validator has given, and its log does not have.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum Foreign {
+    #[error("this validator has voted at block {} in view {}", .0.sequence, .0.view)]
+    Vote(Vote),
+    #[error("this validator has given up the views below {0}")]
+    View(View),
+}
+
+/// A promise of this validator that is not in its log, if a message that was checked has one.
+pub(crate) fn foreign_promise(durable: &Durable, key: &PublicKey, message: &Message) -> Option<Foreign> {
     // An amnesiac's old votes are void once it rejoins, and it casts none before.
     let own = durable.set.seat_of(key).filter(|_| durable.amnesia.is_none())?;
     let guard = Guard { durable, own };
-    match message {
+    let vote = match message {
         Message::Pqc(entries) => entries.iter().find_map(|entry| {
             let certified = entry.committed.as_ref().and_then(|certificate| guard.certificate(certificate));
             certified.or_else(|| entry.proposed.iter().chain(&entry.votes).find_map(|vote| guard.vote(vote)))
         }),
         Message::PrePrepare { vote, .. } | Message::Prepare(vote) | Message::Commit(vote) => guard.vote(vote),
-        Message::ViewChange(change) => guard.view_change(change),
+        Message::ViewChange(change) => return guard.view_change(change),
         Message::NewView(new_view) | Message::Negotiated { new_view: Some(new_view), .. } => {
-            guard.new_view(new_view)
+            return new_view.changes.iter().find_map(|change| guard.view_change(change));
         }
         _ => None,
-    }
+    };
+    vote.map(Foreign::Vote)
 }
 
 struct Guard<'a> {
@@ -30,12 +40,13 @@ struct Guard<'a> {
 }
 
 impl Guard<'_> {
-    fn new_view(&self, new_view: &NewView) -> Option<Vote> {
-        new_view.changes.iter().find_map(|change| self.view_change(change))
-    }
-
-    fn view_change(&self, change: &ViewChange) -> Option<Vote> {
-        change.prepared.iter().find_map(|prepared| self.certificate(&prepared.certificate))
+    fn view_change(&self, change: &ViewChange) -> Option<Foreign> {
+        let Durable { set, view, .. } = self.durable;
+        if change.seat == self.own && change.epoch == set.epoch() && change.view > *view {
+            return Some(Foreign::View(change.view));
+        }
+        let mut prepared = change.prepared.iter();
+        prepared.find_map(|prepared| self.certificate(&prepared.certificate)).map(Foreign::Vote)
     }
 
     fn certificate(&self, certificate: &Certificate) -> Option<Vote> {
@@ -66,7 +77,7 @@ impl Guard<'_> {
 #[cfg(test)]
 mod tests {
     use wmall_chain_api::KeyFile;
-    use wmall_rbft::{ChainId, Digest, Epoch, Sequence, ValidatorSet, View};
+    use wmall_rbft::{ChainId, Digest, Epoch, Sequence, ValidatorSet};
 
     use super::*;
 
@@ -85,13 +96,25 @@ mod tests {
             let seat = set.seat_of(&keys[who].public()).unwrap();
             Message::Commit(vote.sign(&chain, seat, &keys[who].signer()))
         };
-        let found = |durable: &Durable, message: &Message| {
-            foreign_vote(durable, &keys[0].public(), message).map(|vote| vote.sequence)
-        };
+        let found =
+            |durable: &Durable, message: &Message| match foreign_promise(durable, &keys[0].public(), message)
+            {
+                Some(Foreign::Vote(vote)) => Some(vote.sequence),
+                other => other.map(|_| Sequence(0)),
+            };
         assert_eq!(found(&durable, &commit(0, 0, 3)), Some(Sequence(3)));
         assert_eq!(found(&durable, &commit(1, 0, 3)), None, "a vote of another validator");
         assert_eq!(found(&durable, &commit(0, 1, 3)), None, "a vote of another epoch");
         assert_eq!(found(&durable, &commit(0, 0, 0)), None, "it is final, and can't be contradicted");
+        let change = |who: usize, view: u64| {
+            let seat = set.seat_of(&keys[who].public()).unwrap();
+            let signature = [0; 64];
+            let (epoch, view) = (Epoch(0), View(view));
+            let change = ViewChange { epoch, view, stable: None, prepared: Vec::new(), seat, signature };
+            foreign_promise(&durable, &keys[0].public(), &Message::ViewChange(change))
+        };
+        assert_eq!(change(0, 2), Some(Foreign::View(View(2))), "the log says that it may vote in view 0");
+        assert_eq!((change(0, 0), change(1, 2)), (None, None));
         let silent = Durable { amnesia: Some(wmall_rbft::Nonce(1)), ..durable };
         assert_eq!(found(&silent, &commit(0, 0, 3)), None, "one that has lost its memory knows that");
     }

@@ -1,6 +1,7 @@
 //! The history of an account or a topic, as users read and follow it.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use wmall_chain_api::{Bytes, EntryView, HistoryView, PlaceView, Subject};
 use wmall_ledger::{StateError, encode};
@@ -9,30 +10,34 @@ use wmall_rbft::Sequence;
 use crate::index::{Index, transactions};
 use crate::shared::Shared;
 
-/// Has an index follow the chain until the process stops. One that can't be kept is of no use, and in no
-/// user's way.
+/// Between attempts to go on with an index.
+const PAUSE: Duration = Duration::from_secs(10);
+
+/// Has an index follow the chain until the process stops.
 pub(crate) async fn keep_index(index: Arc<Index>, shared: Arc<Shared>) {
     let mut heights = shared.heights.subscribe();
     loop {
+        // Read anew each time: a state that is fetched leaves blocks out.
         let executed = heights.borrow_and_update().executed;
-        while index.next() <= executed {
-            let mut leaving = Vec::new();
-            for height in index.leaving(executed) {
-                match shared.read_block(Sequence(height)).await {
-                    Ok(block) => leaving.extend(block),
-                    // The archive may be away. Those that were read leave now, the others later.
-                    Err(_) => break,
-                }
-            }
-            let (index, shared) = (index.clone(), shared.clone());
-            let advance = move || index.advance(&shared.blocks, executed, &leaving);
-            if let Ok(Err(error)) = tokio::task::spawn_blocking(advance).await {
-                tracing::error!(%error, "transactions are no longer found by account and topic");
+        if index.next() > executed {
+            if heights.changed().await.is_err() {
                 return;
             }
+            continue;
         }
-        if heights.changed().await.is_err() {
-            return;
+        let mut leaving = Vec::new();
+        for height in index.leaving(executed) {
+            match shared.read_block(Sequence(height)).await {
+                Ok(block) => leaving.extend(block),
+                // The archive may be away. Those that were read leave now, the others later.
+                Err(_) => break,
+            }
+        }
+        let (index, shared) = (index.clone(), shared.clone());
+        let advance = move || index.advance(&shared.blocks, executed, &leaving);
+        if let Ok(Err(error)) = tokio::task::spawn_blocking(advance).await {
+            tracing::error!(%error, "new transactions are not found by account and topic; it is tried again");
+            tokio::time::sleep(PAUSE).await;
         }
     }
 }

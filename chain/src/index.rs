@@ -104,7 +104,8 @@ impl Index {
         let store = LsmStore::open_trusted(&path).map_or_else(|| LsmStore::create_anew(&path), Ok);
         let store = Buffered::new(store.map_err(|e| failed(&e))?);
         let known = store.get(BLOCKS).map_err(|e| failed(&e))?;
-        let blocks = known.and_then(|bytes| decode(&bytes).ok()).unwrap_or((1, 1));
+        let blocks = known.and_then(|bytes| decode(&bytes).ok()).filter(|(first, next)| first <= next);
+        let blocks = blocks.unwrap_or((1, 1));
         Ok(Self { store: Box::new(store), most, blocks: watch::Sender::new(blocks) })
     }
 
@@ -140,7 +141,8 @@ impl Index {
                 first = block.header.sequence.0 + 1;
             }
         }
-        let end = (executed + 1).min(next.saturating_add(AT_ONCE));
+        // A state that was fetched may be ahead of what the caller knows.
+        let end = (executed + 1).min(next.saturating_add(AT_ONCE)).max(next);
         for height in next..end {
             let block = blocks.read(Sequence(height))?;
             let block = block.ok_or_else(|| failed(&format!("block {height} is not here")))?;
@@ -268,7 +270,7 @@ mod tests {
             }
             found
         };
-        all.iter().for_each(|block| blocks.append(block).unwrap());
+        all.iter().for_each(|block| blocks.finish(blocks.begin(block).unwrap()).unwrap());
         let account = Subject::Account(Hex::from(keys[1].account()));
         let (even, mine): (Vec<u64>, Vec<u64>) =
             ((201..=290).filter(|h| h % 2 == 0).collect(), (201..=290).filter(|h| h % 3 == 1).collect());
@@ -284,5 +286,15 @@ mod tests {
             // An id, an account and a topic for each block, and the bounds.
             assert_eq!(index.store.scan(&[], None, usize::MAX).unwrap().len(), 3 * 100 + 1);
         }
+        // A state is fetched while the index is behind: the log goes on far ahead of what its keeper has
+        // read.
+        std::fs::remove_dir_all(folder.path().join("transactions")).unwrap();
+        let index = Index::open(folder.path(), 100).unwrap();
+        catch_up(&index, 50);
+        blocks.prune(Sequence(250)).unwrap();
+        index.advance(&blocks, 60, &[]).unwrap();
+        assert!(index.leaving(60).is_empty());
+        catch_up(&index, 300);
+        assert_eq!(heights(&index, &account, 251), mine.into_iter().filter(|h| *h > 250).collect::<Vec<_>>());
     }
 }

@@ -8,8 +8,8 @@ use bincode::{Decode, Encode};
 use wmall_archive::Leaf;
 use wmall_kv::{Changes, Freeze, Store, StoreError};
 use wmall_ledger::{
-    AccountId, AccountProof, CertifiedCheckpoint, Checkpoint, Genesis, Header, Holding, Key, PageId,
-    PagedState, Pages, State, StateError, Writes, decode, encode, page_leaves, update,
+    AccountId, AccountProof, AssetId, CertifiedCheckpoint, Checkpoint, Genesis, Header, Holding, Key,
+    KeyProof, PageId, PagedState, Pages, State, StateError, Writes, decode, encode, page_leaves, update,
 };
 use wmall_rbft::{Certificate, Digest, Epoch, Sequence, Time};
 
@@ -315,19 +315,25 @@ impl LedgerState {
         Ok(())
     }
 
-    /// All that an account has under the stable checkpoint, or in the genesis before there is one.
-    pub(crate) fn holdings(&self, account: &AccountId) -> Result<Vec<Holding>, StateError> {
-        let root = match &self.stable {
-            Some(stable) => stable.checkpoint.state,
-            None => update(&StablePages(&*self.store), &Writes::new())?.root,
-        };
-        let proven = self.prove(account)?.verify(&root, account).map_err(|e| StateError(e.to_string()))?;
-        Ok(proven.1)
+    /// Reads holdings of an account under the stable checkpoint, or in the genesis before there is one: at
+    /// most so many, behind that of one asset.
+    pub(crate) fn holdings(
+        &self,
+        account: &AccountId,
+        after: Option<AssetId>,
+        most: usize,
+    ) -> Result<Vec<Holding>, StateError> {
+        PagedState(&StablePages(&*self.store)).holdings(account, after, most)
     }
 
     /// Proves all that an account has under the stable checkpoint.
     pub(crate) fn prove(&self, account: &AccountId) -> Result<AccountProof, StateError> {
         PagedState(&StablePages(&*self.store)).prove(account)
+    }
+
+    /// Proves one entry of the stable checkpoint's state.
+    pub(crate) fn prove_key(&self, key: &Key) -> Result<KeyProof, StateError> {
+        PagedState(&StablePages(&*self.store)).prove_key(key)
     }
 
     /// Writes the view out, so that the next start has less to replay.

@@ -15,6 +15,7 @@ mod engine;
 mod error;
 mod event;
 mod execution;
+mod extend;
 mod file_id;
 mod guard;
 mod history;

@@ -3,7 +3,7 @@
 use prometheus::{Gauge, IntGauge};
 use wmall_chain_api::StatusView;
 use wmall_client::ClientConfig;
-use wmall_runtime::metrics::{Metrics, MetricsError, set};
+use wmall_runtime::metrics::{Metrics, MetricsError, ServerMetrics, set};
 use wmall_runtime::{Ops, Readiness};
 
 use crate::rpc::Api;
@@ -18,7 +18,7 @@ const MOST_AHEAD_MS: u64 = 2_500;
 type Reading = fn(&StatusView) -> u64;
 
 /// Gauges that show a value of the status: name, help, value.
-const GAUGES: [(&str, &str, Reading); 11] = [
+const GAUGES: [(&str, &str, Reading); 12] = [
     ("wmall_chain_height", "The last executed block.", |s| s.height),
     ("wmall_chain_final_height", "The last block under a stable checkpoint.", |s| s.final_height),
     ("wmall_chain_persisted_height", "Up to which block the chain is archived.", |s| s.persisted_height),
@@ -31,6 +31,9 @@ const GAUGES: [(&str, &str, Reading); 11] = [
     ("wmall_chain_waiting_for_archive", "1 if the chain waits for its archive.", |s| {
         u64::from(s.state == "waiting")
     }),
+    ("wmall_chain_diverged", "1 if a quorum has another state than the validator.", |s| {
+        u64::from(s.state == "diverged")
+    }),
     ("wmall_chain_pool_transactions", "Transactions in the pool.", |s| s.pool),
 ];
 
@@ -40,8 +43,9 @@ pub(crate) struct ValidatorOps {
     gauges: Vec<(IntGauge, Reading)>,
     clock: Gauge,
     ahead: Gauge,
-    /// That of the archive's store, with the configuration that names it.
-    certificate: Option<(Gauge, ClientConfig)>,
+    server: ServerMetrics,
+    /// Has the certificate for the archive's store.
+    store: Option<ClientConfig>,
 }
 
 impl ValidatorOps {
@@ -50,10 +54,6 @@ impl ValidatorOps {
         metrics: &Metrics,
         store: Option<&ClientConfig>,
     ) -> Result<Self, MetricsError> {
-        let of_store = |store: &ClientConfig| {
-            let help = "Until the process's certificate ends.";
-            Ok((metrics.ratio("wmall_certificate_seconds", help)?, store.clone()))
-        };
         let gauges = GAUGES.iter().map(|(name, help, value)| Ok((metrics.gauge(name, help)?, *value)));
         Ok(Self {
             api,
@@ -64,7 +64,8 @@ impl ValidatorOps {
             )?,
             ahead: metrics
                 .ratio("wmall_chain_clock_ahead_of_primary_seconds", "When a proposal last came.")?,
-            certificate: store.map(of_store).transpose()?,
+            server: ServerMetrics::new(metrics)?,
+            store: store.cloned(),
         })
     }
 }
@@ -99,10 +100,9 @@ impl Ops for ValidatorOps {
         }
         self.ahead.set(self.api.clock_ahead_ms() as f64 / 1e3);
         self.clock.set(self.api.clock_off_by_ms() as f64 / 1e3);
-        if let Some((left, store)) = &self.certificate {
-            // Without one the validator reaches no store.
-            left.set(store.certificate_left().unwrap_or_default().as_secs_f64());
-        }
+        // Without one the validator reaches no store.
+        let certificate = self.store.as_ref().map(|store| store.certificate_left().unwrap_or_default());
+        self.server.show(certificate, self.api.buffer_bytes(), self.api.queues());
         None
     }
 }

@@ -82,6 +82,8 @@ pub(crate) struct Pool {
     queue: VecDeque<Lane>,
     /// Lanes whose next transaction is missing, with later ones that wait for it.
     gapped: BTreeSet<Lane>,
+    /// Transactions that were over when a batch was made, until [`Self::expire`] tells of them.
+    over: Vec<TransactionId>,
 }
 
 impl Pool {
@@ -89,7 +91,12 @@ impl Pool {
     pub(crate) fn new(most: usize) -> Self {
         let (sources, lanes) = (BTreeMap::new(), BTreeMap::new());
         let (queue, gapped) = (VecDeque::new(), BTreeSet::new());
-        Self { most, count: 0, bytes: 0, sources, lanes, queue, gapped }
+        Self { most, count: 0, bytes: 0, sources, lanes, queue, gapped, over: Vec::new() }
+    }
+
+    /// How many transactions wait, and how many may.
+    pub(crate) fn room(&self) -> (u64, u64) {
+        (self.count as u64, self.most as u64)
     }
 
     /// Transactions that wait.
@@ -243,7 +250,8 @@ impl Pool {
             waiting.queued = false;
             let mut gone = Vec::new();
             while let Some(entry) = waiting.transactions.remove(&waiting.next) {
-                if bytes + entry.bytes + 8 > most_bytes {
+                // The first one always goes: a batch may be as long as its longest transaction.
+                if bytes + entry.bytes + 8 > most_bytes && !(taken.is_empty() && gone.is_empty()) {
                     waiting.transactions.insert(waiting.next, entry);
                     waiting.queued = true;
                     self.queue.push_front(lane);
@@ -265,7 +273,10 @@ impl Pool {
             }
             for (entry, is_over) in gone {
                 self.left(&entry);
-                taken.extend((!is_over).then_some(entry.transaction));
+                match is_over {
+                    true => self.over.push(entry.transaction.unsigned.id()),
+                    false => taken.push(entry.transaction),
+                }
             }
             if !is_full {
                 self.enqueue(lane);
@@ -275,8 +286,8 @@ impl Pool {
     }
 
     /// Lets go of what is over. A lane whose last transactions were never executed begins again where the
-    /// state is.
-    pub(crate) fn expire(&mut self, now: Time) {
+    /// state is. Returns all that has gone since the last time for being over.
+    pub(crate) fn expire(&mut self, now: Time) -> Vec<TransactionId> {
         let mut over = Vec::new();
         self.lanes.retain(|_, waiting| {
             let is_over = |_: &u64, entry: &mut Entry| entry.transaction.unsigned.valid_until_ms < now.0;
@@ -290,6 +301,9 @@ impl Pool {
         self.gapped.retain(|lane| self.lanes.contains_key(lane));
         let lanes: Vec<Lane> = self.lanes.keys().copied().collect();
         lanes.into_iter().for_each(|lane| self.enqueue(lane));
+        let mut gone = std::mem::take(&mut self.over);
+        gone.extend(over.iter().map(|entry| entry.transaction.unsigned.id()));
+        gone
     }
 
     /// True if a batch would have something in it.
@@ -372,7 +386,8 @@ mod tests {
         pool.expire(Time(1000));
         assert_eq!(add(&mut pool, transaction(1, 0), 0), Err(Refused::Used { nonce: 0, next: 1 }));
         assert_eq!(add(&mut pool, transaction(1, 2), 0), Err(Refused::Full));
-        pool.expire(Time(1001));
+        let over: Vec<TransactionId> = (10..13).map(|sender| transaction(sender, 5).unsigned.id()).collect();
+        assert_eq!(pool.expire(Time(1001)), over, "others may forget them as well");
         assert_eq!((pool.count, pool.bytes, pool.lanes.len()), (0, 0, 0));
         add(&mut pool, transaction(1, 0), 0).unwrap();
     }

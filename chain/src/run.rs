@@ -76,11 +76,13 @@ pub(crate) async fn run_on(config: Config, disks: Disks, shutdown: Shutdown) -> 
     let name = config.raw.name.clone();
     let api = rpc::Api::new(&config.raw, key.public(), shared.clone(), peers.clone());
     if let Some(rpc) = &config.raw.rpc {
-        rpc::serve(rpc, api.clone(), shutdown.clone()).await?;
+        rpc::serve(rpc, api.clone(), &metrics, shutdown.clone()).await?;
     }
-    let ops = ValidatorOps::new(api, &metrics, store.as_ref())?;
+    let ops = ValidatorOps::new(api.clone(), &metrics, store.as_ref())?;
     let engine_metrics = EngineMetrics::new(&metrics)?;
-    Telemetry::new(ops, metrics).serve(config.raw.ops.clone(), shutdown.clone()).await?;
+    let telemetry = Telemetry::new(ops, metrics);
+    api.show(&telemetry);
+    telemetry.clone().serve(config.raw.ops.clone(), shutdown.clone()).await?;
     tracing::info!(%name, listen = %address, chain = %shared.chain.0, "validator up");
     supervisor::ready();
     let serving = tokio::spawn(peers.clone().serve());
@@ -89,7 +91,8 @@ pub(crate) async fn run_on(config: Config, disks: Disks, shutdown: Shutdown) -> 
     let recovery = rule.zip(store).map(|(rule, store)| {
         // It is set once.
         let _ = shared.library.set(Library::new(store.clone(), shared.chain));
-        let recovery = Recovery::new(rule, store.clone(), &config.raw.data_dir, shared.client.clone());
+        let recovery =
+            Recovery::new((rule, store.clone()), peers.clone(), &config.raw.data_dir, shared.client.clone());
         tasks.spawn(archive_snapshots(shared.clone(), store.clone()));
         let settings = ArchiveSettings { rule, time, store, peers: peers.clone(), archived };
         tasks.spawn(archive(shared.clone(), own.clone(), settings));

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 use wmall_archive::{SegmentStart, StoredBlock};
-use wmall_ledger::{LightClient, Reader, StateError};
+use wmall_ledger::{LightClient, MAX_BLOCK_BYTES, Reader, StateError};
 use wmall_rbft::{ChainId, Committed, Config, PublicKey, Sequence, ValidatorSets};
 
 use crate::archive::Library;
@@ -68,9 +68,9 @@ pub(crate) struct Shared {
     pub(crate) chain: ChainId,
     /// As of the start. Only values that never change are read from it.
     pub(crate) config: Config,
-    /// The most batches that a block may have had since the start: a primary may not know of a lower bound
-    /// yet.
+    /// The most batches that a proposal may have, and the most bytes of one.
     most_batches: AtomicUsize,
+    most_batch_bytes: AtomicUsize,
     pub(crate) clock: Clock,
     state: RwLock<LedgerState>,
     pub(crate) blocks: BlockLog,
@@ -130,6 +130,7 @@ impl Shared {
             chain,
             config,
             most_batches: AtomicUsize::new(config.max_batches),
+            most_batch_bytes: AtomicUsize::new(MAX_BLOCK_BYTES / config.max_batches.max(1)),
             clock: Clock::new(),
             state: RwLock::new(state),
             blocks,
@@ -175,8 +176,13 @@ impl Shared {
         self.most_batches.load(Ordering::Relaxed)
     }
 
-    pub(crate) fn allow_batches(&self, most: usize) {
-        self.most_batches.fetch_max(most, Ordering::Relaxed);
+    pub(crate) fn most_batch_bytes(&self) -> usize {
+        self.most_batch_bytes.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn allow_batches(&self, most: usize, bytes: usize) {
+        self.most_batches.store(most, Ordering::Relaxed);
+        self.most_batch_bytes.store(bytes, Ordering::Relaxed);
     }
 
     /// The validators by whose votes messages are checked.

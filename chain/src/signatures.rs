@@ -87,6 +87,27 @@ mod tests {
         assert_eq!(known.0.len(), 1);
     }
 
+    /// Found together or one by one, the answer is the same: else validators would disagree about a batch. A
+    /// key of small order has a signature that is good for everything.
+    #[test]
+    fn both_ways_take_what_only_zip_215_takes() {
+        let (chain, key) = (ChainId(Digest([7; 32])), KeyFile::generate().unwrap());
+        let body = Body { module: 2, payload: vec![1] };
+        let sign = |nonce| key.sign(Unsigned::new(&chain, key.account(), nonce, 1000, body.clone()));
+        let mut all = [sign(0), sign(1), sign(2)];
+        let identity = std::array::from_fn(|at| u8::from(at == 0));
+        all[1].unsigned.sender = wmall_ledger::AccountId::of(&identity);
+        all[1].signatures[0].key = identity;
+        all[1].signatures[0].signature = std::array::from_fn(|at| u8::from(at == 0));
+        let good = |all: &[Transaction]| -> Vec<bool> {
+            let bytes: Vec<_> = all.iter().map(encode).collect();
+            check_each(&chain, &bytes).iter().map(Result::is_ok).collect()
+        };
+        assert_eq!(good(&all), [true, true, true], "together");
+        all[2].signatures[0].signature[40] ^= 1;
+        assert_eq!(good(&all), [true, true, false], "one by one");
+    }
+
     #[test]
     fn a_bad_signature_is_found_among_good_ones() {
         let (chain, key) = (ChainId(Digest([7; 32])), KeyFile::generate().unwrap());

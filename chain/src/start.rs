@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use wmall_chain_api::KeyFile;
 use wmall_journal::{Disk, RealDisk};
-use wmall_ledger::{Genesis, LightClient, Reader};
+use wmall_ledger::{Genesis, LightClient, MAX_BLOCK_BYTES, Reader};
 use wmall_rbft::{ChainId, Durable, Epoch, Nonce, Record, Sequence, ValidatorSet};
 use wmall_runtime::TimedDisk;
 use wmall_runtime::view::{Buffered, LsmStore, OnDisk};
@@ -14,7 +14,7 @@ use crate::batch_log::BatchLog;
 use crate::block_log::{BlockLog, log_error};
 use crate::config::Config;
 use crate::error::RunError;
-use crate::execution::replay_block;
+use crate::extend::{conclude, must_settle, replay_block};
 use crate::index::Index;
 use crate::init::{Born, put_votes_aside};
 use crate::ledger_state::LedgerState;
@@ -79,7 +79,7 @@ pub(crate) fn open(
     let batches = BatchLog::open(disk("batches")?, &chain)?;
     let inherited = Inherited::find(genesis, &config.raw.genesis);
     let inherited = inherited.map_err(|e| RunError::Folders(e.to_string()))?;
-    let state = open_state(folder, (genesis, inherited.as_ref()), (votes.durable(), &snapshots))?;
+    let state = open_state(folder, (genesis, inherited.as_ref()), (votes.durable(), &snapshots), &blocks)?;
     adopt(&mut votes, &state)?;
     let head = state.head();
     // A kill may have come between the state of a snapshot and the log that begins behind it, or before that
@@ -103,7 +103,8 @@ pub(crate) fn open(
     replay(&shared, durable)?;
     // The council may have changed them since the state that the replay began with.
     let parameters = Reader(&*shared.state()).parameters()?;
-    shared.allow_batches(parameters.max_batches as usize);
+    let most = parameters.max_batches as usize;
+    shared.allow_batches(most, MAX_BLOCK_BYTES / most.max(1));
     let config = parameters.config();
     Ok(Opened { shared, votes, config })
 }
@@ -126,11 +127,13 @@ fn open_votes(
 }
 
 /// The state as the view has it; else that of the newest snapshot, or that of the genesis. One that is ahead
-/// of the votes has to be that of a certified checkpoint, from which consensus can go on.
+/// of the votes has to be that of a certified checkpoint, from which consensus can go on. The view is written
+/// out now and then: after a kill it may be behind the first block that is still here.
 fn open_state(
     folder: &Path,
     (genesis, inherited): (&Genesis, Option<&Inherited>),
     (durable, snapshots): (&Durable, &Snapshots),
+    blocks: &BlockLog,
 ) -> Result<LedgerState, RunError> {
     let path = folder.join("state");
     let inherit = |state: &_| inherited.map_or(Ok(()), |inherited| inherited.build(state));
@@ -140,6 +143,9 @@ fn open_state(
             // The folder was empty, or not there.
             Ok(state) if state.head().sequence == Sequence(0) && snapshots.newest().is_some() => {
                 tracing::info!("the state is not here; it is built anew from a snapshot");
+            }
+            Ok(state) if state.head().sequence.next() < blocks.first() => {
+                tracing::info!("the state is older than the blocks here; it is built anew from a snapshot");
             }
             Ok(state) if state.head().sequence <= durable.low() || state.is_certified() => return Ok(state),
             Ok(_) => tracing::info!("the state is ahead of the votes; it is built anew from the blocks"),
@@ -154,6 +160,10 @@ fn open_state(
             Err(error) => {
                 let height = snapshot.index.sequence;
                 tracing::warn!(%error, %height, "failed to load a snapshot");
+                // A full disk says nothing of the snapshot.
+                snapshots
+                    .check_room()
+                    .map_err(|full| RunError::Folders(format!("no room for the state: {full}")))?;
                 snapshots.forget(height).map_err(|e| RunError::Folders(e.to_string()))?;
             }
         }
@@ -218,7 +228,10 @@ fn replay(shared: &Shared, durable: &Durable) -> Result<(), RunError> {
                  `wmall validator init --rejoin` begins anew with the blocks of the others"
             )));
         };
-        replay_block(shared, block)?;
+        conclude(shared, replay_block(shared, block)?)?;
+        if must_settle(shared, next) {
+            shared.change_state().settle()?;
+        }
         // The checkpoint that ended an epoch proves who validates in the next one, to clients and to new
         // validators.
         if let Some(ended) = durable.ended.values().find(|ended| ended.vote.sequence == next) {

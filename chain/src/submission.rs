@@ -52,7 +52,6 @@ impl Shared {
             Err(why) => return refused(None, RefusalCode::Invalid, why),
         };
         let id = transaction.unsigned.id();
-        let shown = Some(Hex::from(id));
         let lane = (transaction.unsigned.sender, transaction.unsigned.lane);
         // A client that has lost the answer sends again.
         if let Some((_, place)) = self.find(&id) {
@@ -64,6 +63,17 @@ impl Shared {
             }
             return taken(id.into());
         }
+        let answer = self.take_new(transaction, source);
+        // A block with it may be on its way to the disk, or has got there meanwhile.
+        let may_be_used = matches!(answer.code, Some(RefusalCode::NonceUsed | RefusalCode::CannotPay));
+        if may_be_used && self.tracker().is_used(&id) { taken(id.into()) } else { answer }
+    }
+
+    /// Takes a transaction that is in no durable block.
+    fn take_new(&self, transaction: Transaction, source: &Source) -> Submitted {
+        let id = transaction.unsigned.id();
+        let shown = Some(Hex::from(id));
+        let lane = (transaction.unsigned.sender, transaction.unsigned.lane);
         let now = self.state().head().time;
         let end = transaction.unsigned.valid_until_ms;
         if end < now.0 || end > now.0.max(self.clock.now().0) + MAX_VALID_MS {

@@ -24,6 +24,9 @@ use crate::snapshots::{Fetching, NextFile};
 /// Rounds over all peers before it is given up; consensus asks again.
 const ROUNDS: usize = 20;
 const PAUSE: Duration = Duration::from_millis(250);
+/// How long the first peers are waited for. They refuse a validator while connections of its former process
+/// linger.
+const FIRST_PEERS: Duration = Duration::from_secs(10);
 /// A peer that sends slower than this, in bytes a second, is given up after a while.
 const LEAST_PACE: u64 = 128 << 10;
 const PATIENCE: Duration = Duration::from_secs(30);
@@ -36,8 +39,8 @@ struct Pace {
 }
 
 impl Pace {
-    fn add(&mut self, asked: Instant, bytes: u64) {
-        (self.waited, self.bytes) = (self.waited + asked.elapsed(), self.bytes + bytes);
+    fn add(&mut self, waited: Duration, bytes: u64) {
+        (self.waited, self.bytes) = (self.waited + waited, self.bytes + bytes);
     }
 
     fn is_slow(&self) -> bool {
@@ -98,7 +101,7 @@ async fn fetch_file(peer: &PublicKey, peers: &Peers, next: &NextFile, pace: &mut
             return out.flush().await.map_err(|e| e.to_string());
         }
         offset += bytes.len() as u64;
-        pace.add(asked, bytes.len() as u64);
+        pace.add(asked.elapsed(), bytes.len() as u64);
         if pace.is_slow() {
             return Err("the peer is too slow".into());
         }
@@ -109,6 +112,40 @@ async fn fetch_file(peer: &PublicKey, peers: &Peers, next: &NextFile, pace: &mut
     }
 }
 
+/// Fetches the next file of a snapshot from a peer, and checks it.
+async fn fetch_next(
+    peer: &PublicKey,
+    peers: &Peers,
+    (next, fetching): (&NextFile, &mut Fetching),
+    pace: &mut Pace,
+) -> Result<(), String> {
+    if let Err(why) = fetch_file(peer, peers, next, pace).await {
+        let _ = tokio::fs::remove_file(&next.path).await;
+        return Err(why);
+    }
+    fetching.written().await
+}
+
+/// Fetches the next file of a snapshot from the first peer that has it. A validator that has just begun waits
+/// for the first ones a little.
+pub(crate) async fn fetch_from_any(
+    peers: &Peers,
+    (next, fetching): (&NextFile, &mut Fetching),
+) -> Result<(), String> {
+    let begun = Instant::now();
+    while peers.connected().is_empty() && begun.elapsed() < FIRST_PEERS {
+        tokio::time::sleep(PAUSE).await;
+    }
+    let mut last = String::from("no validator is connected");
+    for peer in peers.connected() {
+        match fetch_next(&peer, peers, (next, fetching), &mut Pace::default()).await {
+            Ok(()) => return Ok(()),
+            Err(why) => last = why,
+        }
+    }
+    Err(last)
+}
+
 /// Takes the newest snapshot of a peer, if that spares many blocks.
 async fn restore_from(
     peer: &PublicKey,
@@ -116,7 +153,8 @@ async fn restore_from(
     peers: &Arc<Peers>,
     executor: &Sender<Task>,
 ) -> Result<(), String> {
-    let _one = shared.restoring.lock().await;
+    // While one comes from the archive, blocks may come from here.
+    let Ok(_one) = tokio::time::timeout(PATIENCE, shared.restoring.lock()).await else { return Ok(()) };
     let snapshots = shared.snapshots.clone();
     let Answer::Snapshot(offered) = peers.ask(peer, &Question::Snapshot).await? else { return Ok(()) };
     let sequence = offered.index.sequence;
@@ -127,11 +165,7 @@ async fn restore_from(
     let mut pace = Pace::default();
     while let Some(next) = fetching.next() {
         shared.record_progress(Some(fetching.progress()));
-        if let Err(why) = fetch_file(peer, peers, &next, &mut pace).await {
-            let _ = tokio::fs::remove_file(&next.path).await;
-            return Err(why);
-        }
-        fetching.written().await?;
+        fetch_next(peer, peers, (&next, &mut fetching), &mut pace).await?;
     }
     restore(executor, fetching.finish().await?).await?;
     tracing::info!(height = %sequence, "the state came from another validator");
@@ -151,7 +185,14 @@ async fn sync_from(
         Answer::Nothing => return Err("the peer does not have that checkpoint".into()),
         _ => return Err("the peer has sent something else than the checkpoint".into()),
     };
-    let mut pace = Pace::default();
+    let ask = async |from: u64| {
+        let (question, asked) = (Question::Blocks { from, checkpoint: vote.sequence }, Instant::now());
+        match peers.ask(peer, &question).await? {
+            Answer::Blocks(blocks, path) => Ok((blocks, path, asked.elapsed())),
+            _ => Err(String::from("the peer does not have the blocks")),
+        }
+    };
+    let (mut pace, mut ahead) = (Pace::default(), None);
     loop {
         let (next, parent) = {
             let state = shared.state();
@@ -160,17 +201,21 @@ async fn sync_from(
         if next > vote.sequence {
             return Ok(());
         }
-        let (question, asked) =
-            (Question::Blocks { from: next.0, checkpoint: vote.sequence }, Instant::now());
-        let Answer::Blocks(blocks, path) = peers.ask(peer, &question).await? else {
-            return Err("the peer does not have the blocks".into());
+        let (blocks, path, waited) = match ahead.take() {
+            Some((from, answer)) if from == next.0 => answer?,
+            _ => ask(next.0).await?,
         };
         // An empty block has its header.
-        pace.add(asked, blocks.iter().map(|block| 1000 + block.payload_bytes() as u64).sum());
+        pace.add(waited, blocks.iter().map(|block| 1000 + block.payload_bytes() as u64).sum());
         check_blocks((next.0, parent), &blocks, &path, &checkpoint, shared)?;
         let (step, done, of) = ("executing blocks", next.0 - 1, vote.sequence.0);
         shared.record_progress(Some(Progress { step, done, of }));
-        replay(executor, blocks).await?;
+        // The next ones come while these are executed.
+        let behind = next.0 + blocks.len() as u64;
+        let fetching = async { if behind <= vote.sequence.0 { Some(ask(behind).await) } else { None } };
+        let (replayed, fetched) = tokio::join!(replay(executor, blocks), fetching);
+        replayed?;
+        ahead = fetched.map(|answer| (behind, answer));
         if pace.is_slow() {
             return Err("the peer is too slow".into());
         }

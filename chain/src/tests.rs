@@ -1,6 +1,7 @@
 //! Four validators in one process, over real sockets and disks.
 
-use std::net::{SocketAddr, UdpSocket};
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,7 +11,7 @@ use tempfile::TempDir;
 use tokio::task::JoinHandle;
 use wmall_chain_api::{
     ArchiveEntry, ArchiveRuleEntry, AssetEntry, BalanceEntry, Bytes, ChainApiClient, ChainFile, CouncilEntry,
-    GenesisFiles, Hex, KeyFile, Stage, StatusView,
+    GenesisFiles, Hex, KeyFile, PlaceView, Stage, StatusView, Subject,
 };
 use wmall_chain_runtime::council;
 use wmall_chain_runtime::records::Record;
@@ -18,7 +19,7 @@ use wmall_client::ClientConfig;
 use wmall_journal::sim::SimDisk;
 use wmall_ledger::{FinalReceipt, Genesis, LightClient, Parameters, Unsigned, decode, encode};
 use wmall_rbft::{Epoch, Zip215};
-use wmall_runtime::Shutdown;
+use wmall_runtime::{Shutdown, ports};
 
 use crate::run::run_on;
 use crate::shared::Shared;
@@ -47,8 +48,7 @@ pub(crate) struct Chain {
 }
 
 fn free(count: usize) -> Vec<SocketAddr> {
-    let sockets: Vec<UdpSocket> = (0..count).map(|_| UdpSocket::bind("127.0.0.1:0").unwrap()).collect();
-    sockets.iter().map(|socket| socket.local_addr().unwrap()).collect()
+    (0..count).map(|_| ports::free().unwrap()).collect()
 }
 
 /// Makes the folder of a validator.
@@ -247,10 +247,18 @@ async fn four_validators_agree_and_come_back() {
     let height = chain.wait(1, "some blocks", |s| s.final_height > 0).await.final_height;
     chain.start(3);
     chain.wait(3, "it catches up", |s| s.final_height >= height && s.state == "active").await;
+    let client = chain.client(0).await;
+    let mut history = client.follow_history(Subject::Topic("t".into()), PlaceView::default()).await.unwrap();
     chain.put(3, 40..45).await;
-    let (sent, client) = (chain.record(45), chain.client(0).await);
+    let sent = chain.record(45);
     let id = client.submit(vec![sent.clone()]).await.unwrap()[0].id.unwrap();
     client.wait(id, Stage::Final, 60_000).await.unwrap();
+    // A reader of a topic has all that was there and all that came since, each once.
+    let mut read = BTreeSet::new();
+    for _ in 0..46 {
+        assert!(read.insert(history.next().await.unwrap().unwrap().id));
+    }
+    assert!(read.contains(&id));
     // All stop, and go on where they were.
     for i in 0..4 {
         chain.stop(i).await;

@@ -32,6 +32,8 @@ pub(crate) struct Tracker {
     placed: HashMap<TransactionId, ReceiptPosition>,
     /// The oldest first.
     order: VecDeque<TransactionId>,
+    /// Those of blocks that are executed and not durable yet, by height.
+    writing: VecDeque<(u64, Vec<TransactionId>)>,
 }
 
 impl Tracker {
@@ -49,8 +51,19 @@ impl Tracker {
         }
     }
 
-    /// A block of this time has been executed. Transactions that are over are forgotten.
+    /// A block with these transactions is executed, and on its way to the disk.
+    pub(crate) fn begin(&mut self, height: u64, transactions: Vec<TransactionId>) {
+        self.writing.push_back((height, transactions));
+    }
+
+    /// Whether a transaction has used its nonce in one of the last blocks.
+    pub(crate) fn is_used(&self, id: &TransactionId) -> bool {
+        self.placed.contains_key(id) || self.writing.iter().any(|(_, writing)| writing.contains(id))
+    }
+
+    /// A block of this time is durable. Transactions that are over are forgotten.
     pub(crate) fn add(&mut self, (height, time): (u64, Time), receipts: &[Receipt]) {
+        while self.writing.pop_front_if(|(writing, _)| *writing <= height).is_some() {}
         let valid = self.ends.split_off(&(time.0, TransactionId([0; 32])));
         for (_, id) in std::mem::replace(&mut self.ends, valid) {
             self.own.remove(&id);

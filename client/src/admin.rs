@@ -88,8 +88,11 @@ impl Client {
     /// Asks every metadata and data node for its settings, its metrics and the end of its log. Returns each
     /// node's name with its report, or with the reason why there is none; sorted by name.
     pub async fn reports(&self) -> Vec<(String, Result<ProcessReport, RpcError>)> {
+        // Without an answer it asks those that it knows.
+        let _ = self.inner.refresh().await;
         let topology = self.topology();
-        let members = topology.members.iter().map(|member| Target::metadata(&member.name, &member.address));
+        // Those of the configuration, where no member has told of all.
+        let members = self.inner.members.targets().into_iter();
         let nodes = topology.nodes.values().map(|node| Target::data(&node.name, &node.address));
         let mut asked = JoinSet::new();
         for target in members.chain(nodes) {

@@ -31,6 +31,9 @@ const LONGEST_RETRY: Duration = Duration::from_millis(LONGEST_RETRY_MS);
 /// Called with the bytes that are done, as they are.
 pub type Progress = Arc<dyn Fn(u64) + Send + Sync>;
 
+/// A question that is asked so soon after the map has come is the one that it was read for.
+const AT_ONCE: Duration = Duration::from_secs(1);
+
 /// A cluster, from the outside. Clones share the connections.
 #[derive(Clone)]
 pub struct Client {
@@ -47,10 +50,29 @@ pub(crate) struct ClientInner {
     /// Looks at that clock.
     looking: JoinHandle<()>,
     timeout: Duration,
-    /// Since when the present wait for the metadata nodes lasts; none if there is none. Reading the map and
-    /// the question that it was read for share one timeout, so that a command ends when its user said.
-    waiting_since: Mutex<Option<Instant>>,
+    /// The present wait for the metadata nodes; none if there is none.
+    wait: Mutex<Option<Wait>>,
     buckets: Mutex<HashMap<BucketName, PoolId>>,
+}
+
+/// A wait for the metadata nodes. Reading the map and the question that it was read for share one timeout, so
+/// that a command ends when its user said.
+#[derive(Clone, Copy)]
+struct Wait {
+    since: Instant,
+    /// When the map came, if the question has not followed yet.
+    map_at: Option<Instant>,
+}
+
+impl Wait {
+    fn since(since: Instant) -> Self {
+        Self { since, map_at: None }
+    }
+
+    /// The question follows the map at once. One that comes later waits for its own sake.
+    fn is_over(&self) -> bool {
+        self.map_at.is_some_and(|at| at.elapsed() >= AT_ONCE)
+    }
 }
 
 impl Client {
@@ -58,7 +80,7 @@ impl Client {
     pub async fn connect(config: &ClientConfig) -> Result<Self, ClientError> {
         let begun = Instant::now();
         let store = Self::open(config).await?;
-        *store.inner.waiting() = Some(begun);
+        *store.inner.waiting() = Some(Wait::since(begun));
         store.inner.refresh().await?;
         Ok(store)
     }
@@ -91,7 +113,7 @@ impl Client {
             members,
             map: TopologyCache::new(),
             timeout: Duration::from_millis(config.timeout_ms),
-            waiting_since: Mutex::default(),
+            wait: Mutex::default(),
             buckets: Mutex::default(),
         };
         Ok(Self { inner: Arc::new(inner) })
@@ -117,12 +139,15 @@ impl Drop for ClientInner {
 }
 
 impl ClientInner {
-    fn waiting(&self) -> MutexGuard<'_, Option<Instant>> {
-        self.waiting_since.lock().unwrap_or_else(PoisonError::into_inner)
+    fn waiting(&self) -> MutexGuard<'_, Option<Wait>> {
+        self.wait.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn deadline(&self) -> Instant {
-        *self.waiting().get_or_insert_with(Instant::now) + self.timeout
+        let mut waiting = self.waiting();
+        let wait = waiting.filter(|wait| !wait.is_over()).unwrap_or_else(|| Wait::since(Instant::now()));
+        *waiting = Some(Wait::since(wait.since));
+        wait.since + self.timeout
     }
 
     /// Asks the leader, again and again until the deadline.
@@ -140,9 +165,11 @@ impl ClientInner {
         };
         // The map comes from any member and so tells nothing of the leader: what it cost counts. Any other
         // answer, and giving up, end the wait.
-        if answer.is_err() || !matches!(request, Request::Metadata(MetadataRequest::GetTopology { .. })) {
-            *self.waiting() = None;
-        }
+        let is_map = matches!(request, Request::Metadata(MetadataRequest::GetTopology { .. }));
+        let map_at = (answer.is_ok() && is_map).then(Instant::now);
+        let mut waiting = self.waiting();
+        *waiting = waiting.filter(|_| map_at.is_some()).map(|wait| Wait { map_at, ..wait });
+        drop(waiting);
         answer
     }
 

@@ -8,7 +8,7 @@ use wmall_proto::layout::{MAX_WEIGHT, is_weight};
 use wmall_proto::{Address, MetadataAddress, NodeName, ZoneName};
 use wmall_runtime::config::{self, ConfigError};
 use wmall_runtime::human::show_bytes;
-use wmall_runtime::logging::LogConfig;
+use wmall_runtime::logging::{LogConfig, TracesConfig};
 use wmall_runtime::ops::OpsConfig;
 
 /// The least room that a disk of ours is worth.
@@ -49,6 +49,9 @@ pub struct RawConfig {
     /// Logs.
     #[serde(default)]
     pub log: LogConfig,
+    /// Traces.
+    #[serde(default)]
+    pub traces: TracesConfig,
 }
 
 /// A disk.
@@ -128,6 +131,7 @@ impl RawConfig {
             disks,
             ops: None,
             log: LogConfig::default(),
+            traces: TracesConfig::default(),
         }
     }
 

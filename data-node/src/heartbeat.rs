@@ -57,8 +57,6 @@ struct Walk {
     all: bool,
     disk: usize,
     after: Option<PoolChunk>,
-    /// Where, and in which epoch of the metadata, the feed goes on once it has ended.
-    then: Option<(u64, u64)>,
 }
 
 /// The heartbeat loop.
@@ -298,7 +296,7 @@ impl HeartbeatLoop {
         self.report_rotten().await?;
         self.sweep |= self.swept.elapsed() >= SWEEP_EVERY;
         if self.walk.is_none() && std::mem::take(&mut self.sweep) {
-            self.walk = Some(Walk { all: false, disk: 0, after: None, then: None });
+            self.walk = Some(Walk { all: false, disk: 0, after: None });
             self.swept = Instant::now();
         }
         let more = match feed {
@@ -314,12 +312,11 @@ impl HeartbeatLoop {
                 more
             }
             FeedPage::Behind { position } => {
-                // Events after `position` come by the feed, so it goes on there.
-                let then = (position, feed_epoch);
-                if self.walk.as_ref().and_then(|w| w.then).is_none_or(|t| t.1 != feed_epoch) {
-                    self.walk = Some(Walk { all: true, disk: 0, after: None, then: Some(then) });
-                    self.disks.iter().for_each(|d| d.set_walking(true));
-                }
+                // Events after `position` come by the feed, also while the walk goes on: a long one would
+                // else end where the feed is not known any more.
+                (self.feed, self.feed_epoch) = (position, feed_epoch);
+                self.walk = Some(Walk { all: true, disk: 0, after: None });
+                self.disks.iter().for_each(|d| d.set_walking(true));
                 false
             }
         };
@@ -381,8 +378,10 @@ impl HeartbeatLoop {
         if items.is_empty() && (position, epoch) == (self.feed, self.feed_epoch) {
             return;
         }
+        // After a kill amid a walk over all pieces another one has to begin.
+        let is_walking = self.walk.as_ref().is_some_and(|walk| walk.all);
         for disk in self.disks.iter() {
-            disk.follow(items.clone(), Some((position, epoch)));
+            disk.follow(items.clone(), (!is_walking).then_some((position, epoch)));
         }
         (self.feed, self.feed_epoch) = (position, epoch);
     }
@@ -391,33 +390,36 @@ impl HeartbeatLoop {
     async fn walk_on(&mut self) -> Result<bool, RpcError> {
         let Some(walk) = &mut self.walk else { return Ok(false) };
         let Some(disk) = self.disks.get(walk.disk) else {
-            let then = walk.then;
+            let was_whole = walk.all;
             self.walk = None;
-            if let Some((position, epoch)) = then {
-                self.follow(Vec::new(), position, epoch);
-                self.disks.iter().for_each(|d| d.set_walking(false));
+            if was_whole {
+                for disk in self.disks.iter() {
+                    disk.follow(Vec::new(), Some((self.feed, self.feed_epoch)));
+                    disk.set_walking(false);
+                }
             }
             return Ok(false);
         };
         let after = walk.after.as_ref();
         let page = if walk.all { disk.pieces(after, CHECK_PAGE) } else { disk.staged(after, CHECK_PAGE) };
-        let page = page.map_err(RpcError::internal)?;
-        match page.last() {
-            Some(&last) => walk.after = Some(last),
-            None => (walk.disk, walk.after) = (walk.disk + 1, None),
-        }
-        if !page.is_empty() {
-            let Some(id) = disk.id() else { return Ok(false) };
-            let ask = MetadataRequest::CheckCommitted { disk: id, chunks: page.clone() };
-            match self.metadata.call(&ask.into()).await? {
-                Response::PiecesKnown(mut known) => {
-                    known.fenced_before_ms =
-                        bounded_fence(known.fenced_before_ms, self.upload_grace_ms, now_ms());
-                    disk.reconcile(page, known);
-                }
-                _ => return Err(RpcError::internal("the question got another answer")),
+        // An index that can't be read has failed its disk, which is in the way of no other.
+        let page = page.unwrap_or_default();
+        let Some(&last) = page.last() else {
+            (walk.disk, walk.after) = (walk.disk + 1, None);
+            return Ok(true);
+        };
+        let Some(id) = disk.id() else { return Ok(false) };
+        let ask = MetadataRequest::CheckCommitted { disk: id, chunks: page.clone() };
+        match self.metadata.call(&ask.into()).await? {
+            Response::PiecesKnown(mut known) => {
+                known.fenced_before_ms =
+                    bounded_fence(known.fenced_before_ms, self.upload_grace_ms, now_ms());
+                disk.reconcile(page, known);
             }
+            _ => return Err(RpcError::internal("the question got another answer")),
         }
+        // Not before: a page without an answer is asked about again.
+        walk.after = Some(last);
         Ok(true)
     }
 

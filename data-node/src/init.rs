@@ -117,6 +117,7 @@ mod tests {
             disks: vec![disk("disk-1"), disk("disk-2")],
             ops: None,
             log: Default::default(),
+            traces: Default::default(),
         };
         Config { raw }
     }

@@ -1,11 +1,18 @@
-//! A data node that lies, for tests of those who must not believe it. Not part of any build that is used: the
-//! feature `testing` is on for the workspace's own tests only.
+//! A data node that lies or whose disks are slow, for tests of those who have to deal with it. Not part of
+//! any build that is used: the feature `testing` is on for the workspace's own tests only.
 
-use std::sync::OnceLock;
+use std::io;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
+use bytes::Bytes;
+use wmall_journal::{Disk, DiskFile};
 use wmall_proto::rpc::DiskHeartbeat;
 
-/// The lies of a byzantine node.
+/// How long each sync of a slow disk takes.
+const SLOW: Duration = Duration::from_millis(2500);
+
+/// The faults of a node.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct InjectedFaults {
     /// Readers get a byte of each part changed.
@@ -16,6 +23,8 @@ pub struct InjectedFaults {
     pub withhold: bool,
     /// Disks are said to be full of dead bytes.
     pub full: bool,
+    /// Disks take seconds to make anything durable.
+    pub slow: bool,
 }
 
 static ACTIVE: OnceLock<InjectedFaults> = OnceLock::new();
@@ -37,4 +46,76 @@ pub(crate) fn heartbeats(mut disks: Vec<DiskHeartbeat>) -> Vec<DiskHeartbeat> {
         });
     }
     disks
+}
+
+/// A disk that is slow where that fault is injected.
+pub(crate) struct InjectedDisk<D>(pub(crate) D);
+
+struct InjectedFile(Arc<dyn DiskFile>);
+
+fn sync(work: impl FnOnce() -> io::Result<()>) -> io::Result<()> {
+    if active().slow {
+        std::thread::sleep(SLOW);
+    }
+    work()
+}
+
+impl<D: Disk> Disk for InjectedDisk<D> {
+    fn create(&self, name: &str, size: u64) -> io::Result<Arc<dyn DiskFile>> {
+        Ok(Arc::new(InjectedFile(self.0.create(name, size)?)))
+    }
+
+    fn open(&self, name: &str) -> io::Result<Arc<dyn DiskFile>> {
+        Ok(Arc::new(InjectedFile(self.0.open(name)?)))
+    }
+
+    fn list(&self) -> io::Result<Vec<String>> {
+        self.0.list()
+    }
+
+    fn rename(&self, from: &str, to: &str) -> io::Result<()> {
+        self.0.rename(from, to)
+    }
+
+    fn remove(&self, name: &str) -> io::Result<()> {
+        self.0.remove(name)
+    }
+
+    fn sync_dir(&self) -> io::Result<()> {
+        self.0.sync_dir()
+    }
+}
+
+impl DiskFile for InjectedFile {
+    fn write_at(&self, parts: &[Bytes], offset: u64) -> io::Result<()> {
+        self.0.write_at(parts, offset)
+    }
+
+    fn write_past_cache(&self, parts: &[Bytes], offset: u64) -> io::Result<()> {
+        self.0.write_past_cache(parts, offset)
+    }
+
+    fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<()> {
+        self.0.read_at(buffer, offset)
+    }
+
+    fn read_vec(&self, offset: u64, length: usize) -> io::Result<Vec<u8>> {
+        self.0.read_vec(offset, length)
+    }
+
+    fn forget_cached(&self, offset: u64, length: u64) {
+        self.0.forget_cached(offset, length);
+    }
+
+    fn sync_data(&self) -> io::Result<()> {
+        sync(|| self.0.sync_data())
+    }
+
+    fn sync_all(&self) -> io::Result<()> {
+        sync(|| self.0.sync_all())
+    }
+
+    fn size(&self) -> io::Result<u64> {
+        self.0.size()
+    }
 }

@@ -89,7 +89,7 @@ impl Ops for DataOps {
         }
         self.delay.set(usages.iter().map(|u| u.delay).max().unwrap_or_default().as_secs_f64());
         let certificate = self.endpoint.peer().remaining(clock::now_ms());
-        self.server.show(certificate, self.endpoint.buffer_bytes(), self.endpoint.queues());
+        self.server.show(Some(certificate), self.endpoint.buffer_bytes(), self.endpoint.queues());
         None
     }
 }

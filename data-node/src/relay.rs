@@ -125,12 +125,13 @@ impl Relays {
 
     /// Gathers receipts until `wanted` are there and the rest had its grace, or all have ended.
     pub(crate) async fn receipts(mut self, wanted: usize) -> (Vec<SignedReceipt>, Vec<SlotFailure>) {
-        let mut receipts = Vec::new();
+        let (mut receipts, mut last) = (Vec::new(), None);
         loop {
-            let enough = receipts.len() >= wanted;
             let next = self.running.join_next();
-            let joined = if enough {
-                match tokio::time::timeout(STRAGGLER_GRACE, next).await {
+            let joined = if receipts.len() >= wanted {
+                // One grace for all of them.
+                let last = *last.get_or_insert_with(|| tokio::time::Instant::now() + STRAGGLER_GRACE);
+                match tokio::time::timeout_at(last, next).await {
                     Ok(joined) => joined,
                     // Late ones go on by themselves; their pieces become tickets and are found there.
                     Err(_) => {

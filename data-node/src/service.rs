@@ -310,12 +310,11 @@ impl Service {
         let (store, key) = (disk.clone(), *key);
         let reading = tokio::task::spawn_blocking(move || {
             let length = READ_PART.min((end - at) as usize);
-            let first = store.read(&located, at, length);
-            // It may have been moved, and its old place removed, since it was found.
-            let read = match (&first, store.locate(&key)) {
-                (Err(_), Ok(Some(now))) if now.position != located.position => store.read(&now, at, length),
-                _ => first,
-            };
+            let read = store.read(&located, at, length).or_else(|error| match store.locate(&key) {
+                // It may have been moved, and its old place removed, since it was found.
+                Ok(Some(now)) if now.position != located.position => store.read(&now, at, length),
+                _ => Err(error),
+            });
             drop(turn);
             read.map(|bytes| (Bytes::from(bytes), room))
         });

@@ -14,9 +14,13 @@ route:
       repeat_interval: 1h
 
 inhibit_rules:
-  # What may become an error says nothing new while there is one.
-  - source_matchers: [severity="error", alertname="WmallPromiseBroken"]
-    target_matchers: [severity="warning", alertname="WmallPromiseAtRisk"]
+  # A warning says nothing new where there is an error of its own kind. All others still arrive: an error may last
+  # for weeks while disks are on order.
+  - source_matchers: [severity="error", code=~"CHUNKS_.*"]
+    target_matchers: [severity="warning", code=~"CHUNKS_.*"]
+    equal: [cluster]
+  - source_matchers: [severity="error", code=~"CAPACITY_.*"]
+    target_matchers: [severity="warning", code=~"CAPACITY_.*"]
     equal: [cluster]
   - source_matchers: [alertname="WmallNoLeader"]
     target_matchers: [alertname=~"WmallProcessDown|WmallLeaderChanges"]

@@ -28,6 +28,17 @@ groups:
         annotations:
           summary: Prometheus scrapes no process of the store.
           runbook: docs/alerts.md#wmallunwatched
+      # When all processes of a role are gone, no series is left that could say so.
+      - alert: WmallRoleGone
+        expr: >
+          count by (cluster, role) (last_over_time(wmall_build_info[1d]))
+          unless on (cluster, role) count by (cluster, role) (wmall_build_info)
+        for: 1m
+        labels:
+          severity: error
+        annotations:
+          summary: 'No {{ $labels.role }} of the cluster answers any more.'
+          runbook: docs/alerts.md#wmallrolegone
       - alert: WmallProcessFlapping
         expr: changes(process_start_time_seconds{job="wmall"}[1h]) > 3
         labels:
@@ -69,31 +80,41 @@ groups:
         annotations:
           summary: The metadata nodes have held more than five elections in a quarter of an hour.
           runbook: docs/alerts.md#wmallleaderchanges
-      # All findings of `wmall health`, by their codes.
+      # All findings of `wmall health`, by their codes. Another leader tells of the same ones, so its name is left out.
       - alert: WmallPromiseBroken
-        expr: wmall_health{severity="error"} == 1 unless on (cluster, code) wmall_health_muted == 1
+        expr: max by (cluster, code) (wmall_health{severity="error"}) == 1 unless on (cluster, code) wmall_health_muted == 1
         for: 1m
         labels:
           severity: error
         annotations:
           summary: '`wmall health` says {{ $labels.code }}.'
-          runbook: docs/health.md
+          runbook: 'docs/runbook.md#{{ $labels.code | toLower }}'
       - alert: WmallPromiseAtRisk
-        expr: wmall_health{severity="warning"} == 1 unless on (cluster, code) wmall_health_muted == 1
+        expr: max by (cluster, code) (wmall_health{severity="warning"}) == 1 unless on (cluster, code) wmall_health_muted == 1
         for: 10m
         labels:
           severity: warning
         annotations:
           summary: '`wmall health` says {{ $labels.code }}.'
-          runbook: docs/health.md
+          runbook: 'docs/runbook.md#{{ $labels.code | toLower }}'
       - alert: WmallRepairDoesNotConverge
-        expr: wmall_tickets > 0 and wmall_tickets >= wmall_tickets offset 1h
+        expr: >
+          max by (cluster) (wmall_tickets) > 0
+          and max by (cluster) (wmall_tickets) >= max by (cluster) (wmall_tickets offset 1h)
         for: 2h
         labels:
           severity: warning
         annotations:
           summary: '{{ $value }} pieces are missing, and for two hours they have not become fewer.'
           runbook: docs/alerts.md#wmallrepairdoesnotconverge
+      - alert: WmallNoBackup
+        expr: min by (cluster) (wmall_backup_age_seconds) == Inf
+        for: 1d
+        labels:
+          severity: warning
+        annotations:
+          summary: No metadata node writes backups of what is stored where.
+          runbook: docs/alerts.md#wmallnobackup
       - alert: WmallRot
         expr: increase(wmall_scrub_bad_pieces_total[1d]) > 0
         labels:
@@ -165,3 +186,11 @@ groups:
         annotations:
           summary: The chain has stopped until the store takes its blocks again.
           runbook: docs/alerts.md#wmallchainwaits
+      - alert: WmallValidatorDiverged
+        expr: wmall_chain_diverged == 1
+        for: 1m
+        labels:
+          severity: error
+        annotations:
+          summary: '{{ $labels.instance }} has another state than a quorum, and votes no more.'
+          runbook: docs/alerts.md#wmallvalidatordiverged

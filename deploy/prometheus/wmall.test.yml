@@ -296,3 +296,67 @@ tests:
       - expr: count(ALERTS{alertname="WmallDiskLags",alertstate="firing"}) or vector(0)
         eval_time: 100m
         exp_samples: [{ labels: '{}', value: 0 }]
+  - name: WmallRoleGone
+    interval: 1m
+    input_series:
+      - series: 'wmall_build_info{cluster="c",role="validator",instance="a"}'
+        values: 1x9 stale _x9 1x20
+      - series: 'wmall_build_info{cluster="c",role="validator",instance="b"}'
+        values: 1x5 stale _x40
+      - series: 'wmall_build_info{cluster="c",role="data-node",instance="d"}'
+        values: 1x60
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="WmallRoleGone",alertstate="firing"}) or vector(0)
+        eval_time: 8m
+        exp_samples: [{ labels: '{}', value: 0 }]
+      - expr: count(ALERTS{alertname="WmallRoleGone",alertstate="firing"}) or vector(0)
+        eval_time: 15m
+        exp_samples: [{ labels: '{}', value: 1 }]
+      - expr: count(ALERTS{alertname="WmallRoleGone",alertstate="firing"}) or vector(0)
+        eval_time: 30m
+        exp_samples: [{ labels: '{}', value: 0 }]
+  - name: WmallValidatorDiverged
+    interval: 1m
+    input_series:
+      - series: 'wmall_chain_diverged{cluster="c",instance="a"}'
+        values: 0x9 1x9 0x30
+      - series: 'wmall_chain_diverged{cluster="c",instance="b"}'
+        values: 0x60
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="WmallValidatorDiverged",alertstate="firing"}) or vector(0)
+        eval_time: 5m
+        exp_samples: [{ labels: '{}', value: 0 }]
+      - expr: count(ALERTS{alertname="WmallValidatorDiverged",alertstate="firing"}) or vector(0)
+        eval_time: 15m
+        exp_samples: [{ labels: '{}', value: 1 }]
+      - expr: count(ALERTS{alertname="WmallValidatorDiverged",alertstate="firing"}) or vector(0)
+        eval_time: 25m
+        exp_samples: [{ labels: '{}', value: 0 }]
+  # Beyond the greatest number there is infinity, which has no notation here.
+  - name: WmallNoBackup
+    interval: 5m
+    input_series:
+      - series: 'wmall_backup_age_seconds{cluster="c",instance="a"}'
+        values: 1e308+1e308x400 60x100
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="WmallNoBackup",alertstate="firing"}) or vector(0)
+        eval_time: 10h
+        exp_samples: [{ labels: '{}', value: 0 }]
+      - expr: count(ALERTS{alertname="WmallNoBackup",alertstate="firing"}) or vector(0)
+        eval_time: 30h
+        exp_samples: [{ labels: '{}', value: 1 }]
+      - expr: count(ALERTS{alertname="WmallNoBackup",alertstate="firing"}) or vector(0)
+        eval_time: 40h
+        exp_samples: [{ labels: '{}', value: 0 }]
+  # Another leader goes on with what the one before it told.
+  - name: a finding outlives its leader
+    interval: 1m
+    input_series:
+      - series: 'wmall_health{cluster="c",code="BACKUP_OLD",severity="warning",instance="a"}'
+        values: 1x7 stale
+      - series: 'wmall_health{cluster="c",code="BACKUP_OLD",severity="warning",instance="b"}'
+        values: _x7 1x30
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="WmallPromiseAtRisk",alertstate="firing"}) or vector(0)
+        eval_time: 12m
+        exp_samples: [{ labels: '{}', value: 1 }]

@@ -16,6 +16,7 @@ use bytes::Bytes;
 use openraft::Vote;
 use openraft::storage::RaftLogStorage;
 use tokio::io::AsyncReadExt;
+use tracing::Instrument;
 use wmall_proto::ids::ClusterId;
 use wmall_proto::rpc::{Response, SnapshotInfo};
 use wmall_proto::{ErrorCode, Incarnation, RpcError};
@@ -148,7 +149,8 @@ pub(crate) async fn run(
         watch.looked(newest.clone());
         if next <= Instant::now() {
             let begun = Instant::now();
-            last = read_back(&config.dir, &member, last, &snapshots, &watch).await;
+            let task = wmall_traces::task("backup verification", None, None);
+            last = read_back(&config.dir, &member, last, &snapshots, &watch).instrument(task).await;
             next = Instant::now() + begun.elapsed() * READ_BACK_REST;
         }
         let since_try = (tried.elapsed().as_millis() as u64, failed);

@@ -8,7 +8,7 @@ use wmall_proto::identity::LONGEST_LIFE_MS;
 use wmall_proto::{Address, MetadataAddress, NodeName, Release};
 use wmall_runtime::config::{self, ConfigError};
 use wmall_runtime::human::show_ms;
-use wmall_runtime::logging::LogConfig;
+use wmall_runtime::logging::{LogConfig, TracesConfig};
 use wmall_runtime::ops::OpsConfig;
 
 use crate::dashboard::DashboardConfig;
@@ -119,6 +119,9 @@ pub struct RawConfig {
     /// Logs.
     #[serde(default)]
     pub log: LogConfig,
+    /// Traces.
+    #[serde(default)]
+    pub traces: TracesConfig,
 }
 
 /// How repairs, drains and balancing go.
@@ -277,6 +280,7 @@ impl RawConfig {
             ops: None,
             dashboard: None,
             log: LogConfig::default(),
+            traces: TracesConfig::default(),
         }
     }
 

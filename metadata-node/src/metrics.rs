@@ -40,6 +40,7 @@ pub(crate) struct ClusterMetrics {
     muted: IntGaugeVec,
     members: IntGauge,
     backup: Gauge,
+    clocks: GaugeVec,
 }
 
 impl ClusterMetrics {
@@ -113,6 +114,11 @@ impl ClusterMetrics {
                 "wmall_backup_age_seconds",
                 "Age of the newest backup of any member; infinite without one.",
             )?,
+            clocks: metrics.named_ratios(
+                "wmall_clock_off_seconds",
+                "How far each node's clock is ahead of the median of all, or behind it.",
+                &["node"],
+            )?,
             metrics,
         })
     }
@@ -176,6 +182,10 @@ impl ClusterMetrics {
                     set(&self.disks.with_label_values(&labels), bytes);
                 }
             }
+        }
+        self.clocks.reset();
+        for clock in &status.clocks {
+            self.clocks.with_label_values(&[clock.name.as_str()]).set(clock.off_ms as f64 / 1e3);
         }
         self.margins.reset();
         for ((pool, margin), chunks) in margins {

@@ -11,8 +11,7 @@ use openraft::RaftMetrics;
 use openraft::storage::RaftLogStorage;
 use tokio::task::JoinHandle;
 use wmall_proto::ids::ClusterId;
-use wmall_proto::{MetadataAddress, Release, Role};
-use wmall_runtime::ballast::Ballast;
+use wmall_proto::{MetadataAddress, Role};
 use wmall_runtime::metrics::Metrics;
 use wmall_runtime::{FolderLock, Running, Shutdown, supervisor};
 use wmall_state::State;
@@ -22,6 +21,7 @@ use crate::born::Born;
 use crate::config::Config;
 use crate::init::others;
 use crate::join::Lifetimes;
+use crate::leader::challenge_outcomes;
 use crate::ops::ROLE;
 use crate::parts::{Parts, Storage};
 use crate::raft::position::to_raft;
@@ -73,8 +73,9 @@ async fn run_node(config: Config, shutdown: Shutdown) -> Result<(), RunError> {
     let pristine = log.is_pristine();
     let own = (cluster, endpoint.clone());
     let parts = Parts::start(&config, born, own, storage, (issuer, lifetimes)).await?;
-    let tasks = start_tasks(&parts, &endpoint, (renewal, join_port), ballast);
     let metrics = Metrics::of_process(ROLE)?;
+    let mut tasks = parts.tasks(ballast, challenge_outcomes(&metrics)?);
+    tasks.extend(start_tasks(&parts, &endpoint, (renewal, join_port)));
     wmall_runtime::files::show_limit(&metrics, open_files)?;
     let service = Arc::new(parts.service(&endpoint, metrics)?);
     service.telemetry.clone().serve(config.raw.ops.clone(), shutdown.clone()).await?;
@@ -108,16 +109,14 @@ async fn run_node(config: Config, shutdown: Shutdown) -> Result<(), RunError> {
     outcome
 }
 
-/// Starts the tasks of the parts, the renewal of the certificate, and the port for nodes that join.
+/// Starts the renewal of the certificate, and the port for nodes that join.
 fn start_tasks(
     parts: &Parts,
     endpoint: &Endpoint,
     (renewal, join_port): (Renewal, Option<Arc<JoinServer>>),
-    ballast: Ballast,
 ) -> Vec<JoinHandle<()>> {
-    let mut tasks = parts.tasks(ballast);
     let shown = join_port.clone();
-    tasks.push(tokio::spawn(feed_watchdog(parts.raft.clone())));
+    let mut tasks = vec![tokio::spawn(feed_watchdog(parts.raft.clone()))];
     tasks.push(tokio::spawn(renewal.run(endpoint.clone(), move |identity| {
         if let Some(Err(error)) = shown.as_ref().map(|port| port.renew(identity)) {
             tracing::error!(%error, "the join port can't show the new certificate");
@@ -195,10 +194,7 @@ async fn feed_watchdog(raft: Raft) {
 /// Refuses to run where the cluster is at a feature level that this release does not know: an earlier one was
 /// put back after the level had been raised. It can't read all that the others write now.
 fn check_level(config: &Config, state: &State) -> Result<(), RunError> {
-    match state.feature_level() {
-        0 => Ok(()),
-        level => Release::own().check(&config.raw.name, level).map_err(RunError::OtherRelease),
-    }
+    state.check_release(&config.raw.name).map_err(RunError::OtherRelease)
 }
 
 /// Returns when the view has failed, or Raft has stopped by itself.

@@ -2,18 +2,20 @@
 //! leader, of the cluster.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Instant;
 
-use prometheus::IntGauge;
+use prometheus::{Gauge, IntGauge};
 use wmall_proto::{ErrorCode, NodeName, RpcError};
 use wmall_runtime::clock;
 use wmall_runtime::metrics::{Metrics, MetricsError, ServerMetrics, set};
 use wmall_runtime::ops::{Ops, Readiness};
 use wmall_transport::Endpoint;
 
+use crate::backup::BackupWatch;
 use crate::leader::Proposer;
 use crate::metrics::ClusterMetrics;
-use crate::raft::is_leader;
+use crate::raft::leads_majority;
 use crate::status::StatusSource;
 
 /// The role, as `/version` and the metrics name it.
@@ -30,6 +32,8 @@ pub(crate) struct MetadataOps {
     server: ServerMetrics,
     proposer: Proposer,
     cluster: ClusterMetrics,
+    backups: Arc<BackupWatch>,
+    read_back: Gauge,
 }
 
 impl MetadataOps {
@@ -37,18 +41,24 @@ impl MetadataOps {
         status: StatusSource,
         endpoint: Endpoint,
         proposer: Proposer,
+        backups: Arc<BackupWatch>,
         metrics: &Metrics,
     ) -> Result<Self, MetricsError> {
         Ok(Self {
             status,
             endpoint,
-            leader: metrics.gauge("wmall_raft_leader", "1 on the metadata node that leads.")?,
+            leader: metrics.gauge("wmall_raft_leader", "1 on the metadata node that leads a majority.")?,
             term: metrics.gauge("wmall_raft_term", "The term of Raft: it grows with each election.")?,
             applied: metrics.gauge("wmall_raft_applied_index", "Last applied entry of the Raft log.")?,
             lag: metrics.gauge("wmall_raft_apply_lag", "Entries of the log that are not applied yet.")?,
             server: ServerMetrics::new(metrics)?,
             proposer,
             cluster: ClusterMetrics::new()?,
+            backups,
+            read_back: metrics.ratio(
+                "wmall_backup_read_back_seconds",
+                "Since a backup of the member was last read back and found good; infinite if none was.",
+            )?,
         })
     }
 }
@@ -59,17 +69,22 @@ impl Ops for MetadataOps {
     }
 
     fn readiness(&self) -> Readiness {
+        // Asked first: to read the metrics while they are held can hold up Raft for good.
+        let leads = leads_majority(&self.status.raft);
         let metrics = self.status.raft.metrics();
         let metrics = metrics.borrow();
         match (&metrics.running_state, metrics.current_leader) {
             (Err(fatal), _) => Readiness::NotReady(format!("Raft stopped: {fatal}")),
             (Ok(()), None) => Readiness::NotReady("no leader is known".into()),
+            (Ok(()), Some(leader)) if leader == metrics.id && !leads => {
+                Readiness::NotReady("no majority of the metadata nodes answers".into())
+            }
             (Ok(()), Some(_)) => Readiness::Ready,
         }
     }
 
     fn may_stop(&self, nodes: &str) -> Option<Result<(), String>> {
-        if !is_leader(&self.status.raft) {
+        if !leads_majority(&self.status.raft) {
             return None;
         }
         let malformed = |error| RpcError::new(ErrorCode::BadRequest, format!("{error}"));
@@ -80,7 +95,7 @@ impl Ops for MetadataOps {
     }
 
     fn refresh(&self) -> Option<&Metrics> {
-        let leads = is_leader(&self.status.raft);
+        let leads = leads_majority(&self.status.raft);
         self.leader.set(i64::from(leads));
         let (term, last, applied) = {
             let metrics = self.status.raft.metrics();
@@ -93,7 +108,9 @@ impl Ops for MetadataOps {
         set(&self.lag, last.saturating_sub(applied));
         let queues = self.endpoint.queues().into_iter().chain(self.proposer.queues());
         let certificate = self.endpoint.peer().remaining(clock::now_ms());
-        self.server.show(certificate, self.endpoint.buffer_bytes(), queues);
+        self.server.show(Some(certificate), self.endpoint.buffer_bytes(), queues);
+        let since = self.backups.since_good();
+        self.read_back.set(since.map_or(f64::INFINITY, |since| since.as_secs_f64()));
         if !leads {
             return None;
         }

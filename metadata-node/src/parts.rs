@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use openraft::SnapshotPolicy;
+use prometheus::IntCounterVec;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use wmall_placement::{Budget, Policy};
@@ -168,7 +169,7 @@ impl Parts {
     }
 
     /// Starts the tasks; they run until they are aborted.
-    pub(crate) fn tasks(&self, ballast: Ballast) -> Vec<JoinHandle<()>> {
+    pub(crate) fn tasks(&self, ballast: Ballast, challenges: IntCounterVec) -> Vec<JoinHandle<()>> {
         let Storage { log, snapshots, state } = self.storage.clone();
         let (raft, raw) = (&self.raft, &self.config.raw);
         let mut tasks = vec![
@@ -177,7 +178,7 @@ impl Parts {
             tokio::spawn(step_aside(raft.clone(), self.clock.clone(), self.peers.clone())),
             tokio::spawn(self.collector().run()),
             tokio::spawn(self.repairer.clone().run(self.proposer.clone())),
-            tokio::spawn(self.challenger().run()),
+            tokio::spawn(self.challenger(challenges).run()),
             tokio::spawn(self.reach().run()),
             tokio::spawn(refuse_revoked(state.clone(), self.map_versions.clone(), self.endpoint.clone())),
         ];
@@ -206,8 +207,9 @@ impl Parts {
         }
     }
 
-    fn challenger(&self) -> Challenger {
+    fn challenger(&self, outcomes: IntCounterVec) -> Challenger {
         Challenger {
+            outcomes,
             cluster: self.cluster,
             raft: self.raft.clone(),
             state: self.storage.state.clone(),
@@ -237,7 +239,8 @@ impl Parts {
     /// The service that answers calls.
     pub(crate) fn service(&self, endpoint: &Endpoint, metrics: Metrics) -> Result<Service, MetricsError> {
         let calls = metrics.calls(&CallKind::ALL.map(CallKind::as_str))?;
-        let ops = MetadataOps::new(self.status(), endpoint.clone(), self.proposer.clone(), &metrics)?;
+        let (proposer, backups) = (self.proposer.clone(), self.backups.clone());
+        let ops = MetadataOps::new(self.status(), endpoint.clone(), proposer, backups, &metrics)?;
         let config = &self.config;
         let join_address = config.join_address.clone().map(|join| JoinAddress {
             name: config.raw.name.clone(),

@@ -1,8 +1,8 @@
 // Looks at a dashboard as a reader does: look.cjs URL LINK PROGRAM ARGUMENT…
 //
-// URL is the dashboard, LINK signs in. Once the page is up, the program is run, which has data-1 end. Prints a
-// line for each thing that is not as it should be, and nothing if all is well. With WMALL_SCREENSHOT the page is
-// saved there.
+// URL is the dashboard, LINK signs in. Once the page is up, the program is run, which has data-1 end, and then with
+// metadata-1 in its place, which serves the dashboard. Prints a line for each thing that is not as it should be, and
+// nothing if all is well. With WMALL_SCREENSHOT the page is saved there.
 "use strict";
 const { execFileSync } = require("node:child_process");
 const { chromium } = require("playwright-core");
@@ -10,8 +10,43 @@ const { source: axe } = require("axe-core");
 
 const [url, link, program, ...rest] = process.argv.slice(2);
 const LIMIT = 60_000;
+// From the end of a node until the page says so, where a second of silence makes one suspect.
+const SHOWN_WITHIN = 3_000;
 const wrong = [];
 const expect = (holds, what) => { if (!holds) wrong.push(what); };
+
+// Judges a page in both colour schemes, and on a telephone.
+async function judge(page, name) {
+  await page.evaluate(axe);
+  for (const colorScheme of ["light", "dark"]) {
+    await page.emulateMedia({ colorScheme });
+    const { violations } = await page.evaluate(() => axe.run());
+    violations.forEach(({ id, nodes }) => wrong.push(`${name}, axe, ${colorScheme}: ${id}: ${nodes[0].html}`));
+  }
+  await page.setViewportSize({ width: 360, height: 800 });
+  const width = await page.evaluate(() => document.documentElement.scrollWidth);
+  expect(width <= 360, `${name} is ${width} pixels wide on a telephone`);
+  await page.setViewportSize({ width: 1100, height: 900 });
+  await page.emulateMedia({ colorScheme: "light" });
+}
+
+// One page of each kind that links lead to: a node, the buckets, a bucket, a file.
+async function visit(context, first, look) {
+  const page = await context.newPage();
+  const [seen, open] = [new Set(), [first]];
+  while (open.length > 0) {
+    const address = open.shift();
+    const parts = new URL(address).pathname.split("/");
+    const kind = `${parts[1]} ${parts.length}`;
+    if (seen.has(kind)) continue;
+    seen.add(kind);
+    expect((await page.goto(address)).ok(), `${address} does not load`);
+    await look(page, address);
+    open.push(...await page.$$eval("main a[href], nav a[href]", (links) => links.map((link) => link.href)));
+  }
+  expect(seen.size >= 5, `links lead to no more than ${[...seen]}`);
+  await page.close();
+}
 
 async function main() {
   const browser = await chromium.launch({ executablePath: "/usr/bin/chromium", args: ["--no-sandbox"] });
@@ -19,7 +54,11 @@ async function main() {
   const page = await context.newPage();
   page.setDefaultTimeout(LIMIT);
   expect((await page.goto(url)).status() === 401, "the page is shown to a stranger");
-  page.on("console", (message) => { if (message.type() === "error") wrong.push(`console: ${message.text()}`); });
+  let isServed = true;
+  const listen = (message) => {
+    if (isServed && message.type() === "error") wrong.push(`console: ${message.text()}`);
+  };
+  page.on("console", listen);
   page.on("pageerror", (error) => wrong.push(`script: ${error}`));
   page.on("request", (request) => {
     expect(new URL(request.url()).origin === new URL(url).origin || request.url().startsWith("data:"),
@@ -28,19 +67,14 @@ async function main() {
   expect((await page.goto(link)).ok(), "the link does not sign in");
   expect((await (await browser.newContext()).request.get(link)).status() === 401, "the link works twice");
 
-  await page.evaluate(axe);
-  for (const colorScheme of ["light", "dark"]) {
-    await page.emulateMedia({ colorScheme });
-    const { violations } = await page.evaluate(() => axe.run());
-    violations.forEach(({ id, nodes }) => wrong.push(`axe, ${colorScheme}: ${id}: ${nodes[0].html}`));
-  }
-  await page.setViewportSize({ width: 360, height: 800 });
-  const width = await page.evaluate(() => document.documentElement.scrollWidth);
-  expect(width <= 360, `the page is ${width} pixels wide on a telephone`);
-  await page.setViewportSize({ width: 1100, height: 900 });
-  await page.emulateMedia({ colorScheme: "light" });
+  await visit(context, url, judge);
 
   const cookies = await context.cookies();
+  // The judge's own script needs a page without a policy. Here it is in force, and says what breaks it.
+  const strict = await browser.newContext();
+  await strict.addCookies(cookies);
+  strict.on("console", listen);
+  await visit(strict, url, async () => {});
   expect(cookies.every((cookie) => cookie.httpOnly && cookie.sameSite === "Lax"), "a script may read the cookie");
   const plain = await browser.newContext({ javaScriptEnabled: false });
   await plain.addCookies(cookies);
@@ -49,11 +83,17 @@ async function main() {
   expect((await still.textContent("#nodes")).includes("data-1"), "without a script nodes are missing");
 
   // Without a reload: the news come by themselves.
-  execFileSync(program, rest);
+  const end = (node) => execFileSync(program, rest.map((word) => (word === "data-1" ? node : word)));
+  end("data-1");
   const ended = Date.now();
   await page.waitForFunction(() => /data-1\s*\S*\s*suspect/.test(document.querySelector("#nodes").textContent));
-  console.error(`the end of data-1 is shown after ${Date.now() - ended} ms`);
+  const shown = Date.now() - ended;
+  expect(shown <= SHOWN_WITHIN, `the end of data-1 is shown after ${shown} ms`);
+  console.error(`the end of data-1 is shown after ${shown} ms`);
   if (process.env.WMALL_SCREENSHOT) await page.screenshot({ path: process.env.WMALL_SCREENSHOT });
+  isServed = false;
+  end("metadata-1");
+  await page.waitForFunction(() => /No answer since/.test(document.querySelector("#silence:not([hidden])")?.textContent));
   await browser.close();
 }
 

@@ -16,6 +16,7 @@ pub mod imports;
 pub mod netns;
 pub mod power;
 pub mod processes;
+pub mod prometheus;
 pub mod reader;
 pub mod schemas;
 pub mod segments;

@@ -2,7 +2,6 @@
 //! was off, a leader at an address that no client's file has.
 
 use std::collections::BTreeMap;
-use std::net::UdpSocket;
 use std::path::PathBuf;
 use std::process::{Child, Command, Output, Stdio};
 use std::time::{Duration, Instant};
@@ -17,10 +16,6 @@ const DATA: [&str; 3] = ["data-1", "data-2", "data-3"];
 /// Runs a program that finds this file in the place of `/etc/hosts`.
 const WITH_HOSTS: &str = "mount --bind \"$0\" /etc/hosts && exec \"$@\"";
 
-fn free_port() -> u16 {
-    UdpSocket::bind("[::]:0").unwrap().local_addr().unwrap().port()
-}
-
 /// A cluster of which every file names hosts, and no file an IP address but those that are bound.
 struct Named {
     folder: TempDir,
@@ -30,7 +25,9 @@ struct Named {
 
 impl Named {
     fn up() -> Self {
-        let place = |(i, &name): (usize, &&'static str)| (name, (ip(i + 1), free_port(), None));
+        let place = |(i, &name): (usize, &&'static str)| {
+            (name, (ip(i + 1), wmall_runtime::ports::free().unwrap().port(), None))
+        };
         let nodes = MEMBERS.iter().chain(&DATA).enumerate().map(place).collect();
         let mut this = Self { folder: tempfile::tempdir().unwrap(), nodes };
         let address = |name: &str| format!("{name}={name}.wmall.test:{}", this.nodes[name].1);
@@ -260,7 +257,7 @@ fn a_network_that_was_renumbered_while_it_was_off_comes_up_by_its_files() {
     let all: Vec<&str> = MEMBERS.into_iter().chain(DATA).collect();
     let before: Vec<String> = all.iter().map(|node| cluster.address(node)).collect();
     let mut after = vec![before[1].clone(), before[2].clone(), before[0].clone()];
-    after.extend(DATA.iter().map(|_| format!("127.0.0.1:{}", free_port())));
+    after.extend(DATA.iter().map(|_| wmall_runtime::ports::free().unwrap().to_string()));
     all.iter().for_each(|node| cluster.devnet("stop", node, &[]));
     let renumber = |text: String| {
         let marked =

@@ -3,7 +3,7 @@
 //! chain goes on.
 
 use std::path::Path;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use serde_json::Value;
 use wmall_archive::{ArchiveName, FinalBlock, Kind, SegmentProof, SegmentReader, turn_delay_ms};
@@ -24,6 +24,8 @@ const LONG: Duration = Duration::from_secs(120);
 const SEGMENT: u64 = 30;
 /// Blocks from one snapshot of the state to the next.
 const SNAPSHOT: u64 = 60;
+/// How long the store is away.
+const OUTAGE: Duration = Duration::from_secs(65);
 /// Random transactions that are proven offline.
 const PROOFS: usize = 100;
 
@@ -69,6 +71,14 @@ fn next_writer(cluster: &Cluster) -> String {
     let first = Sequence(now["persisted_height"].as_u64().unwrap() + 1);
     let is_next = |v: &&Value| turn_delay_ms(first, v["seat"].as_u64().unwrap() as u16, 4, interval) == 0;
     now["validators"].as_array().unwrap().iter().find(is_next).unwrap()["name"].as_str().unwrap().into()
+}
+
+/// The validator that proposes blocks, and its view.
+fn primary(cluster: &Cluster) -> (String, u64) {
+    let now = status(cluster);
+    let view = now["view"].as_u64().unwrap();
+    let is_it = |v: &&Value| v["seat"].as_u64() == Some(view % 4);
+    (now["validators"].as_array().unwrap().iter().find(is_it).unwrap()["name"].as_str().unwrap().into(), view)
 }
 
 /// Waits until a validator has so many blocks.
@@ -131,7 +141,12 @@ fn every_block_is_in_the_store_once_and_proves_itself() {
     down.iter().for_each(|node| cluster.devnet("start", node, &[]));
     wait_until("another one has brought it in", LONG, || height(&cluster, "persisted_height") >= full);
     cluster.devnet("start", &writer, &[]);
+    // Segments are the same whoever was the primary.
+    let (primary, view) = primary(&cluster);
+    cluster.devnet("kill", &primary, &[]);
     let (transaction, at) = grow_to(&cluster, 4 * SEGMENT + 5);
+    assert!(self::primary(&cluster).1 > view);
+    cluster.devnet("start", &primary, &[]);
     wait_until("all is archived", LONG, || height(&cluster, "persisted_height") >= at);
     // A validator counts a file as archived only if it has made the same bytes itself.
     for validator in 1..=4 {
@@ -184,17 +199,30 @@ fn every_block_is_in_the_store_once_and_proves_itself() {
     let newest_snapshot = newest().unwrap();
     let beyond = newest_snapshot.last.0 + SNAPSHOT;
     forge(short.as_str(), Kind::Snapshot, beyond, beyond);
+    // One of its files is gone for good: another validator has it.
+    let history = files(&cluster, short.as_str(), Kind::History).pop().unwrap();
+    assert_eq!(history.last, newest_snapshot.last);
+    cluster.run(&["rm", "--purge", &format!("{short}/{history}")]);
+    // One that is no proof, and too long for one, is found before the checkpoint's proof.
+    let proofs = files(&cluster, long.as_str(), Kind::Checkpoint);
+    let proof = proofs.iter().find(|proof| proof.last == newest_snapshot.last).unwrap();
+    (0..).any(|seed| {
+        let path = cluster.write("no-proof", &wmall_tests::bytes(seed, 2 << 20));
+        let before = ArchiveName { file: cluster.put(&path, &[]).parse().unwrap(), ..*proof };
+        let is_before = before.to_string() < proof.to_string();
+        if is_before {
+            cluster.put(&path, &[&format!("{long}/{before}")]);
+        }
+        is_before
+    });
     cluster.devnet("kill", "validator-3", &[]);
     let program = env!("CARGO_BIN_EXE_byzantine_node");
     let liar_name = asked_first(&cluster, &newest_snapshot.file.to_string());
     let liar = ByzantineNode::instead_of(&cluster, &liar_name, program, &["wrong-bytes"]);
     cluster.devnet("start", "validator-3", &["--wipe"]);
-    // Wherever it is killed on its way, it goes on.
-    for _ in 0..5 {
-        cluster.devnet("kill", "validator-3", &[]);
-        cluster.devnet("start", "validator-3", &[]);
-    }
+    kill_at_each_step(&cluster, "validator-3", at);
     wait_for(&cluster, "validator-3", |v| v["height"].as_u64() >= Some(at));
+    assert!(said(&cluster, "validator-3", "another validator had it") > 0);
     let built = ["the state came from the archive", "it is built anew from a snapshot"];
     assert!(built.iter().any(|what| said(&cluster, "validator-3", what) > 0));
     assert!(said(&cluster, "validator-3", "wrong bytes; asking another node") > 0);
@@ -261,6 +289,33 @@ fn every_block_is_in_the_store_once_and_proves_itself() {
     wait_for(&cluster, "validator-4", |v| v["final_height"].as_u64() >= Some(archived));
 }
 
+/// Kills a validator that comes back by the archive, each time that it has got one step further, and starts
+/// it again. It may have got to the last block on the way.
+fn kill_at_each_step(cluster: &Cluster, validator: &str, at: u64) {
+    let data = cluster.folder().join("nodes").join(validator).join("data");
+    let has = |folder: &str, fits: fn(&str) -> bool| {
+        let entries = std::fs::read_dir(data.join(folder)).into_iter().flatten().flatten();
+        entries.map(|entry| entry.file_name()).any(|name| fits(name.to_str().unwrap()))
+    };
+    let steps: [(&str, &dyn Fn() -> bool); 5] = [
+        ("a file of a snapshot is here", &|| has("snapshots", |name| !name.contains('.'))),
+        ("all its files are here", &|| has("snapshots", |name| name.ends_with(".index"))),
+        ("its state is built", &|| said(cluster, validator, "the state came from") > 0),
+        ("a segment is here", &|| has("archive", |name| name.ends_with(".fetched"))),
+        ("its blocks are executed", &|| said(cluster, validator, "blocks came from the archive") > 0),
+    ];
+    let is_back = || {
+        let all = status(cluster)["validators"].clone();
+        all.as_array()
+            .is_some_and(|all| all.iter().any(|v| v["name"] == validator && v["height"].as_u64() >= Some(at)))
+    };
+    for (step, is_reached) in steps {
+        wait_until(step, LONG, || is_reached() || is_back());
+        cluster.devnet("kill", validator, &[]);
+        cluster.devnet("start", validator, &[]);
+    }
+}
+
 /// The node that readers ask first for the first chunk of a file.
 fn asked_first(cluster: &Cluster, file: &str) -> String {
     let chunk = cluster.json(&["file", "show", file])["chunks"][0].as_str().unwrap().to_string();
@@ -295,6 +350,7 @@ fn a_chain_waits_for_its_archive_and_goes_on_by_itself() {
     grow_to(&cluster, 5);
     wait_until("something is archived", LONG, || height(&cluster, "persisted_height") > 0);
     let view = height(&cluster, "view");
+    let since = Instant::now();
     for node in ["metadata-1", "metadata-2", "metadata-3"] {
         cluster.devnet("kill", node, &[]);
     }
@@ -321,6 +377,8 @@ fn a_chain_waits_for_its_archive_and_goes_on_by_itself() {
     cluster.devnet("start", wiped, &["--wipe"]);
     wait_for(&cluster, wiped, |v| v["height"] == stands_at);
     assert_eq!(said(&cluster, wiped, "the state came from another validator"), 1);
+    // Longer than any call to it waits, and than it is left alone after a failure.
+    wait_until("the store has been away for long", LONG, || since.elapsed() > OUTAGE);
     for node in ["metadata-1", "metadata-2", "metadata-3"] {
         cluster.devnet("start", node, &[]);
     }

@@ -220,10 +220,6 @@ fn a_validator_that_is_wiped_doubled_or_put_back_never_votes_twice() {
     assert_one_chain(&cluster, &acknowledged);
 }
 
-fn free_port() -> u16 {
-    std::net::UdpSocket::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port()
-}
-
 /// Clocks that are set while validators run are followed slowly, and one that is wrong from the start has its
 /// proposals refused and holds up nobody.
 #[test]
@@ -258,7 +254,7 @@ fn let_in(cluster: &Cluster, home: &Path, validator: &mut toml::Table) -> String
     std::fs::write(home.join("rpc.key"), certified.signing_key.serialize_pem()).unwrap();
     let token = cluster.run(&["chain", "token", &home.join("tokens").display().to_string(), "shop"]);
     std::fs::write(home.join("token"), token).unwrap();
-    let port = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
+    let port = wmall_runtime::ports::free().unwrap().port();
     let rpc = format!(
         "listen = '127.0.0.1:{port}'\n[access]\ncertificate = 'rpc.pem'\nkey = 'rpc.key'\ntokens = 'tokens'"
     );
@@ -332,7 +328,8 @@ fn the_council_replaces_a_machine_under_load() {
     std::fs::create_dir(&home).unwrap();
     let like = cluster.folder().join("nodes/validator-1/validator.toml");
     let first: std::net::SocketAddr = cluster.address("validator-1").parse().unwrap();
-    let address = std::net::SocketAddr::new(first.ip(), free_port()).to_string();
+    let address =
+        std::net::SocketAddr::new(first.ip(), wmall_runtime::ports::free().unwrap().port()).to_string();
     let mut remote = String::new();
     let _fifth = Beside::like(&like, &home.join("validator.toml"), |raw| {
         raw.insert("name".into(), "validator-5".into());
@@ -349,6 +346,10 @@ fn the_council_replaces_a_machine_under_load() {
         last = String::from_utf8_lossy(&sent.stderr).into_owned();
         sent.status.success()
     });
+    // A user's token does not show the process, and a bundle says what it lacks.
+    let bundle = cluster.path("bundle.tar");
+    let told = wmall_tests::wmall(&["--config", &remote, "support", "bundle", &bundle]);
+    assert!(String::from_utf8_lossy(&told.stderr).contains("an operator's token is needed"), "{told:?}");
     std::fs::write(home.join("tokens"), "").unwrap();
     wmall_tests::wmall_fails(&record).expect(77, "denied");
 
@@ -360,7 +361,7 @@ fn the_council_replaces_a_machine_under_load() {
         assert_eq!((&signed["needed"], signed["signed_by"].as_array().unwrap().len()), (&Value::from(1), 1));
         assert_eq!(cluster.json(&["--timeout", "120s", "chain", "submit", &file])["code"], 0);
     };
-    decide(&["parameters", "--set", "max_batches=8"]);
+    decide(&["parameters", "--set", "max_batches=8", "--set", "max_batch_bytes=4194304"]);
     let (ready, key) = (cluster.path("ready"), home.join("validator.key").display().to_string());
     cluster.run(&["chain", "ready", "--key", &key, "--address", &address, "--out", &ready]);
     let leaving = cluster.json(&["chain", "status"])["validators"][0]["key"].as_str().unwrap().to_string();
@@ -385,6 +386,9 @@ fn the_council_replaces_a_machine_under_load() {
     let body = Record { topic: "relayed".into(), data: Vec::new() }.body();
     assert_eq!(runtime.block_on(by_the_old_one.act(&key, body)).unwrap().receipt.code, 0);
     cluster.devnet("start", VALIDATORS[1], &[]);
+    // Batches may be longer now, and the others take them.
+    let file = cluster.write("long", &wmall_tests::bytes(3, 3_000_000));
+    cluster.run(&["chain", "ingest", "--key", &council, &file]);
     let (_, acknowledged) = load.end();
     assert_one_chain(&cluster, &acknowledged);
 }

@@ -24,6 +24,7 @@ fn commands_are_whole() {
     a_get_that_is_ended_leaves_nothing(&cluster);
     what_is_no_plain_file_stays_what_it_is(&cluster);
     nobody_reads_any_more(&cluster);
+    a_client_may_rest(&cluster);
     listings_reach_their_end(&cluster);
     a_bucket_that_holds_objects_keeps_its_trash(&cluster);
     who_is_revoked_is_found_by_the_name(&cluster);
@@ -166,6 +167,19 @@ fn make_trash(cluster: &Cluster, rounds: usize) {
         while let Some(joined) = tasks.join_next().await {
             joined.unwrap();
         }
+        store.close().await;
+    });
+}
+
+/// A program may ask its first question long after it has connected, and has all of its timeout then.
+fn a_client_may_rest(cluster: &Cluster) {
+    let runtime = tokio::runtime::Runtime::new().unwrap();
+    runtime.block_on(async {
+        let mut config = ClientConfig::load(std::path::Path::new(&cluster.config())).unwrap();
+        config.timeout_ms = 1_500;
+        let store = Client::connect(&config).await.unwrap();
+        tokio::time::sleep(std::time::Duration::from_millis(2 * config.timeout_ms)).await;
+        store.status().await.unwrap();
         store.close().await;
     });
 }

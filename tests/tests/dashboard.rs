@@ -131,7 +131,8 @@ fn a_browser_shows_a_death_by_itself_and_has_nothing_to_object_to() {
     cluster.reconfigure("metadata-1", |config| {
         config.insert("suspect_after".into(), "1s".into());
     });
-    cluster.put(&cluster.write("file", &bytes(1, 3_000_000)), &["--chunk-size", "64K"]);
+    cluster.run(&["bucket", "create", "blocks"]);
+    cluster.put(&cluster.write("file", &bytes(1, 3_000_000)), &["blocks/1.blk", "--chunk-size", "64K"]);
     let link = links(&cluster).remove(0);
     let url = link.split_once("/login").unwrap().0;
     let folder = Path::new(env!("CARGO_MANIFEST_DIR"));

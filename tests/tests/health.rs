@@ -47,7 +47,7 @@ fn change(cluster: &Cluster, node: &str, how: impl FnOnce(&mut toml::Table)) {
 
 /// An address that nobody listens at.
 fn nobody() -> String {
-    std::net::UdpSocket::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string()
+    wmall_runtime::ports::free().unwrap().to_string()
 }
 
 fn is_healthy(cluster: &Cluster) -> bool {

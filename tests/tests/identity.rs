@@ -27,10 +27,6 @@ impl Drop for Node {
     }
 }
 
-fn free_port() -> String {
-    std::net::UdpSocket::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string()
-}
-
 fn token(cluster: &Cluster, options: &[&str]) -> String {
     let stdout = cluster.run(&[&["node", "token", "create"], options].concat());
     stdout.lines().last().expect("a token").to_string()
@@ -46,7 +42,7 @@ fn refused(config: &str, args: &[&str]) {
 
 fn join_data_node(cluster: &Cluster, token: &str, name: &str) -> Result<String, String> {
     let dir = cluster.path(name);
-    let port = free_port();
+    let port = wmall_runtime::ports::free().unwrap().to_string();
     let args = ["data-node", "init", "--join", token, "--dir", &dir, "--name", name, "--listen", &port];
     let output = wmall(&[&args[..], &["--zone", "zone-9", "--disk-bytes", "1G"]].concat());
     match output.status.success() {
@@ -99,7 +95,7 @@ fn a_token_lets_one_node_in_once() {
     assert_eq!(damaged.exit, 2, "{}", damaged.stderr);
     // A metadata node joins too, and gets what certificates are issued with.
     let meta = token(&cluster, &["--role", "metadata"]);
-    let (dir, listen) = (cluster.path("metadata-4"), free_port());
+    let (dir, listen) = (cluster.path("metadata-4"), wmall_runtime::ports::free().unwrap().to_string());
     let args = ["metadata-node", "init", "--join", &meta, "--dir", &dir, "--name", "metadata-4"];
     let joined = wmall(&[&args[..], &["--listen", &listen, "--id", "4"]].concat());
     assert!(joined.status.success(), "{}", String::from_utf8_lossy(&joined.stderr));
@@ -193,7 +189,7 @@ fn a_revoked_data_node_is_shut_out_everywhere() {
     cluster.devnet("stop", "data-2", &[]);
     let back = token(&cluster, &["--role", "data", "--name", "data-2"]);
     let (dir, node) = (cluster.path("fresh"), cluster.folder().join("nodes/data-2"));
-    let port = free_port();
+    let port = wmall_runtime::ports::free().unwrap().to_string();
     let args = ["data-node", "init", "--join", &back, "--dir", &dir, "--listen", &port, "--zone", "z"];
     assert!(wmall(&args).status.success());
     for file in ["ca.pem", "cert.pem", "key.pem"] {

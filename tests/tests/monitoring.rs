@@ -4,133 +4,45 @@
 use std::collections::BTreeSet;
 use std::io::Write;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::time::Duration;
 
+use rustix::process::Signal;
 use serde_json::Value;
+use wmall_tests::byzantine::ByzantineNode;
 use wmall_tests::collector::{Collector, Span};
 use wmall_tests::faketime::{Clocks, RIGHT, is_there};
+use wmall_tests::prometheus::{Prometheus, rules};
 use wmall_tests::reader::Reader;
-use wmall_tests::{Cluster, http_get, wait_until};
+use wmall_tests::{Cluster, http_get, status, wait_until};
 
 const LONG: Duration = Duration::from_secs(90);
 
-fn rules() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../deploy/prometheus")
-}
+/// Metrics that every process has, whatever its role.
+const EVERYWHERE: [&str; 11] = [
+    "wmall_build_info",
+    "wmall_known_feature_level",
+    "wmall_certificate_seconds",
+    "wmall_calls_total",
+    "wmall_call_seconds_count",
+    "wmall_queue",
+    "wmall_queue_bound",
+    "wmall_udp_buffer_bytes",
+    "wmall_disk_seconds_count",
+    "process_start_time_seconds",
+    "process_resident_memory_bytes",
+];
 
-/// A program of Debian's packages.
-fn tool(name: &str) -> Command {
-    Command::new(name)
-}
-
-/// A Prometheus that watches a cluster, and an Alertmanager that hears of it, until the end of the test.
-struct Prometheus {
-    processes: [Child; 2],
-    address: String,
-    alerts: String,
-}
-
-impl Drop for Prometheus {
-    fn drop(&mut self) {
-        for process in &mut self.processes {
-            let _ = process.kill();
-            let _ = process.wait();
-        }
-    }
-}
-
-impl Prometheus {
-    /// Alerts fire at once: how long each waits is tested with made-up series.
-    fn run(cluster: &Cluster) -> Self {
-        let folder = cluster.folder().join("scraped");
-        std::fs::create_dir(&folder).unwrap();
-        let text = std::fs::read_to_string(rules().join("wmall.rules.yml")).unwrap();
-        let at_once = text.lines().filter(|line| !line.trim_start().starts_with("for:"));
-        std::fs::write(folder.join("rules.yml"), at_once.collect::<Vec<_>>().join("\n")).unwrap();
-        let targets: Vec<String> = cluster.nodes().iter().map(|node| cluster.ops(node)).collect();
-        let alerts = format!("127.0.0.1:{}", free_port());
-        let config = format!(
-            "global: {{ scrape_interval: 1s, evaluation_interval: 1s }}\n\
-             rule_files: [rules.yml]\n\
-             alerting: {{ alertmanagers: [{{ static_configs: [{{ targets: ['{alerts}'] }}] }}] }}\n\
-             scrape_configs:\n\
-             - job_name: wmall\n  static_configs:\n  - labels: {{ cluster: test }}\n    targets: {targets:?}\n"
-        );
-        let path = folder.join("prometheus.yml");
-        std::fs::write(&path, config).unwrap();
-        let address = format!("127.0.0.1:{}", free_port());
-        let process = tool("prometheus")
-            .arg(format!("--config.file={}", path.display()))
-            .arg(format!("--storage.tsdb.path={}", folder.join("data").display()))
-            .arg(format!("--web.listen-address={address}"))
-            .stderr(Stdio::null())
-            .spawn()
-            .expect("no prometheus; `make test-tools` installs it");
-        let manager = tool("prometheus-alertmanager")
-            .arg(format!("--config.file={}", rules().join("alertmanager.yml").display()))
-            .arg(format!("--storage.path={}", folder.join("alerts").display()))
-            .arg(format!("--web.listen-address={alerts}"))
-            .arg("--cluster.listen-address=")
-            .stderr(Stdio::null())
-            .spawn()
-            .expect("no prometheus-alertmanager; `make test-tools` installs it");
-        let prometheus = Self { processes: [process, manager], address, alerts };
-        wait_until("Prometheus scrapes all", LONG, || {
-            prometheus.value("sum(up)") == Some(cluster.nodes().len() as f64)
-        });
-        prometheus
-    }
-
-    fn get(&self, path: &str) -> Value {
-        let body = http_get(&self.address, path).unwrap_or_default();
-        serde_json::from_str::<Value>(&body).unwrap_or_default()["data"].clone()
-    }
-
-    /// The only value of an expression; none if it has no series.
-    fn value(&self, expression: &str) -> Option<f64> {
-        let encoded: String = expression.bytes().map(|byte| format!("%{byte:02x}")).collect();
-        let found = self.get(&format!("/api/v1/query?query={encoded}"))["result"].clone();
-        let found = found.as_array().cloned().unwrap_or_default();
-        assert!(found.len() < 2, "{expression} has {} series", found.len());
-        found.first()?["value"][1].as_str()?.parse().ok()
-    }
-
-    /// The alerts that fire, and the codes of those that go by the findings of health.
-    fn firing(&self) -> BTreeSet<String> {
-        let alerts = self.get("/api/v1/alerts")["alerts"].clone();
-        names_of(alerts.as_array().into_iter().flatten().filter(|alert| alert["state"] == "firing"))
-    }
-
-    /// The alerts that the Alertmanager would tell people, by name or code.
-    fn told(&self) -> BTreeSet<String> {
-        let path = "/api/v2/alerts?active=true&inhibited=false&silenced=false";
-        let body = http_get(&self.alerts, path).unwrap_or_default();
-        let alerts: Value = serde_json::from_str(&body).unwrap_or_default();
-        names_of(alerts.as_array().into_iter().flatten())
-    }
-
-    /// Waits until people are told of this, or of nothing such any more.
-    fn wait_told(&self, name: &str, is_told: bool) {
-        wait_until(&format!("{name} is told: {is_told}"), LONG, || self.told().contains(name) == is_told);
-    }
-}
-
-fn names_of<'a>(alerts: impl Iterator<Item = &'a Value>) -> BTreeSet<String> {
-    let names = alerts.flat_map(|alert| {
-        let labels = &alert["labels"];
-        [&labels["alertname"], &labels["code"]].map(|name| name.as_str().unwrap_or_default().to_string())
-    });
-    names.filter(|name| !name.is_empty()).collect()
-}
-
-/// Holds the metrics of all processes against the rules of names and units, and against the size that a
-/// scrape should have.
+/// Holds the metrics of all processes against the rules of names and units, against those that each has, and
+/// against the size that a scrape should have.
 fn check_metrics(cluster: &Cluster) {
     for node in cluster.nodes() {
         let text = http_get(&cluster.ops(&node), "/metrics").unwrap();
         assert!(text.len() < 1 << 20, "{node} has {} bytes of metrics", text.len());
-        let mut check = tool("promtool")
+        let names: BTreeSet<&str> = text.lines().filter_map(|line| line.split(['{', ' ']).next()).collect();
+        let missing: Vec<&&str> = EVERYWHERE.iter().filter(|name| !names.contains(*name)).collect();
+        assert!(missing.is_empty(), "{node} has no {missing:?}");
+        let mut check = Command::new("promtool")
             .args(["check", "metrics"])
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
@@ -153,7 +65,9 @@ fn faults_are_told_until_they_are_over(cluster: &Cluster, prometheus: &Prometheu
         backup.insert("dir".into(), backups.display().to_string().into());
         backup.insert("every".into(), "1h".into());
     });
-    let written = || files_below(&backups).into_iter().find(|path| path.extension().is_some());
+    // While it is written it has another name.
+    let written =
+        || files_below(&backups).into_iter().find(|path| path.extension().is_some_and(|e| e == "snap"));
     wait_until("a backup is written", LONG, || backups.exists() && written().is_some());
     let path = written().unwrap();
     let mut content = std::fs::read(&path).unwrap();
@@ -179,8 +93,30 @@ fn faults_are_told_until_they_are_over(cluster: &Cluster, prometheus: &Prometheu
     prometheus.wait_told("WmallChainAtRisk", false);
 }
 
-fn free_port() -> u16 {
-    std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port()
+/// A disk takes seconds for each write, and a node falls silent again and again.
+fn slow_disks_and_flapping_nodes_are_told(cluster: &Cluster, prometheus: &Prometheus) {
+    let program = env!("CARGO_BIN_EXE_byzantine_node");
+    let slow = ByzantineNode::instead_of(cluster, "data-3", program, &["slow"]);
+    let mut seed = 100;
+    wait_until("DISK_SLOW is told", LONG, || {
+        seed += 1;
+        cluster.put(&cluster.write("more", &wmall_tests::bytes(seed, 100_000)), &[]);
+        prometheus.told().contains("DISK_SLOW")
+    });
+    drop(slow);
+    cluster.devnet("start", "data-3", &[]);
+    let wait_for = |state: &str| {
+        cluster
+            .wait_status("the node is known to be so", LONG, |s| status::node(s, "data-2")["state"] == state);
+    };
+    for _ in 0..5 {
+        cluster.signal("data-2", Signal::STOP);
+        wait_for("suspect");
+        cluster.signal("data-2", Signal::CONT);
+        wait_for("up");
+    }
+    prometheus.wait_told("NODE_FLAPPING", true);
+    prometheus.wait_told("DISK_SLOW", false);
 }
 
 /// Names in the rules that look like metrics of ours.
@@ -225,7 +161,7 @@ fn rules_fire_and_clear_and_are_explained() {
         ("promtool", &["check", "config", "prometheus.yml"]),
         ("amtool", &["check-config", "alertmanager.yml"]),
     ] {
-        let output = tool(program).args(arguments).current_dir(rules()).output();
+        let output = Command::new(program).args(arguments).current_dir(rules()).output();
         let output = output.unwrap_or_else(|_| panic!("no {program}; `make test-tools` installs it"));
         let (stdout, stderr) =
             (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
@@ -252,8 +188,11 @@ fn systemd_takes_the_units_and_hears_of_a_node() {
         let path = folder.path().join(format!("wmall-{role}@test.service"));
         std::fs::write(&path, text.replace("/usr/bin/wmall", &program)).unwrap();
         for arguments in [&["verify", "--man=no"][..], &["security", "--offline=true", "--threshold=25"]] {
-            let output =
-                tool("systemd-analyze").args(arguments).arg(&path).output().expect("no systemd-analyze");
+            let output = Command::new("systemd-analyze")
+                .args(arguments)
+                .arg(&path)
+                .output()
+                .expect("no systemd-analyze");
             let stderr = String::from_utf8_lossy(&output.stderr);
             assert!(output.status.success() && stderr.is_empty(), "{role} {arguments:?}: {stderr}");
         }
@@ -265,7 +204,7 @@ fn systemd_takes_the_units_and_hears_of_a_node() {
     let socket = std::os::unix::net::UnixDatagram::bind(&path).unwrap();
     socket.set_read_timeout(Some(LONG)).unwrap();
     let config = cluster.folder().join("nodes/data-1/data-node.toml");
-    let mut node = tool(&program)
+    let mut node = Command::new(&program)
         .args(["--config", &config.display().to_string(), "data-node", "run"])
         .env("NOTIFY_SOCKET", &path)
         .stderr(Stdio::null())
@@ -298,7 +237,7 @@ fn prometheus_sees_the_cluster_once_and_alerts_when_a_node_dies() {
     assert!(missing.is_empty(), "rules go by metrics that no process has: {missing:?}");
 
     let own = cluster.folder().join("prometheus/prometheus.yml").display().to_string();
-    assert!(tool("promtool").args(["check", "config", &own]).status().unwrap().success());
+    assert!(Command::new("promtool").args(["check", "config", &own]).status().unwrap().success());
 
     // A machine that has a cluster is judged with it.
     let folder = cluster.folder().display().to_string();
@@ -357,6 +296,17 @@ fn prometheus_sees_the_cluster_once_and_alerts_when_a_node_dies() {
     cluster.devnet("start", &leader, &[]);
     wait_until("metrics and status agree under another leader", LONG, agrees);
 
+    // A leader that is left alone goes on by itself, and speaks for nobody.
+    let leader = cluster.leader();
+    let others: Vec<String> =
+        (1..=3).map(|n| format!("metadata-{n}")).filter(|name| *name != leader).collect();
+    others.iter().for_each(|other| cluster.devnet("kill", other, &[]));
+    let is_alone = || prometheus.firing().contains("WmallNoLeader");
+    wait_until("the loss of a majority is known", LONG, is_alone);
+    assert!(http_get(&cluster.ops(&leader), "/readyz").unwrap().contains("no majority"));
+    others.iter().for_each(|other| cluster.devnet("start", other, &[]));
+    wait_until("a majority is back", LONG, || !is_alone());
+
     cluster.devnet("kill", "data-1", &[]);
     wait_until("the death of a data node is known", LONG, || {
         let firing = prometheus.firing();
@@ -371,6 +321,7 @@ fn prometheus_sees_the_cluster_once_and_alerts_when_a_node_dies() {
         firing.contains("WmallWatchdog") && !firing.iter().any(|name| name.starts_with("WmallPromise"))
     });
     faults_are_told_until_they_are_over(&cluster, &prometheus);
+    slow_disks_and_flapping_nodes_are_told(&cluster, &prometheus);
 }
 
 /// Whether there is a trace of a put that leads over the metadata leader and down to the disks of all copies,
@@ -468,11 +419,19 @@ fn a_trace_follows_a_put_down_to_the_disks_and_no_secret_is_told() {
     let token = cluster.run(&["node", "token", "create", "--role", "client", "--name", "alice"]);
     secrets.extend([token.trim().to_string(), "planted-in-the-environment".into()]);
     for (place, text) in told(&cluster, &collector) {
+        let logs = if place == "the bundle" { text.matches("/log.txt").count() } else { 8 };
+        assert_eq!(logs, 8, "a bundle has the log of each process");
         assert!(!text.is_empty(), "{place} is empty");
         for secret in &secrets {
             assert!(!text.contains(secret.as_str()), "{place} has the secret {secret}");
         }
     }
+    // A node sends its spans elsewhere while it runs, also those of what it does by itself.
+    let second = Collector::start();
+    cluster.run(&["node", "set", "metadata-1", &format!("traces.collector={}", second.address())]);
+    let is_there = |name: &str| second.spans().iter().any(|s| s.process == "metadata-1" && s.name == name);
+    wait_until("a challenge is traced", LONG, || is_there("challenge"));
+    cluster.fails(&["node", "set", "metadata-1", "traces.share=2"]).expect(1, "bad_request");
     // The request that an error names is in the log of the node that refused it, whose lines are as
     // documented.
     cluster.reconfigure("metadata-1", |config| {
@@ -490,5 +449,5 @@ fn a_trace_follows_a_put_down_to_the_disks_and_no_secret_is_told() {
     wait_until("the log has the request", LONG, || lines().iter().any(names));
     lines().iter().for_each(|line| wmall_tests::schemas::check(&["log"], line));
     // A collector that is away is in the way of no command.
-    assert!(put(&format!("http://127.0.0.1:{}", free_port())).status.success());
+    assert!(put(&format!("http://{}", wmall_runtime::ports::free().unwrap())).status.success());
 }

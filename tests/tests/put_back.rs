@@ -397,10 +397,6 @@ fn config_without_metadata(cluster: &Cluster, node: &str) -> String {
     path.display().to_string()
 }
 
-fn free_port() -> String {
-    std::net::UdpSocket::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string()
-}
-
 /// Has the data node of a copied folder listen elsewhere. Returns its configuration.
 fn relocate(folder: &Path, listen: &str) -> String {
     let path = folder.join("data-node.toml");
@@ -440,7 +436,7 @@ fn a_second_process_of_a_data_node_is_refused_and_named() {
     copy(&home, &clone);
     cluster.devnet("start", "data-1", &[]);
     files.extend(cluster.put_files(3..4, 2 << 20, &["--chunk-size", "256K"]));
-    let elsewhere = free_port();
+    let elsewhere = wmall_runtime::ports::free().unwrap().to_string();
     let second = Node::run(&cluster, &relocate(&clone, &elsewhere), "clone.log");
     wait_until_refused(&cluster, &second, &at, &elsewhere);
     // The next leader has heard of neither, and the second one has asked all the time.
@@ -461,7 +457,7 @@ fn a_second_process_of_a_data_node_is_refused_and_named() {
     wait_until("it is told apart", LONG, || copies(&cluster) == 1);
     cluster.wait_status("everything is stable", LONG, all_stable);
     cluster.assert_deep(&files);
-    let elsewhere = free_port();
+    let elsewhere = wmall_runtime::ports::free().unwrap().to_string();
     let first = Node::run(&cluster, &relocate(&home, &elsewhere), "first.log");
     wait_until_refused(&cluster, &first, &at, &elsewhere);
     drop(first);

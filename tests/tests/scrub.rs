@@ -40,7 +40,11 @@ fn rot_is_found_and_healed(data: usize, scheme: &str) {
         cluster.devnet("start", node, &[]);
     }
     assert!(rotten >= 4, "{rotten}");
-    let found = || nodes.iter().map(|n| metric(n, "wmall_scrub_bad_pieces_total")).sum::<u64>();
+    // A challenge may come to one before the scrub does, and has it replaced.
+    let found = || {
+        let scrubbed = nodes.iter().map(|n| metric(n, "wmall_scrub_bad_pieces_total")).sum::<u64>();
+        scrubbed + metric("metadata-1", "wmall_challenges_total{outcome=\"failed\"}")
+    };
     wait_until("all of it is found", LONG, || found() >= rotten as u64);
     wait_until("all of it is healed", LONG, || {
         files.iter().all(|(cid, _)| {

@@ -29,6 +29,6 @@ pub use sealed_key::SealError;
 pub use token::Token;
 pub use views::{
     AccountView, BlockView, EntryView, EstimateView, FeeView, HistoryView, HoldingView, ParametersView,
-    PlaceView, ProgressView, ProofView, RefusalCode, ReleaseView, SeatView, Stage, StatusView, Subject,
-    Submitted, TransactionView, ValidatorsView,
+    PlaceView, ProgressView, ProofView, RefusalCode, ReleaseView, ReportView, SeatView, Stage, StatusView,
+    Subject, Submitted, TransactionView, ValidatorsView,
 };

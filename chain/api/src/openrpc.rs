@@ -6,8 +6,8 @@ use serde_json::{Value, json};
 
 use crate::encoded::{Bytes, Hex};
 use crate::views::{
-    AccountView, BlockView, EstimateView, HistoryView, ParametersView, PlaceView, ProofView, Stage,
-    StatusView, Subject, Submitted, TransactionView, ValidatorsView,
+    AccountView, BlockView, EstimateView, HistoryView, ParametersView, PlaceView, ProofView, ReportView,
+    Stage, StatusView, Subject, Submitted, TransactionView, ValidatorsView,
 };
 
 /// Collects methods, and the schemas that they share.
@@ -63,13 +63,30 @@ pub fn openrpc() -> Value {
     all.method::<Bytes>("blockProof", "A final block whole, with its proof.", height);
     let range = vec![all.parameter::<u64>("from"), all.parameter::<u32>("limit")];
     all.method::<Vec<BlockView>>("blocks", "At most 100 blocks from a height on.", range);
-    all.method::<AccountView>("account", "An account and all that it holds.", vec![id.clone()]);
-    all.method::<ProofView>("accountProof", "The proof of all that an account holds.", vec![id]);
+    let after = vec![id.clone(), all.parameter::<Option<u32>>("after")];
+    all.method::<AccountView>(
+        "account",
+        "An account and what it holds: at most 1000 assets, behind one.",
+        after,
+    );
+    all.method::<ProofView>(
+        "accountProof",
+        "The proof of all that an account holds, up to 10,000 assets.",
+        vec![id.clone()],
+    );
+    let entry = vec![id, all.parameter::<Option<u32>>("asset")];
+    all.method::<ProofView>(
+        "entryProof",
+        "The proof of one holding; without an asset, of its keys and nonces.",
+        entry,
+    );
     let ends = all.parameter::<Option<u64>>("ends");
     let checkpoint = "The newest stable checkpoint, or that which ended an epoch.";
     all.method::<Bytes>("checkpoint", checkpoint, vec![ends]);
     all.method::<ValidatorsView>("validators", "The validators of the present epoch.", vec![]);
     all.method::<ParametersView>("parameters", "The parameters that are in force.", vec![]);
+    let report = "Settings, metrics and the end of the log, for operators.";
+    all.method::<ReportView>("report", report, vec![]);
     let part = vec![
         all.parameter::<Subject>("of"),
         all.parameter::<PlaceView>("from"),

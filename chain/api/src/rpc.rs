@@ -6,7 +6,7 @@ use jsonrpsee::proc_macros::rpc;
 use crate::encoded::{Bytes, Hex};
 use crate::views::{
     AccountView, BlockView, EntryView, EstimateView, HistoryView, ParametersView, PlaceView, ProofView,
-    Stage, StatusView, Subject, Submitted, TransactionView, ValidatorsView,
+    ReportView, Stage, StatusView, Subject, Submitted, TransactionView, ValidatorsView,
 };
 
 /// Codes of errors, beside those of JSON-RPC 2.0.
@@ -21,6 +21,8 @@ pub enum ApiCode {
     Timeout = 3,
     /// The validator can't answer now.
     Unavailable = 4,
+    /// The token has no right to that.
+    Denied = 5,
 }
 
 /// The interface. Names are in hexadecimal, values in base64, times in milliseconds since the Unix epoch.
@@ -63,13 +65,17 @@ pub trait ChainApi {
     #[method(name = "blocks")]
     async fn blocks(&self, from: u64, limit: u32) -> RpcResult<Vec<BlockView>>;
 
-    /// An account and all that it holds.
+    /// An account and what it holds: at most 1000 assets, behind this one.
     #[method(name = "account")]
-    async fn account(&self, id: Hex) -> RpcResult<AccountView>;
+    async fn account(&self, id: Hex, after: Option<u32>) -> RpcResult<AccountView>;
 
-    /// The proof of all that an account holds.
+    /// The proof of all that an account holds, if these are no more than 10,000 assets.
     #[method(name = "accountProof")]
     async fn account_proof(&self, id: Hex) -> RpcResult<ProofView>;
+
+    /// The proof of what an account holds of one asset, or without one of its keys and nonces.
+    #[method(name = "entryProof")]
+    async fn entry_proof(&self, id: Hex, asset: Option<u32>) -> RpcResult<ProofView>;
 
     /// The newest stable checkpoint that ends the epoch before this one, or the newest of all without one: a
     /// `wmall_ledger::CertifiedCheckpoint`.
@@ -88,6 +94,11 @@ pub trait ChainApi {
     /// index.
     #[method(name = "history")]
     async fn history(&self, of: Subject, from: PlaceView, limit: u32) -> RpcResult<HistoryView>;
+
+    /// Settings, metrics and the end of the log, for operators: on the validator's own machine, or by an
+    /// operator's token.
+    #[method(name = "report", with_extensions)]
+    async fn report(&self) -> RpcResult<ReportView>;
 
     /// This interface as an OpenRPC document.
     #[method(name = "discover", aliases = ["rpc.discover"])]

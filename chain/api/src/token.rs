@@ -22,8 +22,9 @@ impl Token {
         Hex(blake3::derive_key("wmall 2026 token v1", &self.0)).to_string()
     }
 
-    /// Draws a token and adds it to a file, which is made if it is not there. Its name says whose it is.
-    pub fn add_to(path: &Path, name: &str) -> Result<Self, FileError> {
+    /// Draws a token and adds it to a file, which is made if it is not there. Its name says whose it is. That
+    /// of an operator may read the validator's settings and log.
+    pub fn add_to(path: &Path, name: &str, is_operator: bool) -> Result<Self, FileError> {
         let is_good = !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_graphic());
         let known = if path.exists() { read(path)? } else { String::new() };
         if !is_good {
@@ -35,7 +36,8 @@ impl Token {
         let token = Self(draw().map_err(at(path))?);
         let add = || {
             let mut file = File::options().append(true).create(true).mode(0o600).open(path)?;
-            writeln!(file, "{name} {}", token.hash())?;
+            let right = if is_operator { " operator" } else { "" };
+            writeln!(file, "{name} {}{right}", token.hash())?;
             file.sync_all()
         };
         add().map_err(at(path))?;
@@ -71,13 +73,14 @@ mod tests {
     fn a_file_has_the_hash_of_each_token_and_no_token() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("tokens");
-        let (one, other) = (Token::add_to(&path, "wallet").unwrap(), Token::add_to(&path, "shop").unwrap());
+        let (one, other) =
+            (Token::add_to(&path, "wallet", false).unwrap(), Token::add_to(&path, "pager", true).unwrap());
         let text = read(&path).unwrap();
-        assert_eq!(text, format!("wallet {}\nshop {}\n", one.hash(), other.hash()));
+        assert_eq!(text, format!("wallet {}\npager {} operator\n", one.hash(), other.hash()));
         assert!(!text.contains(&one.to_string()) && format!("{one:?}") == "a token");
         assert_eq!(one.to_string().parse(), Ok(one));
-        for name in ["", "two words", "shop"] {
-            assert!(Token::add_to(&path, name).is_err(), "{name:?}");
+        for name in ["", "two words", "pager"] {
+            assert!(Token::add_to(&path, name, false).is_err(), "{name:?}");
         }
     }
 }

@@ -205,19 +205,32 @@ pub struct AccountView {
     pub id: Hex,
     /// The next nonce of each lane, by the last executed block. All 0 for one that was never used.
     pub nonces: Vec<u64>,
-    /// All that it holds, by the last stable checkpoint.
+    /// Its balances, by the last stable checkpoint.
     pub holdings: Vec<HoldingView>,
+    /// The asset behind which there is more; none if this is all.
+    pub next: Option<u32>,
     /// That checkpoint's height.
     pub height: u64,
 }
 
-/// A proof of all that an account has.
+/// A proof of all that an account has, or of one entry.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ProofView {
-    /// A `wmall_ledger::AccountProof`.
+    /// A `wmall_ledger::AccountProof`, or `KeyProof` for one entry.
     pub proof: Bytes,
     /// The `wmall_ledger::CertifiedCheckpoint` that it is under.
     pub checkpoint: Bytes,
+}
+
+/// Diagnostics of a validator, for `wmall support bundle`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct ReportView {
+    /// Its settings as they count, a line each.
+    pub settings: String,
+    /// Its metrics, as Prometheus reads them.
+    pub metrics: String,
+    /// The last lines of its log.
+    pub log: String,
 }
 
 /// A block.

@@ -30,8 +30,8 @@ fn of_account(account: &AccountId, entry: Entry) -> Key {
     join(&account.0, &entry)
 }
 
-/// An account's keys and nonces.
-pub(crate) fn account(id: &AccountId) -> Key {
+/// The key of an account's own entry: who signs for it, and its nonces.
+pub fn account(id: &AccountId) -> Key {
     of_account(id, Entry::Account)
 }
 

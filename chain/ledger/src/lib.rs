@@ -63,7 +63,7 @@ pub use fees::FeeRule;
 pub use genesis::{BadGenesis, Council, FirstAsset, FirstValidator, Genesis, Predecessor, council};
 pub use history::{Frontier, leaf, prove_consistency, prove_inclusion, verify_consistency, verify_inclusion};
 pub use ids::{AccountId, AssetId, TransactionId};
-pub use keys::{Key, holding as holding_key};
+pub use keys::{Key, account as account_key, holding as holding_key};
 pub use light::{CertifiedCheckpoint, FinalReceipt, LightClient, NotProven};
 pub use money::{MoneyError, pot};
 pub use ordered::{OrderedTransaction, join_batch, read_batch, split_batch};

@@ -68,6 +68,11 @@ impl Reader<'_> {
         self.read(&keys::address(key))
     }
 
+    /// Whether a table of a module has this entry.
+    pub fn has_entry(&self, module: u16, table: &str, entry: &[u8]) -> Result<bool, StateError> {
+        Ok(self.0.get(&keys::entry(module, table, entry))?.is_some())
+    }
+
     /// The tree over the chain's id and the hashes of all blocks but the last.
     pub fn history(&self) -> Result<Frontier, StateError> {
         Ok(self.read(&keys::history())?.unwrap_or_default())

@@ -2,13 +2,16 @@
 //! key, and are free up to [`wmall_ledger::FREE_ACTS`] a day.
 
 use bincode::{Decode, Encode};
-use wmall_ledger::{Body, Context, encode};
+use wmall_ledger::{Body, Context, Reader, State, StateError, encode};
 use wmall_rbft::{Evidence, Nonce, Zip215};
 
 use crate::{Code, Module, body};
 
 /// The most bytes of an act that is free.
 pub(crate) const MAX_BYTES: usize = 1024;
+
+/// The table of those who have voted for two things in one place.
+const EQUIVOCATIONS: &str = "equivocations";
 
 /// The words of this module.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -51,15 +54,25 @@ impl Module for Duties {
     }
 }
 
+/// Whether the state has noted that a validator has voted for two things.
+pub fn is_noted(state: &dyn State, evidence: &Evidence) -> Result<bool, StateError> {
+    Reader(state).has_entry(Duties::NUMBER, EQUIVOCATIONS, &place(evidence))
+}
+
+/// Noted once an epoch for each seat.
+fn place(evidence: &Evidence) -> Vec<u8> {
+    encode(&(evidence.first.vote.epoch, evidence.seat))
+}
+
 fn note(bytes: &[u8], context: &mut Context<'_, '_>) -> Result<(), Code> {
     let evidence = Evidence::decode(bytes).map_err(|_| Code::Malformed)?;
     let epoch = evidence.first.vote.epoch;
     let set = context.validators_of(epoch).ok_or(Code::BadEvidence)?;
     evidence.verify(&context.chain, &set, &Zip215).map_err(|_| Code::BadEvidence)?;
-    let place = encode(&(epoch, evidence.seat));
-    if context.read::<[u8; 32]>(Duties::NUMBER, "equivocations", &place).is_none() {
+    let place = place(&evidence);
+    if context.read::<[u8; 32]>(Duties::NUMBER, EQUIVOCATIONS, &place).is_none() {
         let id = context.id.0;
-        context.write(Duties::NUMBER, "equivocations", &place, &id);
+        context.write(Duties::NUMBER, EQUIVOCATIONS, &place, &id);
         context.emit("equivocation".into(), place);
     }
     Ok(())

@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::{Mutex, PoisonError};
+use std::time::{Duration, Instant};
 
 use wmall_archive::ArchiveName;
 use wmall_client::Client;
@@ -14,7 +15,14 @@ use super::calls::within;
 use super::error::ArchiveError;
 
 /// Names in one page of a listing.
-const PAGE: u32 = 100;
+pub(super) const PAGE: u32 = 100;
+
+/// How long the store may take to name files, a page or the next one that is of use.
+pub(super) const FIRST_ANSWER: Duration = Duration::from_secs(3);
+
+/// Files that are tried at once, the newest first, and how long they may be looked for.
+pub(super) const MOST_NEWEST: usize = 256;
+const LISTING: Duration = Duration::from_secs(60);
 
 /// Files that are remembered as junk, so that each is read once. Beyond these the first ones are forgotten.
 const MOST_JUNK: usize = 100_000;
@@ -26,6 +34,10 @@ pub(super) struct Junk(BTreeSet<FileId>);
 impl Junk {
     pub(super) fn has(&self, file: &FileId) -> bool {
         self.0.contains(file)
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.0.len()
     }
 
     pub(super) fn add(&mut self, file: FileId) {
@@ -120,12 +132,13 @@ impl<'a> Candidates<'a> {
         }
     }
 
-    /// The next file that fits.
+    /// The next file that fits, if it is found in time.
     pub(super) async fn find(
         &mut self,
         fits: impl Fn(&ArchiveName) -> bool,
     ) -> Result<Option<Placed>, ArchiveError> {
-        while let Some(placed) = self.next().await? {
+        let until = Instant::now() + LISTING;
+        while let Some(placed) = self.next_before(until).await? {
             if fits(&placed.name) {
                 return Ok(Some(placed));
             }
@@ -133,15 +146,45 @@ impl<'a> Candidates<'a> {
         Ok(None)
     }
 
-    /// Collects all files that fit. The list is held in memory: only for ranges with few names.
-    pub(super) async fn all(
-        mut self,
+    /// The next file; none behind the last, or once this time has come. Names that lead nowhere may be
+    /// without number, so the store is late only if it names nothing at all.
+    async fn next_before(&mut self, until: Instant) -> Result<Option<Placed>, ArchiveError> {
+        while Instant::now() < until {
+            let before = self.after.clone();
+            match tokio::time::timeout(FIRST_ANSWER, self.next()).await {
+                Ok(next) => return next,
+                Err(_) if self.after != before => {}
+                Err(_) => return Err(ArchiveError::Late(FIRST_ANSWER)),
+            }
+        }
+        Ok(None)
+    }
+
+    /// Hands out all files, in the order of their names. A hostile validator may have put junk without number
+    /// there: after a while it ends with those seen so far.
+    pub(super) async fn each(mut self, mut take: impl FnMut(Placed)) -> Result<(), ArchiveError> {
+        let until = Instant::now() + LISTING;
+        while let Some(placed) = self.next_before(until).await? {
+            take(placed);
+        }
+        Ok(())
+    }
+
+    /// Collects the newest files that fit, the newest last, and no more than may be tried at once.
+    pub(super) async fn newest(
+        self,
         fits: impl Fn(&ArchiveName) -> bool,
     ) -> Result<Vec<Placed>, ArchiveError> {
-        let mut all = Vec::new();
-        while let Some(placed) = self.find(&fits).await? {
-            all.push(placed);
-        }
-        Ok(all)
+        let mut newest = VecDeque::new();
+        let add = |placed: Placed| {
+            if fits(&placed.name) {
+                newest.push_back(placed);
+            }
+            if newest.len() > MOST_NEWEST {
+                newest.pop_front();
+            }
+        };
+        self.each(add).await?;
+        Ok(newest.into())
     }
 }

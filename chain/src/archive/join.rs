@@ -14,6 +14,7 @@ use wmall_rbft::{Sequence, ValidatorSet};
 
 use super::draft::Draft;
 use super::error::ArchiveError;
+use super::segments::most_bytes;
 use super::{Archiver, Own};
 use crate::peers::{Answer, Question};
 
@@ -71,7 +72,7 @@ impl Archiver {
         let (first, head) = (self.shared.blocks.first(), self.shared.state().head().sequence);
         let from = Sequence(first.0.saturating_sub(1).max(1));
         let fits = |name: &ArchiveName| !self.junk.has(&name.file);
-        let mut found = self.shelf.between(Kind::Segment, from, head)?.all(fits).await?;
+        let mut found = self.shelf.between(Kind::Segment, from, head)?.newest(fits).await?;
         while let Some(name) = found.pop().map(|placed| placed.name) {
             if let Some((_, end)) = self.joined.as_ref().filter(|(known, _)| *known == name) {
                 return Ok(Some(end.clone()));
@@ -93,7 +94,8 @@ impl Archiver {
     async fn read_through(&self, name: &ArchiveName) -> Result<SegmentStart, ArchiveError> {
         let (folder, chain) = (self.shared.folder.join("archive"), self.shared.chain);
         let (path, room) = (folder.join("joined"), wmall_runtime::volume::free_bytes(&folder)? / 2);
-        self.shelf.fetch(name, &path, (u64::MAX, room)).await?;
+        let most = most_bytes(&self.rule, self.shared.config.checkpoint_interval);
+        self.shelf.fetch(name, &path, (most, room)).await?;
         let read = tokio::task::spawn_blocking(move || {
             let file = File::open(&path)?;
             std::fs::remove_file(&path)?;

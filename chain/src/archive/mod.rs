@@ -35,7 +35,7 @@ pub(crate) use self::library::Library;
 pub(crate) use self::recovery::{Distance, Recovery};
 pub(crate) use self::snapshots::archive_snapshots;
 
-use self::candidates::{Junk, Placed};
+use self::candidates::{FIRST_ANSWER, Junk, Placed};
 use self::draft::Draft;
 use self::error::ArchiveError;
 use self::shelf::Shelf;
@@ -47,6 +47,9 @@ use crate::shared::Shared;
 const POLL: Duration = Duration::from_millis(500);
 /// After an error.
 const PAUSE: Duration = Duration::from_secs(2);
+/// How long outdated tails may be removed in one round. A hostile validator may have put names without number
+/// among them.
+const TIDYING: Duration = Duration::from_secs(2);
 /// Blocks that are final and in no file for so long become a tail.
 const TAIL_AFTER_MS: u64 = 5_000;
 
@@ -176,7 +179,11 @@ impl Archiver {
     /// One look at the chain and at the store. Returns true if there is more to do at once.
     async fn round(&mut self) -> Result<bool, ArchiveError> {
         self.shelf.check_rules().await?;
-        self.remove_outdated().await?;
+        // The next round goes on with them. Blocks go into the archive all the same.
+        if let Ok(Err(error)) = tokio::time::timeout(TIDYING, self.remove_outdated()).await {
+            tracing::warn!(%error, "tails that have no use any more can't be removed");
+            self.outdated = None;
+        }
         let stable = Sequence(self.shared.heights.borrow().stable);
         let (rule, interval) = (self.rule, self.shared.config.checkpoint_interval);
         let full = self
@@ -230,25 +237,22 @@ impl Archiver {
         }
         let since = *self.due_since.get_or_insert_with(Instant::now);
         let Some(Due { name, path, certified }) = self.due.clone() else { return Ok(false) };
-        let placed = match self.shelf.find(&name).await? {
-            Some(placed) => placed,
-            None if turn(&self.shared, self.archived.next()).is_none_or(|delay| since.elapsed() < delay) => {
-                return Ok(false);
-            }
-            None => {
-                if kind == Kind::Tail {
-                    // Where the file is, its proof is, and all that leads to that.
-                    self.put_epochs().await?;
-                    self.put_proof(&name, certified.clone()).await?;
-                }
-                self.shelf.put(&name, &path).await?
-            }
-        };
-        if kind == Kind::Segment {
-            // For good they come from all validators: one that leaves them out does no harm.
-            self.put_proof(&placed.name, certified).await?;
-            self.put_epochs().await?;
+        let found = self.shelf.find(&name).await?;
+        let is_turn =
+            || turn(&self.shared, self.archived.next()).is_some_and(|delay| since.elapsed() >= delay);
+        if found.is_none() && !is_turn() {
+            return Ok(false);
         }
+        if found.is_none() || kind == Kind::Segment {
+            // Where the file is, its proof is, and all that leads to that. Those of segments come from all
+            // validators: one that leaves them out does no harm.
+            self.put_epochs().await?;
+            self.put_proof(&name, certified).await?;
+        }
+        let placed = match found {
+            Some(placed) => placed,
+            None => self.shelf.put(&name, &path).await?,
+        };
         self.accept(&placed).await?;
         Ok(true)
     }
@@ -282,7 +286,12 @@ impl Archiver {
         let Some((newest, needed)) = newest.copied().zip(needed) else { return Ok(()) };
         let indexed = self.shared.index.as_ref().map_or(needed, |index| Sequence(index.next()));
         let (shared, before) = (self.shared.clone(), newest.min(needed).min(indexed));
-        let pruned = tokio::task::spawn_blocking(move || shared.blocks.prune(before)).await;
+        let pruned = tokio::task::spawn_blocking(move || {
+            // After a kill the index could not be made of these blocks again.
+            shared.index.iter().for_each(|index| index.flush());
+            shared.blocks.prune(before)
+        });
+        let pruned = pruned.await;
         pruned.map_err(|_| ArchiveError::Ended)?.map_err(|e| ArchiveError::Io(std::io::Error::other(e)))
     }
 
@@ -294,7 +303,9 @@ impl Archiver {
             let is_at_checkpoint = name.last.0.is_multiple_of(interval);
             Some(name.first) == first && is_at_checkpoint && !self.junk.has(&name.file)
         };
-        let mut found = self.shelf.between(Kind::Tail, self.archived.next(), stable)?.all(fits).await?;
+        let found = self.shelf.between(Kind::Tail, self.archived.next(), stable)?.newest(fits);
+        // Names that lead nowhere may be without number. They are no reason to wait with an own tail.
+        let mut found = tokio::time::timeout(FIRST_ANSWER, found).await.unwrap_or(Ok(Vec::new()))?;
         let Some(theirs) = found.pop() else { return Ok(false) };
         // There is one file for what is cut.
         self.due = None;

@@ -18,22 +18,24 @@ use wmall_client::ClientConfig;
 use wmall_ledger::{ArchiveRule, CertifiedCheckpoint, LightClient, decode};
 use wmall_rbft::{Certificate, Digest, Epoch, Sequence, Zip215};
 
-use super::candidates::Junk;
+use super::candidates::{Junk, MOST_NEWEST, Placed};
 use super::error::ArchiveError;
 use super::shelf::Shelf;
 use crate::execution::{Task, restore};
+use crate::peers::Peers;
 use crate::progress::Progress;
 use crate::shared::Shared;
 use crate::snapshots::{Fetching, LocalSnapshot, NextFile};
+use crate::sync::fetch_from_any;
 
 /// A gap of so many blocks is filled from the store; a peer has fewer in one answer.
 const FAR: u64 = 256;
-/// How long the store may take to name files.
-pub(super) const FIRST_ANSWER: Duration = Duration::from_secs(3);
 /// A store that did not answer is left alone for so long.
 const AWAY: Duration = Duration::from_secs(60);
-/// Snapshots that are tried, the newest first.
-const MOST_SNAPSHOTS: usize = 256;
+/// How long the signatures for one checkpoint are looked for, and how long a snapshot that is one: others may
+/// have put junk without number there.
+const PROVING: Duration = Duration::from_secs(60);
+const CHOOSING: Duration = Duration::from_secs(600);
 /// The most bytes of a proof, or of the end of an epoch.
 const MAX_PROOF: u64 = 1 << 20;
 
@@ -46,10 +48,14 @@ pub(crate) enum Distance {
     Any,
 }
 
+/// A checkpoint that a quorum has signed, the ends of all epochs before it, and a client that knows these.
+type ProvenCheckpoint = (CertifiedCheckpoint, Vec<CertifiedCheckpoint>, LightClient);
+
 /// The archive as a source of blocks.
 pub(crate) struct Recovery {
     pub(super) rule: ArchiveRule,
     store: ClientConfig,
+    peers: Arc<Peers>,
     pub(super) folder: PathBuf,
     /// Knows the validators of the genesis.
     first: LightClient,
@@ -67,10 +73,16 @@ pub(super) struct ArchiveMemory {
 }
 
 impl Recovery {
-    pub(crate) fn new(rule: ArchiveRule, store: ClientConfig, folder: &Path, client: LightClient) -> Self {
+    pub(crate) fn new(
+        (rule, store): (ArchiveRule, ClientConfig),
+        peers: Arc<Peers>,
+        folder: &Path,
+        client: LightClient,
+    ) -> Self {
         Self {
             rule,
             store,
+            peers,
             folder: folder.join("archive"),
             first: client.clone(),
             known: Mutex::new(ArchiveMemory { client, junk: Junk::default(), asked_from: None }),
@@ -157,10 +169,16 @@ impl Recovery {
         }
         let mut heights = BTreeSet::new();
         for kind in [Kind::Segment, Kind::Tail] {
-            let files = shelf.between(kind, next, Sequence(u64::MAX))?.all(|name| !junk.has(&name.file));
-            heights.extend(files.await?.iter().map(|placed| placed.name.last));
+            let files = shelf.between(kind, next, Sequence(u64::MAX))?;
+            let note = |Placed { name, .. }: Placed| {
+                if !junk.has(&name.file) {
+                    heights.insert(name.last);
+                }
+            };
+            files.each(note).await?;
         }
-        for height in heights.into_iter().rev() {
+        let until = Instant::now() + CHOOSING;
+        for height in heights.into_iter().rev().take_while(|_| Instant::now() < until) {
             if let Ok((found, ..)) = self.checkpoint_at(height, shelf).await
                 && found.checkpoint.epoch == epoch
             {
@@ -180,21 +198,44 @@ impl Recovery {
     ) -> Result<bool, ArchiveError> {
         let _one = shared.restoring.lock().await;
         let least = shared.snapshots.first_of_use(shared.state().head().sequence);
-        let fits = |name: &ArchiveName| !known.junk.has(&name.file);
-        let listing = shelf.between(Kind::Snapshot, least, wanted)?.all(fits);
-        let listed = tokio::time::timeout(FIRST_ANSWER, listing).await;
-        let found = listed.unwrap_or(Err(ArchiveError::Late(FIRST_ANSWER)))?;
-        for placed in found.iter().rev().take(MOST_SNAPSHOTS) {
+        let until = Instant::now() + CHOOSING;
+        loop {
+            let (known_junk, fits) = (known.junk.len(), |name: &ArchiveName| !known.junk.has(&name.file));
+            let found = shelf.between(Kind::Snapshot, least, wanted)?.newest(fits).await?;
+            if self.restore_one_of(&found, until, (shelf, known), (shared, executor)).await {
+                return Ok(true);
+            }
+            // Older ones are behind as much junk as is tried at once.
+            let has_more = found.len() >= MOST_NEWEST && known.junk.len() > known_junk;
+            if !has_more || Instant::now() > until {
+                return Ok(false);
+            }
+        }
+    }
+
+    /// Takes the state of the newest of these snapshots that is one. Returns false if none is, or if none was
+    /// found to be one in time.
+    async fn restore_one_of(
+        &self,
+        found: &[Placed],
+        until: Instant,
+        (shelf, known): (&Shelf, &mut ArchiveMemory),
+        (shared, executor): (&Arc<Shared>, &Sender<Task>),
+    ) -> bool {
+        for placed in found.iter().rev() {
             let name = &placed.name;
             // One junk file may have many names.
             if known.junk.has(&name.file) {
                 continue;
             }
+            if Instant::now() > until {
+                break;
+            }
             match self.restore_from(name, shelf, (shared, executor)).await {
                 Ok(client) => {
                     tracing::info!(height = %name.last, "the state came from the archive");
                     known.client = client;
-                    return Ok(true);
+                    return true;
                 }
                 // An older one may be whole, whatever is wrong with this one.
                 Err(error) => {
@@ -205,7 +246,7 @@ impl Recovery {
                 }
             }
         }
-        Ok(false)
+        false
     }
 
     async fn restore_from(
@@ -217,41 +258,67 @@ impl Recovery {
         let index = SnapshotIndex::read(&shelf.read(name, MAX_INDEX).await?, &shared.chain)?;
         let (checkpoint, ends, client) = self.checkpoint_at(name.last, shelf).await?;
         let offered = LocalSnapshot { index, checkpoint, ends };
+        // A full disk says nothing of the snapshot.
+        let judged = |why| match shared.snapshots.check_room() {
+            Ok(()) => ArchiveError::NotProven(why),
+            Err(full) => ArchiveError::Io(full),
+        };
         let fetching = Fetching::begin(shared.snapshots.clone(), offered, self.first.clone()).await;
-        let mut fetching = fetching.map_err(ArchiveError::NotProven)?;
-        while let Some(NextFile { file, path, most }) = fetching.next() {
+        let mut fetching = fetching.map_err(judged)?;
+        while let Some(next) = fetching.next() {
             shared.record_progress(Some(fetching.progress()));
-            shelf.fetch(&ArchiveName { kind: Kind::Part, file, ..*name }, &path, (most, most)).await?;
-            fetching.written().await.map_err(ArchiveError::NotProven)?;
+            if let Err(error) = fetch_next(name, shelf, (&next, &mut fetching)).await {
+                shared.snapshots.check_room()?;
+                // One file that is lost costs no more than that file.
+                let other = fetch_from_any(&self.peers, (&next, &mut fetching)).await;
+                other.map_err(|_| error)?;
+                tracing::warn!(file = %next.file, "a file of a snapshot is not in the archive; another validator had it");
+            }
         }
-        let snapshot = fetching.finish().await.map_err(ArchiveError::NotProven)?;
+        let snapshot = fetching.finish().await.map_err(judged)?;
         shared.record_progress(Some(Progress { step: "building the state", done: 0, of: 1 }));
-        restore(executor, snapshot).await.map_err(ArchiveError::NotProven)?;
+        restore(executor, snapshot).await.map_err(judged)?;
         Ok(client)
     }
 
     /// The certified checkpoint of a height, with the ends of all epochs before it.
-    async fn checkpoint_at(
+    async fn checkpoint_at(&self, height: Sequence, shelf: &Shelf) -> Result<ProvenCheckpoint, ArchiveError> {
+        let found = tokio::time::timeout(PROVING, self.find_checkpoint(height, shelf)).await;
+        found.unwrap_or(Err(ArchiveError::Late(PROVING)))
+    }
+
+    async fn find_checkpoint(
         &self,
         height: Sequence,
         shelf: &Shelf,
-    ) -> Result<(CertifiedCheckpoint, Vec<CertifiedCheckpoint>, LightClient), ArchiveError> {
+    ) -> Result<ProvenCheckpoint, ArchiveError> {
+        let why = format!("no quorum's word for checkpoint {height} is in the archive");
+        let mut failed = ArchiveError::NotProven(why);
         let mut candidates = shelf.at(Kind::Checkpoint, height)?;
         while let Some(placed) = candidates.next().await? {
-            let bytes = shelf.read(&placed.name, MAX_PROOF).await?;
-            let Ok(SegmentProof { checkpoint, .. }) = decode::<SegmentProof>(&bytes) else { continue };
-            if checkpoint.checkpoint.sequence != height {
-                continue;
-            }
-            let mut client = self.first.clone();
-            let ends = self.follow(checkpoint.checkpoint.epoch, shelf, &mut client).await;
-            if let Ok(ends) = ends
-                && client.check(&checkpoint, &Zip215).is_ok()
-            {
-                return Ok((checkpoint, ends, client));
+            match self.checkpoint_in(&placed.name, shelf).await {
+                Ok(found) => return Ok(found),
+                Err(error) if error.is_for_good() => {}
+                // The store may tell more at the next try.
+                Err(error) => failed = error,
             }
         }
-        Err(ArchiveError::NotProven(format!("no quorum's word for checkpoint {height} is in the archive")))
+        Err(failed)
+    }
+
+    async fn checkpoint_in(
+        &self,
+        name: &ArchiveName,
+        shelf: &Shelf,
+    ) -> Result<ProvenCheckpoint, ArchiveError> {
+        let (checkpoint, mut client) = (read_proof(name, shelf).await?.checkpoint, self.first.clone());
+        if checkpoint.checkpoint.sequence != name.last {
+            return Err(ArchiveError::NotProven("it is of another checkpoint".into()));
+        }
+        let ends = self.follow(checkpoint.checkpoint.epoch, shelf, &mut client).await?;
+        let checked = client.check(&checkpoint, &Zip215);
+        checked.map_err(|why| ArchiveError::NotProven(why.to_string()))?;
+        Ok((checkpoint, ends, client))
     }
 
     /// Looks for signatures of a quorum by which a block is the chain's.
@@ -261,16 +328,17 @@ impl Recovery {
         shelf: &Shelf,
         client: &LightClient,
     ) -> Result<(), ArchiveError> {
-        let mut last = ArchiveError::NotProven("there is no proof of it".into());
+        let (mut last, mut failed) = (ArchiveError::NotProven("there is no proof of it".into()), None);
         let mut candidates = shelf.at(Kind::Checkpoint, height)?;
         while let Some(placed) = candidates.next().await? {
             // A clone learns from a proof that may be made up, or by a far later checkpoint.
             match self.prove_by(&placed.name, (height, &hash), shelf, &mut client.clone()).await {
                 Ok(()) => return Ok(()),
-                Err(error) => last = error,
+                Err(error) if error.is_for_good() => last = error,
+                Err(error) => failed = Some(error),
             }
         }
-        Err(last)
+        Err(failed.unwrap_or(last))
     }
 
     async fn prove_by(
@@ -280,9 +348,7 @@ impl Recovery {
         shelf: &Shelf,
         client: &mut LightClient,
     ) -> Result<(), ArchiveError> {
-        let malformed = |e: wmall_ledger::Malformed| ArchiveError::NotProven(e.to_string());
-        let SegmentProof { checkpoint, path } =
-            decode(&shelf.read(name, MAX_PROOF).await?).map_err(malformed)?;
+        let SegmentProof { checkpoint, path } = read_proof(name, shelf).await?;
         self.follow(checkpoint.checkpoint.epoch, shelf, client).await?;
         let proven = client.check_block(place, &path, &checkpoint, &Zip215);
         proven.map_err(|why| ArchiveError::NotProven(why.to_string()))
@@ -299,9 +365,18 @@ impl Recovery {
         while client.newest() < epoch {
             let before = client.newest();
             let at = Sequence(before.0);
+            let why = format!("the end of epoch {before} is not in the archive");
+            let mut failed = ArchiveError::NotProven(why);
             let mut candidates = shelf.at(Kind::Epoch, at)?;
             while let Some(placed) = candidates.next().await? {
-                let Ok(bytes) = shelf.read(&placed.name, MAX_PROOF).await else { continue };
+                let bytes = match shelf.read(&placed.name, MAX_PROOF).await {
+                    Ok(bytes) => bytes,
+                    Err(error) if error.is_for_good() => continue,
+                    Err(error) => {
+                        failed = error;
+                        continue;
+                    }
+                };
                 // One that proves nothing is junk, and so is one of amid the epoch.
                 let Ok(end) = decode::<CertifiedCheckpoint>(&bytes) else { continue };
                 if end.is_last_of_its_epoch()
@@ -313,11 +388,24 @@ impl Recovery {
                 }
             }
             if client.newest() == before {
-                return Err(ArchiveError::NotProven(format!(
-                    "the end of epoch {before} is not in the archive"
-                )));
+                return Err(failed);
             }
         }
         Ok(ends)
     }
+}
+
+async fn read_proof(name: &ArchiveName, shelf: &Shelf) -> Result<SegmentProof, ArchiveError> {
+    decode(&shelf.read(name, MAX_PROOF).await?).map_err(|why| ArchiveError::NotProven(why.to_string()))
+}
+
+/// Fetches the next file of a snapshot, and checks it.
+async fn fetch_next(
+    name: &ArchiveName,
+    shelf: &Shelf,
+    (next, fetching): (&NextFile, &mut Fetching),
+) -> Result<(), ArchiveError> {
+    let file = ArchiveName { kind: Kind::Part, file: next.file, ..*name };
+    shelf.fetch(&file, &next.path, (next.most, next.most)).await?;
+    fetching.written().await.map_err(ArchiveError::NotProven)
 }

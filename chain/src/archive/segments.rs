@@ -9,12 +9,12 @@ use std::sync::mpsc::Sender;
 use std::time::Duration;
 
 use wmall_archive::{ArchiveName, Kind, SegmentReader, StoredBlock};
-use wmall_ledger::{Header, LightClient, MAX_BLOCK_BYTES};
+use wmall_ledger::{ArchiveRule, Header, LightClient, MAX_BLOCK_BYTES};
 use wmall_rbft::{ChainId, Sequence};
 
 use super::candidates::Junk;
 use super::error::ArchiveError;
-use super::recovery::{ArchiveMemory, FIRST_ANSWER, Recovery};
+use super::recovery::{ArchiveMemory, Recovery};
 use super::shelf::Shelf;
 use crate::execution::{Task, replay};
 use crate::progress::Progress;
@@ -106,8 +106,7 @@ impl Recovery {
         // The file that has the last block wanted may go on behind it, for as long as a segment is.
         let (next, wanted) = place;
         let end = Sequence(wanted.0.saturating_add(self.rule.blocks.saturating_mul(2)));
-        let found = tokio::time::timeout(FIRST_ANSWER, next_file(shelf, junk, (next, end))).await;
-        found.unwrap_or(Err(ArchiveError::Late(FIRST_ANSWER)))
+        next_file(shelf, junk, (next, end)).await
     }
 
     /// Fetches what comes next, if all goes well. What does not is tried again in its turn, and judged then.
@@ -153,8 +152,7 @@ impl Recovery {
         // One file may have several names, and another one is being read.
         let ArchiveName { first, last, file, .. } = name;
         let path = self.folder.join(format!("{first}-{last}-{file}.{FETCHED}"));
-        let interval = shared.config.checkpoint_interval;
-        let most = self.rule.bytes.saturating_add(interval.saturating_mul(2 * MAX_BLOCK_BYTES as u64));
+        let most = most_bytes(&self.rule, shared.config.checkpoint_interval);
         tokio::fs::create_dir_all(&self.folder).await?;
         let first = shelf.start_of(name, &shared.chain).await?.first;
         if first != name.first {
@@ -201,6 +199,11 @@ impl Recovery {
             replay(executor, blocks).await.map_err(ArchiveError::NotProven)?;
         }
     }
+}
+
+/// The most bytes that a segment can have: it is cut at the checkpoint behind its last byte.
+pub(super) fn most_bytes(rule: &ArchiveRule, checkpoint_interval: u64) -> u64 {
+    rule.bytes.saturating_add(checkpoint_interval.saturating_mul(2 * MAX_BLOCK_BYTES as u64))
 }
 
 /// A file with the next block that ends no later than `end`: a sealed segment, or a tail behind the last of

@@ -14,12 +14,13 @@ use wmall_archive::{
     short_bucket,
 };
 use wmall_client::{Client, ClientConfig, Download, PutOptions, Source};
+use wmall_proto::file::ObjectEntry;
 use wmall_proto::rpc::{Ack, Condition};
 use wmall_proto::{BucketName, ErrorCode, ObjectName};
 use wmall_rbft::{ChainId, Sequence};
 
 use super::calls::{while_moving, within};
-use super::candidates::{Candidates, Placed, ReportedNames};
+use super::candidates::{Candidates, PAGE, Placed, ReportedNames};
 use super::error::ArchiveError;
 use crate::file_id::file_id;
 
@@ -261,22 +262,38 @@ impl Shelf {
         }
     }
 
-    /// Removes files from the bucket of what is replaced whose last block is before this one.
+    /// Removes files from the bucket of what is replaced whose last block is before this one, and all else
+    /// that has such a name.
     pub(super) async fn remove(&self, kinds: &[Kind], before: Sequence) -> Result<(), ArchiveError> {
         for kind in kinds {
-            let until = Some(ArchiveName::before(*kind, before)?);
-            let mut found = self.candidates([&self.short], kind.prefix().into(), (None, until));
-            while let Some(Placed { name, object }) = found.next().await? {
-                let is_it = Condition::Match(name.file);
-                match within(self.store.remove(self.short.clone(), object, is_it, false)).await {
-                    // Another validator was faster.
-                    Err(ArchiveError::Store(error))
-                        if matches!(error.code(), ErrorCode::NotFound | ErrorCode::PreconditionFailed) => {}
-                    removed => removed?,
+            let (until, mut after) = (ArchiveName::before(*kind, before)?, None);
+            loop {
+                let listing = self.store.list(self.short.clone(), kind.prefix().into(), after, PAGE);
+                let (entries, goes_on) = within(listing).await?;
+                after = entries.last().map(|entry| entry.name.clone());
+                let is_last = !goes_on || after.as_ref().is_none_or(|last| *last >= until);
+                for entry in entries.into_iter().filter(|entry| entry.name < until) {
+                    self.remove_one(entry).await?;
+                }
+                if is_last {
+                    break;
                 }
             }
         }
         Ok(())
+    }
+
+    async fn remove_one(&self, entry: ObjectEntry) -> Result<(), ArchiveError> {
+        let is_it = Condition::Match(entry.record.file);
+        match within(self.store.remove(self.short.clone(), entry.name, is_it, false)).await {
+            // Another validator was faster.
+            Err(ArchiveError::Store(error))
+                if matches!(error.code(), ErrorCode::NotFound | ErrorCode::PreconditionFailed) =>
+            {
+                Ok(())
+            }
+            removed => removed.map(|_| ()),
+        }
     }
 
     /// Closes the connections.

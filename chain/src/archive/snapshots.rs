@@ -2,12 +2,11 @@
 //! newest stay.
 
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use wmall_archive::{ArchiveName, Kind, SegmentProof};
 use wmall_client::ClientConfig;
 use wmall_ledger::encode;
-use wmall_proto::FileId;
 use wmall_rbft::Sequence;
 
 use super::error::ArchiveError;
@@ -16,6 +15,10 @@ use super::{PAUSE, POLL, turn};
 use crate::file_id::file_id;
 use crate::shared::Shared;
 use crate::snapshots::{LocalSnapshot, Snapshots};
+
+/// How long old snapshots may be removed at once: a hostile validator may have put names without number
+/// there.
+const REMOVING: Duration = Duration::from_secs(60);
 
 /// Puts each new snapshot into the store, until the process stops. It is a task of its own: segments don't
 /// wait for gigabytes.
@@ -55,8 +58,16 @@ async fn keep(
 ) -> Result<(), ArchiveError> {
     let (sequence, bytes) = (snapshot.index.sequence, snapshot.index.to_bytes(&shared.chain));
     let name = |kind, file| ArchiveName { kind, last: sequence, first: sequence, file };
-    let (index, since) = (name(Kind::Snapshot, file_id(&bytes[..])?), Instant::now());
+    let parts = snapshot.index.parts.iter().map(|part| name(Kind::Part, part.file));
+    let parts: Vec<ArchiveName> = parts.chain([name(Kind::History, snapshot.index.history)]).collect();
+    let (index, mut since, mut there) = (name(Kind::Snapshot, file_id(&bytes[..])?), Instant::now(), 0);
     while shelf.find(&index).await?.is_none() {
+        // As long as parts come, another validator is at work.
+        while let Some(next) = parts.get(there)
+            && shelf.find(next).await?.is_some()
+        {
+            (there, since) = (there + 1, Instant::now());
+        }
         if turn(shared, sequence).is_none_or(|delay| since.elapsed() < delay) {
             tokio::time::sleep(POLL).await;
             // A newer one is of more use.
@@ -65,12 +76,9 @@ async fn keep(
             }
             continue;
         }
-        let parts = snapshot.index.parts.iter().map(|part| (Kind::Part, part.file));
-        let files: Vec<(Kind, FileId)> = parts.chain([(Kind::History, snapshot.index.history)]).collect();
-        for (kind, file) in files {
-            let part = name(kind, file);
-            if shelf.find(&part).await?.is_none() {
-                shelf.put(&part, &snapshots.path(&file)).await?;
+        for part in &parts[there..] {
+            if shelf.find(part).await?.is_none() {
+                shelf.put(part, &snapshots.path(&part.file)).await?;
             }
         }
         // Those of the last hour are in no sealed segment's company yet.
@@ -91,7 +99,9 @@ async fn keep(
         // By the validator's own: names in the archive may be made up.
         if let Some(oldest) = snapshots.oldest() {
             // Newer ones may have been taken since, and none of them is there yet.
-            shelf.remove(&[Kind::Snapshot, Kind::Part, Kind::History], oldest.min(sequence)).await?;
+            let removing = shelf.remove(&[Kind::Snapshot, Kind::Part, Kind::History], oldest.min(sequence));
+            // The next snapshot goes on with them.
+            tokio::time::timeout(REMOVING, removing).await.unwrap_or(Ok(()))?;
         }
     }
     Ok(())

@@ -4,14 +4,15 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use wmall_chain_runtime::{Modules, duties};
-use wmall_ledger::{Reader, Unsigned, estimate};
-use wmall_rbft::{Batch, Certificate, Committed, Message, Outbox, Output, Rbft, To};
+use wmall_ledger::{REMEMBERED, Reader, Unsigned, estimate};
+use wmall_rbft::{Batch, Certificate, Committed, Evidence, Message, Outbox, Output, Rbft, To};
 
+use super::batch_bounds::BatchBounds;
 use super::{BUSY_FOR, Engine, EngineParts};
 use crate::archive::Distance;
 use crate::error::RunError;
 use crate::event::Own;
-use crate::execution::Task;
+use crate::execution::{Task, replay};
 use crate::peers::Class;
 use crate::rpc::Source;
 use crate::start::adopt;
@@ -30,8 +31,8 @@ impl Engine {
             Output::Persist(_) => {}
             Output::Send { to, message } => self.send(to, Class::Votes, &message),
             Output::SendBatch { to, digest } => {
-                if let Some(held) = self.parts.shared.batches.get(&digest) {
-                    self.send(to, Class::Batches, &Message::Batch(held.batch.clone()));
+                if let Some(batch) = self.parts.shared.batches.batch(&digest) {
+                    self.send(to, Class::Batches, &Message::Batch(batch));
                 }
             }
             Output::StoreBatch(batch) => self.store(batch),
@@ -47,10 +48,13 @@ impl Engine {
                 self.under_way.remove(&digest);
                 self.parts.shared.batches.remove(&[digest]);
             }
-            Output::Execute(committed) => self.execute(committed),
+            Output::Execute(committed) => self.execute(committed)?,
             Output::SyncState(certificate) => self.sync(certificate, Distance::Far),
             Output::Rejoin(nonce) => self.do_duty(&duties::Act::Rejoin { nonce })?,
-            Output::Evidence(evidence) => self.do_duty(&duties::Act::Evidence(evidence.encode()))?,
+            Output::Evidence(evidence) => {
+                self.evidence.push(*evidence);
+                self.tell_evidence()?;
+            }
             Output::Diverged { sequence, ours, theirs } => {
                 tracing::error!(%sequence, %ours, %theirs, "a quorum has another state; this validator votes no more");
             }
@@ -84,17 +88,18 @@ impl Engine {
         });
     }
 
-    fn execute(&mut self, committed: Committed) {
+    fn execute(&mut self, committed: Committed) -> Result<(), RunError> {
         let proposal = &committed.proposal;
         let own = proposal.batches.iter().filter_map(|batch| self.under_way.get(batch).copied());
         self.parts.metrics.commit(proposal.sequence, own);
         let held = committed.proposal.batches.iter().map(|digest| self.parts.shared.batches.get(digest));
-        match held.collect::<Option<Vec<_>>>() {
-            Some(batches) => drop(self.parts.executor.send(Task::Execute { committed, batches })),
-            None => {
-                tracing::error!(block = %committed.proposal.sequence, "a batch of a block is not on disk")
-            }
-        }
+        // The next start forgets a batch that can't be read, and fetches it from the others.
+        let Some(batches) = held.collect::<Option<Vec<_>>>() else {
+            return Err(RunError::Folders(format!("a batch of block {} can't be read", proposal.sequence)));
+        };
+        // An executor that is gone has reported why.
+        let _ = self.parts.executor.send(Task::Execute { committed, batches });
+        Ok(())
     }
 
     /// Brings the state to a checkpoint: by the archive, if that is worth the while, and by the others.
@@ -116,7 +121,12 @@ impl Engine {
             {
                 tracing::warn!(%error, "the archive is of no help; the other validators are asked for all blocks");
             }
-            let outcome = sync_to(&certificate, &shared, &peers, &executor).await;
+            let fetched = sync_to(&certificate, &shared, &peers, &executor).await;
+            // Consensus may forget its votes for these blocks: the last of them have to be durable first.
+            let outcome = match fetched {
+                Ok(()) => replay(&executor, Vec::new()).await,
+                failed => failed,
+            };
             let _ = own.send(Own::Synced(Box::new(certificate), outcome));
         });
     }
@@ -166,7 +176,7 @@ impl Engine {
         };
         let durable = votes.durable().clone();
         shared.set_sets(durable.sets.clone());
-        shared.allow_batches(parameters.max_batches as usize);
+        self.bounds = BatchBounds::new(parameters.max_batches as usize, shared.config.window(), &durable);
         let signer = (key.public(), Box::new(key.signer()) as Box<_>);
         self.replica = Rbft::new(shared.chain, parameters.config(), signer, durable)?;
         tracing::info!(height = %self.replica.executed(), %epoch, "consensus goes on from a state that was fetched");
@@ -183,6 +193,7 @@ impl Engine {
             .flatten()
             .for_each(|transaction| self.parts.shared.pool().put_back(transaction));
         self.forget_nonces();
+        self.allow_batches()?;
         self.start()?;
         self.take_back_batches();
         self.parts.shared.ready.notify_one();
@@ -202,16 +213,30 @@ impl Engine {
             let place = (state.head().sequence.next(), state.head().time.plus(1));
             estimate(&Modules, &*state, &transaction, place)?
         };
-        // A refused act would cost one of those that are free. Evidence comes once, and may be of an epoch
-        // that the next block begins.
-        let is_refused = !expected.is_ok_and(|receipt| receipt.code == 0);
-        if is_refused && !matches!(act, duties::Act::Evidence(_)) {
+        // A refused act would cost one of those that are free.
+        if !expected.is_ok_and(|receipt| receipt.code == 0) {
             return Ok(());
         }
         // One that waits already is as good.
         let _ = shared.pool().add(transaction, next, &Source::default());
         shared.ready.notify_one();
         Ok(())
+    }
+
+    /// Tells the chain of those who have voted for two things, again and again until it has noted them: a
+    /// transaction may end while the chain stands still, and one of two waits for the other's nonce.
+    pub(super) fn tell_evidence(&mut self) -> Result<(), RunError> {
+        let (state, epoch) = (self.parts.shared.state(), self.replica.epoch());
+        let is_old = |evidence: &Evidence| evidence.first.vote.epoch.0 + REMEMBERED < epoch.0;
+        let mut open = Vec::new();
+        for evidence in std::mem::take(&mut self.evidence) {
+            if !is_old(&evidence) && !duties::is_noted(&*state, &evidence)? {
+                open.push(evidence);
+            }
+        }
+        drop(state);
+        self.evidence = open;
+        self.evidence.iter().try_for_each(|e| self.do_duty(&duties::Act::Evidence(e.encode())))
     }
 
     /// Tells the others where this validator is, if the state has another address.

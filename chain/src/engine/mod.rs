@@ -5,7 +5,10 @@
 //! once for all events that have come meanwhile; (3) only then the messages behind them are sent
 //! (`wmall_rbft::Outbox`). An error of the log stops the process.
 
+mod batch_bounds;
 mod effects;
+mod heard;
+mod state;
 mod transactions;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -16,21 +19,22 @@ use std::time::{Duration, Instant};
 use tokio::sync::mpsc::{Receiver, UnboundedReceiver, UnboundedSender};
 use tokio::task::JoinSet;
 use wmall_chain_api::{KeyFile, Stage};
-use wmall_ledger::{Reader, StateError, Transaction};
+use wmall_ledger::Transaction;
 use wmall_proto::exact::lower;
 use wmall_rbft::{
-    Certificate, Digest, Epoch, Input, KnownBatch, Message, Nonce, Outbox, PublicKey, Rbft, Record, Sequence,
-    SetChange, Time, Vote,
+    Certificate, Digest, Epoch, Evidence, Input, KnownBatch, Nonce, Outbox, PublicKey, Rbft, Record,
+    Sequence, Time, Vote,
 };
 use wmall_runtime::Shutdown;
 
+use self::batch_bounds::BatchBounds;
 use crate::archive::{Distance, Recovery};
 use crate::batch_log::HeldBatch;
 use crate::config::MovedValidator;
 use crate::error::RunError;
-use crate::event::{Heard, Hearing, Own};
-use crate::execution::{ExecutedBlock, Task};
-use crate::guard::foreign_vote;
+use crate::event::{Hearing, Own};
+use crate::execution::Task;
+use crate::extend::ExecutedBlock;
 use crate::metrics::EngineMetrics;
 use crate::peers::Peers;
 use crate::pending::{Lane, Pending};
@@ -50,11 +54,6 @@ const MOST_UNDER_WAY: usize = 8;
 const GATHER: Duration = Duration::from_millis(5);
 /// After a batch was not taken for want of room, the next one waits so long.
 const BUSY_FOR: Duration = Duration::from_millis(100);
-/// Peers that name a second process with this key count for so long.
-const TWIN_FOR: Duration = Duration::from_secs(10);
-/// A peer has to name it for so long: the connections of this validator's former process are gone before
-/// that.
-const TWIN_LASTS: Duration = Duration::from_secs(7);
 
 /// Channels into the engine.
 pub(crate) struct Events {
@@ -113,6 +112,9 @@ pub(crate) struct Engine {
     twins: BTreeMap<PublicKey, (Instant, Instant)>,
     /// The epoch whose parameters consensus goes by.
     parameters_of: Epoch,
+    bounds: BatchBounds,
+    /// Validators that have voted for two things, until the state has noted them.
+    evidence: Vec<Evidence>,
     /// Batches of fetched blocks that are on disk here: consensus hears of them with the state at their end.
     fetched: BTreeSet<Digest>,
     /// Executed blocks that consensus is not told of yet, since a fetched state is to come before them.
@@ -130,8 +132,12 @@ pub(crate) struct Engine {
 impl Engine {
     pub(crate) fn new(parts: EngineParts, replica: Rbft) -> Self {
         let parameters_of = parts.shared.state().head().epoch;
+        let window = parts.shared.config.window();
+        let bounds = BatchBounds::new(parts.shared.most_batches(), window, parts.votes.durable());
         Self {
             parameters_of,
+            bounds,
+            evidence: Vec::new(),
             fetched: BTreeSet::new(),
             early: BTreeMap::new(),
             storing: 0,
@@ -224,7 +230,9 @@ impl Engine {
         if now >= self.expire_at {
             self.expire_at = now.plus(EXPIRE_EVERY_MS);
             // A block may be a little behind the clock.
-            self.parts.shared.pool().expire(Time(now.0.saturating_sub(EXPIRE_EVERY_MS)));
+            let over = self.parts.shared.pool().expire(Time(now.0.saturating_sub(EXPIRE_EVERY_MS)));
+            over.iter().for_each(|id| self.parts.shared.tracker().forget(id));
+            self.tell_evidence()?;
             // Some may have moved.
             self.keep_links()?;
             self.tell_address()?;
@@ -235,24 +243,26 @@ impl Engine {
     fn start(&mut self) -> Result<(), RunError> {
         let (now, change) = self.take_change()?;
         let mut batches = Vec::new();
-        for (digest, held) in self.parts.shared.batches.all() {
+        let shared = self.parts.shared.clone();
+        for digest in shared.batches.all() {
+            // There may be many gigabytes of them.
+            wmall_runtime::supervisor::alive();
+            // One that can't be read any more comes from the others again.
+            let Some(held) = shared.batches.get(&digest) else {
+                shared.batches.remove(&[digest]);
+                continue;
+            };
             let done = self.enter(digest, &held, now);
             batches.push(KnownBatch { digest, origin: held.batch.origin, done });
+            if !done {
+                shared.batches.load(&digest, held);
+            }
         }
         self.keep_links()?;
         self.parts.metrics.seats(self.replica.set().size());
         let secret = Nonce(u64::from_le_bytes(wmall_runtime::random::bytes()));
         self.step(Input::Start { secret, change, batches });
         Ok(())
-    }
-
-    /// The time of the state and the change of validators that is due by it. Consensus hears when it needs a
-    /// block next.
-    fn take_change(&mut self) -> Result<(Time, Option<SetChange>), StateError> {
-        let state = self.parts.shared.state();
-        let reader = Reader(&*state);
-        self.replica.set_wake_at(reader.wake_at()?);
-        Ok((state.head().time, reader.change()?))
     }
 
     /// Notes the transactions of a batch on disk. Returns true if none of them can take effect any more.
@@ -309,7 +319,7 @@ impl Engine {
             Own::VotesSynced(_, count, Ok(())) => {
                 self.durable += count;
                 self.outbox.synced(count);
-                self.settle();
+                self.settle()?;
             }
             Own::VotesSynced(_, _, Err(error)) => {
                 return Err(RunError::Write { log: "votes", why: error.to_string() });
@@ -342,20 +352,6 @@ impl Engine {
         Ok(())
     }
 
-    /// Checkpoints whose records are durable: their state may be written over the one of before, and without
-    /// an archive what is stable counts as archived.
-    fn settle(&mut self) {
-        while let Some((_, certificate)) = self.stable.pop_front_if(|(after, _)| *after <= self.durable) {
-            let sequence = certificate.vote.sequence;
-            self.parts.metrics.finalize(sequence);
-            // An executor that is gone has reported why.
-            let _ = self.parts.executor.send(Task::Stable(certificate));
-            if self.parts.recovery.is_none() {
-                self.step(Input::Archived(sequence));
-            }
-        }
-    }
-
     fn stored(&mut self, digest: Digest) {
         let Some(held) = self.parts.shared.batches.get(&digest) else { return };
         if self.submitted.remove(&digest).is_some() {
@@ -364,132 +360,9 @@ impl Engine {
         }
         let now = self.parts.shared.state().head().time;
         let done = self.enter(digest, &held, now);
+        if done {
+            self.let_go(&[digest]);
+        }
         self.step(Input::BatchStored { digest, done });
-    }
-
-    /// The first block of an epoch puts the parameters in force that the council has set.
-    fn take_parameters(&mut self) -> Result<(), RunError> {
-        let epoch = self.parts.shared.state().head().epoch;
-        if self.parameters_of != epoch {
-            let parameters = Reader(&*self.parts.shared.state()).parameters()?;
-            self.parts.shared.allow_batches(parameters.max_batches as usize);
-            self.replica.set_parameters(parameters.max_batches as usize, parameters.archive_bound);
-            self.parameters_of = epoch;
-        }
-        Ok(())
-    }
-
-    fn executed(&mut self, block: ExecutedBlock) -> Result<(), RunError> {
-        self.take_parameters()?;
-        if block.is_fetched {
-            let held = block.batches.iter().filter(|batch| self.parts.shared.batches.get(batch).is_some());
-            self.fetched.extend(held);
-            self.release(block);
-            return Ok(());
-        }
-        let own = self.parts.key.public();
-        let is_named = block.change.as_ref().is_some_and(|change| change.rejoins(&own));
-        if is_named && self.parts.votes.durable().amnesia.is_none() {
-            let why = "another process with this validator's key has lost its votes, and rejoins the chain";
-            return Err(RunError::TwoVoices(why.into()));
-        }
-        self.early.insert(block.sequence, block);
-        self.tell_of_executed();
-        Ok(())
-    }
-
-    /// Tells consensus of executed blocks, in their order.
-    fn tell_of_executed(&mut self) {
-        while let Some(entry) = self.early.first_entry()
-            && *entry.key() <= self.replica.executed().next()
-        {
-            let block = entry.remove();
-            self.tell_of(block);
-        }
-    }
-
-    fn tell_of(&mut self, block: ExecutedBlock) {
-        let (sequence, state, change) = (block.sequence, block.state, block.change.clone());
-        self.parts.metrics.execute(sequence);
-        self.replica.set_wake_at(block.wake_at);
-        let done = self.release(block);
-        self.step(Input::Executed { sequence, state, change, done });
-    }
-
-    fn synced(&mut self, certificate: Certificate, outcome: Result<(), String>) -> Result<(), RunError> {
-        self.syncing = None;
-        self.is_left_alone = outcome.is_err();
-        self.parts.shared.record_progress(None);
-        if self.parts.shared.restored() > certificate.vote.sequence {
-            return self.go_on_from_the_state();
-        }
-        if let Some(next) = self.to_sync.take().filter(|next| next.vote.sequence > certificate.vote.sequence)
-        {
-            self.sync(next, Distance::Far);
-        }
-        if let Err(why) = outcome {
-            // Consensus asks again.
-            tracing::info!(checkpoint = %certificate.vote.sequence, why, "failed to bring the state up to date");
-            return Ok(());
-        }
-        self.take_parameters()?;
-        let (now, change) = self.take_change()?;
-        if self.parts.shared.restored() > self.replica.executed() {
-            self.forget_nonces();
-        }
-        let (fetched, mut done) = (std::mem::take(&mut self.fetched), Vec::new());
-        for (digest, held) in self.parts.shared.batches.all() {
-            self.pending.remove(&digest);
-            if fetched.contains(&digest) || self.enter(digest, &held, now) {
-                done.push(digest);
-            }
-        }
-        self.step(Input::StateSynced { certificate, change, done });
-        self.tell_of_executed();
-        Ok(())
-    }
-
-    fn heard(&mut self, (event, _share): Hearing) -> Result<(), RunError> {
-        match event {
-            Heard::Message(verified) => {
-                if let Message::PrePrepare { proposal, .. } = verified.message() {
-                    self.ahead_ms =
-                        self.parts.shared.clock.now().0.cast_signed() - proposal.time_ms.cast_signed();
-                }
-                if let Message::Commit(vote) = verified.message() {
-                    self.parts.metrics.hear_commit(vote.seat);
-                }
-                let key = self.parts.key.public();
-                if let Some(vote) = foreign_vote(self.parts.votes.durable(), &key, verified.message()) {
-                    return Err(RunError::TwoVoices(format!(
-                        "this validator has voted at block {} in view {}, and its log does not know it: the log was \
-                         put back to an older copy, or another process has this key",
-                        vote.sequence, vote.view
-                    )));
-                }
-                self.step(Input::Message(*verified));
-            }
-            Heard::FutureEpoch(from) => self.step(Input::FutureEpoch(from)),
-            Heard::OwnKey(from) => {
-                let why = format!("another process, at {from}, has this validator's key");
-                return Err(RunError::TwoVoices(why));
-            }
-            Heard::Twin(peer) => return self.named_twin(peer),
-        }
-        Ok(())
-    }
-
-    /// A peer says that another process with this key is connected to it. One correct peer that goes on
-    /// saying so is enough, and F may lie.
-    fn named_twin(&mut self, peer: PublicKey) -> Result<(), RunError> {
-        let now = Instant::now();
-        self.twins.retain(|_, (_, last)| now.duration_since(*last) < TWIN_FOR);
-        self.twins.entry(peer).or_insert((now, now)).1 = now;
-        let lasting = self.twins.values().filter(|(first, last)| last.duration_since(*first) >= TWIN_LASTS);
-        if lasting.count() > self.replica.set().faulty() {
-            let why = "another process with this validator's key is connected to the other validators";
-            return Err(RunError::TwoVoices(why.into()));
-        }
-        Ok(())
     }
 }

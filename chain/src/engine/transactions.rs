@@ -1,23 +1,35 @@
 //! The way of users' transactions: from the pool into batches, and back where a block has passed them over.
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use wmall_ledger::{Reader, Transaction, join_batch};
-use wmall_rbft::{Batch, Digest, Input};
+use wmall_rbft::{Batch, Digest, Input, Sequence};
 
 use super::Engine;
 use crate::event::Own;
-use crate::execution::{ExecutedBlock, PassedOver};
+use crate::extend::{ExecutedBlock, PassedOver};
 use crate::peers::MAX_SUBMITTED;
 use crate::pending::{Lane, Pending};
 use crate::relay;
+use crate::submission::has_room;
+
+/// Between looks at a disk that is nearly full.
+const FULL_FOR: Duration = Duration::from_secs(1);
 
 impl Engine {
     /// Makes a batch of what waits in the pool, or has a validator with a seat do so.
     pub(super) fn submit(&mut self) {
         let has_seat = self.replica.set().seat_of(&self.parts.key.public()).is_some();
         let (shared, key) = (&self.parts.shared, &self.parts.key);
+        if !has_room(&shared.folder) {
+            // Votes and the blocks of others need what is left.
+            self.gather_from = Instant::now() + FULL_FOR;
+            return;
+        }
         let most = Reader(&*shared.state()).parameters().map_or(0, |p| p.max_batch_bytes as usize);
+        let stable = Sequence(shared.heights.borrow().stable);
+        // The others refuse longer ones.
+        let most = most.min(self.bounds.made_bytes(stable));
         let (transactions, more) = {
             // No lock is held while another is waited for.
             let now = shared.state().head().time;
@@ -77,6 +89,13 @@ impl Engine {
         done
     }
 
+    /// Keeps batches on disk alone of which nothing is left. Those of this validator are under way no more,
+    /// though no block may ever name them: others can have brought their transactions in.
+    pub(super) fn let_go(&mut self, done: &[Digest]) {
+        self.under_way.retain(|batch, _| !done.contains(batch));
+        self.parts.shared.batches.unload(done);
+    }
+
     /// Forgets batches and nonces of before: a state has come as a whole, without the blocks that led there.
     pub(super) fn forget_nonces(&mut self) {
         self.pending = Pending::default();
@@ -98,7 +117,8 @@ impl Engine {
             return;
         }
         let now = self.parts.shared.state().head().time;
-        let stored = self.parts.shared.batches.all().into_iter().filter(|(_, held)| held.batch.origin == own);
+        let open = self.parts.shared.batches.open_ones();
+        let stored = open.into_iter().filter(|(_, held)| held.batch.origin == own);
         let stored = stored.flat_map(|(_, held)| held.transactions.clone());
         // Some of its batches are on their way to the disk.
         let submitted = std::mem::take(&mut self.submitted).into_values().flatten();

@@ -10,14 +10,18 @@ use tokio::sync::Mutex;
 use wmall_ledger::encode;
 use wmall_rbft::{PublicKey, Sequence};
 
-use super::wire::{Answer, Question, read_question, write_frame};
+use super::wire::{Answer, Class, Question, read_question, write_frame};
 use super::{Peers, QUESTION_TIMEOUT};
 use crate::rpc::Source;
 use crate::shared::Shared;
 
-/// Bytes of blocks in one answer, unless a single one is longer.
-const ANSWER_BYTES: usize = 8 << 20;
+/// Bytes of blocks or of a file in one answer, unless a single block is longer. The slowest link that is of
+/// use (`sync.rs`) has to bring them within [`QUESTION_TIMEOUT`].
+const ANSWER_BYTES: usize = 2 << 20;
 const ANSWER_BLOCKS: u64 = 256;
+
+/// Behind the priorities of all classes of messages.
+const LAST: i32 = -(Class::ALL.len() as i32);
 
 impl Peers {
     pub(super) async fn answer(
@@ -30,6 +34,8 @@ impl Peers {
         let _turn = turn.lock().await;
         let answered = async {
             let Ok(question) = read_question(&mut receive).await else { return };
+            // Votes and batches overtake blocks and snapshots on the way.
+            let _ = send.set_priority(LAST);
             // Anybody may make a key. Those without a seat have a share of the pool and of the processor.
             let is_stranger = !self.has_seat(from);
             let _share = match question {

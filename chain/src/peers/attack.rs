@@ -4,14 +4,13 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use quinn::Endpoint;
 use tokio::task::JoinSet;
 use wmall_chain_api::KeyFile;
 use wmall_ledger::Genesis;
 use wmall_rbft::{Digest, Epoch, Message, Sequence, ValidatorSet, View, Vote, VoteKind};
 
 use super::hello::Introduction;
-use super::tls;
+use super::socket::Socket;
 use super::wire::{Class, Question, ask, write_frame};
 
 /// Attacks these validators of a chain's first epoch in the name of this key, until the future is dropped.
@@ -29,21 +28,19 @@ pub async fn attack(
         Message::Commit(vote.sign(&chain, seat, &key.signer())).encode()
     };
     let votes = [vote(1), vote(2)];
-    let (_, client) = tls::configs()?;
-    let mut endpoint = Endpoint::client(([127, 0, 0, 1], 0).into())?;
-    endpoint.set_default_client_config(client);
+    let socket = Socket::bind(([127, 0, 0, 1], 0).into())?;
     let mut attacks = JoinSet::new();
     for victim in victims {
         let own = Introduction { chain, key: key.clone(), process: [9; 16] };
-        attacks.spawn(attack_one(endpoint.clone(), own, *victim, votes.clone()));
+        attacks.spawn(attack_one(socket.clone(), own, *victim, votes.clone()));
     }
     while attacks.join_next().await.is_some() {}
     Ok(())
 }
 
-async fn attack_one(endpoint: Endpoint, own: Introduction, victim: SocketAddr, votes: [Vec<u8>; 2]) {
+async fn attack_one(socket: Socket, own: Introduction, victim: SocketAddr, votes: [Vec<u8>; 2]) {
     for round in 0u64.. {
-        let Ok(connecting) = endpoint.connect(victim, tls::SERVER_NAME) else { return };
+        let Ok(connecting) = socket.connect(victim) else { return };
         let Ok(connection) = connecting.await else { continue };
         if own.dial(&connection).await.is_err() {
             continue;

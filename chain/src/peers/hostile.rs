@@ -22,7 +22,7 @@ async fn a_hostile_validator_changes_nothing_and_is_noted() {
     let mut noted = 0;
     for config in &chain.configs[..3] {
         let account = KeyFile::load(&config.raw.key).unwrap().account();
-        noted += client.account(account.into()).await.unwrap().nonces[15];
+        noted += client.account(account.into(), None).await.unwrap().nonces[15];
     }
     assert!(noted > 0, "two votes for one place are not on the chain");
     attack.abort();

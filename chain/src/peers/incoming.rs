@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use quinn::{Connection, RecvStream, VarInt};
 use tokio::sync::Semaphore;
-use wmall_ledger::{MAX_BLOCK_BYTES, split_batch};
+use wmall_ledger::split_batch;
 use wmall_rbft::{Message, PublicKey, Rejected, Rules, verify};
 
 use super::hello::Peer;
@@ -45,7 +45,11 @@ impl Peers {
         let visitor = (!is_member).then(|| {
             let link = Arc::new(Link::new(key));
             let reached = Reached { link: link.clone(), addresses: None, task: None };
-            lock(&self.links).entry(key).or_insert(reached);
+            let mut links = lock(&self.links);
+            // An older connection of it may linger, on which nothing arrives any more.
+            if links.get(&key).is_none_or(|known| known.addresses.is_none()) {
+                links.insert(key, reached);
+            }
             link
         });
         let answering = async {
@@ -162,12 +166,12 @@ fn check(shared: &Shared, from: PublicKey, bytes: &[u8]) -> Result<Heard, String
     let message = Message::decode(bytes).map_err(|e| e.to_string())?;
     if let Message::Batch(batch) = &message {
         // A block must stay short enough to be written down, whichever validators made its batches.
-        let most = MAX_BLOCK_BYTES / shared.most_batches().max(1);
+        let most = shared.most_batch_bytes();
         if batch.payload.len() > most {
             return Err(format!("a batch of {} bytes, where {most} are the most", batch.payload.len()));
         }
         // One that is on disk was checked when it came first; it may come from several peers.
-        if shared.batches.get(&batch.digest()).is_none() {
+        if !shared.batches.has(&batch.digest()) {
             let transactions = split_batch(&batch.payload).map_err(|e| e.to_string())?;
             let mut checked = check_each(&shared.chain, &transactions).into_iter();
             checked.try_for_each(|found| found.map(|_| ())).map_err(|e| e.to_string())?;

@@ -7,12 +7,12 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use quinn::{Connection, ConnectionError, Endpoint, SendStream, VarInt};
+use quinn::{Connection, ConnectionError, SendStream, VarInt};
 use tokio::sync::{Notify, watch};
 use wmall_rbft::PublicKey;
 
 use super::hello::Introduction;
-use super::tls::SERVER_NAME;
+use super::socket::Socket;
 use super::wire::{Class, write_frame};
 
 /// Bytes that may wait for a peer, in each class. One message may be longer.
@@ -95,11 +95,11 @@ impl Link {
     }
 
     /// Keeps a connection to the first of these addresses where the peer answers, and sends what is queued.
-    pub(super) async fn run(&self, endpoint: Endpoint, addresses: &[String], own: Introduction) {
+    pub(super) async fn run(&self, socket: Socket, addresses: &[String], own: Introduction) {
         let mut pause = FIRST_PAUSE;
         loop {
             for address in addresses {
-                let connection = match self.dial(&endpoint, address, &own).await {
+                let connection = match self.dial(&socket, address, &own).await {
                     Ok(connection) => connection,
                     Err(why) => {
                         tracing::debug!(%address, why, "a validator is not reached");
@@ -127,21 +127,16 @@ impl Link {
         }
     }
 
-    async fn dial(
-        &self,
-        endpoint: &Endpoint,
-        address: &str,
-        own: &Introduction,
-    ) -> Result<Connection, String> {
+    async fn dial(&self, socket: &Socket, address: &str, own: &Introduction) -> Result<Connection, String> {
         let resolving = tokio::time::timeout(DIAL_TIMEOUT, tokio::net::lookup_host(address)).await;
         let resolved =
             resolving.map_err(|_| "its name is not resolved in time")?.map_err(|e| e.to_string())?;
         let resolved = Vec::from_iter(resolved);
-        let local = endpoint.local_addr().map_err(|e| e.to_string())?;
+        let local = socket.endpoint.local_addr().map_err(|e| e.to_string())?;
         let reaches = |at: &&std::net::SocketAddr| local.is_ipv6() || at.is_ipv4();
         let mut last = format!("{address} leads to no address that is reached from here");
         for at in resolved.iter().filter(reaches) {
-            let connecting = endpoint.connect(*at, SERVER_NAME).map_err(|e| e.to_string())?;
+            let connecting = socket.connect(*at)?;
             let connected = match tokio::time::timeout(DIAL_TIMEOUT, connecting).await {
                 Ok(Ok(connection)) => {
                     let peer = own.dial(&connection).await.inspect_err(|_| self.record_end(&connection));

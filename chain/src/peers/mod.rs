@@ -12,31 +12,35 @@ mod hello;
 mod hostile;
 mod incoming;
 mod link;
+mod socket;
 mod tls;
 mod wire;
 
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
-use quinn::{Endpoint, VarInt};
+use quinn::VarInt;
 use tokio::sync::mpsc::Sender;
 use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinHandle;
 use wmall_chain_api::KeyFile;
+use wmall_proto::share::Bounds;
 use wmall_rbft::{PublicKey, To};
+use wmall_transport::{Room, admit};
 
 use self::hello::Introduction;
 use self::link::Link;
+use self::socket::Socket;
 use self::wire::ask;
 pub(crate) use self::wire::{Answer, Class, MAX_SUBMITTED, Question};
 use crate::event::{Heard, Hearing};
 use crate::shared::Shared;
 
-/// Connections that others may have here.
-const CONNECTIONS: usize = 512;
+/// Connections whose ends have not introduced themselves yet, by source address.
+const INTRODUCTIONS: Bounds = Bounds { room: 256, most: 128, kept: 64, first: 16, reserve: 0 };
 /// Questions with transactions of peers without a seat that are answered at once.
 const CHECKED_AT_ONCE: usize = 2;
 /// How long a question may take.
@@ -69,11 +73,12 @@ struct Callers {
 pub(crate) struct Peers {
     shared: Arc<Shared>,
     own: Introduction,
-    endpoint: Endpoint,
+    socket: Socket,
     links: Mutex<BTreeMap<PublicKey, Reached>>,
     /// Counts how often the members among them have changed.
     changed: watch::Sender<u64>,
     callers: Mutex<Callers>,
+    introductions: Room<IpAddr>,
     /// Peers without a seat whose transactions are checked at once.
     strangers: Semaphore,
     /// Votes and bulk, each with a channel of its own.
@@ -92,14 +97,13 @@ impl Peers {
         shared: Arc<Shared>,
         heard: [Sender<Hearing>; Class::ALL.len()],
     ) -> Result<Arc<Self>, String> {
-        let (server, client) = tls::configs()?;
-        let mut endpoint = Endpoint::server(server, address).map_err(|e| e.to_string())?;
-        endpoint.set_default_client_config(client);
+        let socket = Socket::bind(address)?;
         let own = Introduction { chain: shared.chain, key, process: wmall_runtime::random::bytes() };
         let (links, callers) = (Mutex::default(), Mutex::default());
         let changed = watch::Sender::new(0);
-        let strangers = Semaphore::new(CHECKED_AT_ONCE);
-        Ok(Arc::new(Self { shared, own, endpoint, links, changed, callers, strangers, heard }))
+        let (introductions, strangers) = (Room::new(INTRODUCTIONS), Semaphore::new(CHECKED_AT_ONCE));
+        let this = Self { shared, own, socket, links, changed, callers, introductions, strangers, heard };
+        Ok(Arc::new(this))
     }
 
     /// Keeps links to these validators, each at the first of its addresses where it answers, and to no
@@ -114,11 +118,11 @@ impl Peers {
         for (key, addresses) in members.iter().filter(|(key, _)| *key != own) {
             links.entry(*key).or_insert_with(|| {
                 let link = Arc::new(Link::new(*key));
-                let (dialing, endpoint) = (link.clone(), self.endpoint.clone());
+                let (dialing, socket) = (link.clone(), self.socket.clone());
                 let (at, own, this) = (addresses.clone(), self.own.clone(), self.clone());
                 let task = tokio::spawn(async move {
                     tokio::join!(
-                        dialing.run(endpoint, &at, own),
+                        dialing.run(socket, &at, own),
                         this.watch(&dialing),
                         this.hear_back(&dialing)
                     );
@@ -152,6 +156,20 @@ impl Peers {
                 return;
             }
         }
+    }
+
+    /// Bytes of the smaller buffer of the socket.
+    pub(crate) fn buffer_bytes(&self) -> u64 {
+        self.socket.buffer_bytes as u64
+    }
+
+    /// Messages that wait for the engine, by class: its name, how many they are, and how many may wait.
+    pub(crate) fn queues(&self) -> [(&'static str, u64, u64); Class::ALL.len()] {
+        Class::ALL.map(|class| {
+            let queue = &self.heard[class as usize];
+            let (most, left) = (queue.max_capacity() as u64, queue.capacity() as u64);
+            (class.as_str(), most - left, most)
+        })
     }
 
     /// Validators that are reached now.
@@ -196,20 +214,15 @@ impl Peers {
 
     /// Answers until the endpoint is closed.
     pub(crate) async fn serve(self: Arc<Self>) {
-        while let Some(incoming) = self.endpoint.accept().await {
-            if !incoming.remote_address_validated() {
-                // Else a forged address would make this process answer to it.
-                let _ = incoming.retry();
-                continue;
-            }
-            if self.endpoint.open_connections() >= CONNECTIONS {
-                incoming.refuse();
-                continue;
-            }
+        while let Some(incoming) = self.socket.endpoint.accept().await {
+            let Some((incoming, introducing)) = admit(incoming, &self.introductions) else { continue };
             let this = self.clone();
             tokio::spawn(async move {
-                let Ok(connection) = incoming.await else { return };
-                match this.own.accept(&connection).await {
+                let Ok(connecting) = this.socket.accept(incoming) else { return };
+                let Ok(connection) = connecting.await else { return };
+                let introduced = this.own.accept(&connection).await;
+                drop(introducing);
+                match introduced {
                     Ok(peer) => this.read_from(&connection, peer).await,
                     Err(why) => {
                         tracing::debug!(from = %connection.remote_address(), why, "a peer is refused")
@@ -223,8 +236,8 @@ impl Peers {
     /// Closes all connections.
     pub(crate) async fn close(&self) {
         lock(&self.links).clear();
-        self.endpoint.close(VarInt::from_u32(0), b"closing");
-        let _ = tokio::time::timeout(Duration::from_secs(2), self.endpoint.wait_idle()).await;
+        self.socket.endpoint.close(VarInt::from_u32(0), b"closing");
+        let _ = tokio::time::timeout(Duration::from_secs(2), self.socket.endpoint.wait_idle()).await;
     }
 
     /// Whether this validator dials the peer by itself.

@@ -66,7 +66,8 @@ impl ServerCertVerifier for Any {
     }
 }
 
-fn transport() -> Arc<TransportConfig> {
+/// The bounds of a connection.
+pub(super) fn transport() -> TransportConfig {
     let mut config = TransportConfig::default();
     config
         .max_concurrent_uni_streams(VarInt::from_u32(Class::ALL.len() as u32))
@@ -77,14 +78,14 @@ fn transport() -> Arc<TransportConfig> {
         .datagram_receive_buffer_size(None)
         .keep_alive_interval(Some(KEEP_ALIVE))
         .max_idle_timeout(IdleTimeout::try_from(IDLE).ok());
-    Arc::new(config)
+    config
 }
 
 fn text(error: impl ToString) -> String {
     error.to_string()
 }
 
-/// The settings of both sides.
+/// The settings of both sides, without those of the way to a peer.
 pub(super) fn configs() -> Result<(ServerConfig, ClientConfig), String> {
     let own = rcgen::generate_simple_self_signed(vec![SERVER_NAME.into()]).map_err(text)?;
     let key = PrivatePkcs8KeyDer::from(own.signing_key.serialize_der());
@@ -100,8 +101,7 @@ pub(super) fn configs() -> Result<(ServerConfig, ClientConfig), String> {
     let mut client = client.with_no_client_auth();
     client.alpn_protocols = vec![ALPN.to_vec()];
     let mut server = ServerConfig::with_crypto(Arc::new(QuicServerConfig::try_from(server).map_err(text)?));
-    server.transport_config(transport());
-    let mut client = ClientConfig::new(Arc::new(QuicClientConfig::try_from(client).map_err(text)?));
-    client.transport_config(transport());
-    Ok((server, client))
+    server.transport_config(Arc::new(transport()));
+    let client = QuicClientConfig::try_from(client).map_err(text)?;
+    Ok((server, ClientConfig::new(Arc::new(client))))
 }

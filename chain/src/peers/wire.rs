@@ -31,6 +31,14 @@ pub(crate) enum Class {
 impl Class {
     pub(super) const ALL: [Self; 2] = [Self::Votes, Self::Batches];
 
+    /// The name, as metrics have it.
+    pub(super) fn as_str(self) -> &'static str {
+        match self {
+            Self::Votes => "votes",
+            Self::Batches => "batches",
+        }
+    }
+
     pub(super) fn of(byte: u8) -> Option<Self> {
         Self::ALL.into_iter().find(|class| *class as u8 == byte)
     }

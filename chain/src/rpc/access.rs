@@ -1,15 +1,16 @@
 //! Access from other machines: over TLS, and with a token.
 //!
-//! The file of tokens has a line for each: a name and the token's hash. It is read for each connection, so
-//! that a token counts, or counts no more, from the next connection on. Deliberately absent: rights. All that
-//! a token gives is the way to the pool; what a transaction may do, its signatures say.
+//! The file of tokens has a line for each: a name, the token's hash, and `operator` where it is one's. It is
+//! read for each connection, so that a token counts, or counts no more, from the next connection on. All that
+//! a user's token gives is the way to the pool; what a transaction may do, its signatures say. An operator's
+//! also shows the process: its settings, its metrics and its log.
 
 use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 
 use tokio_rustls::TlsAcceptor;
 use wmall_chain_api::Token;
-use wmall_runtime::tls::TlsFiles;
+use wmall_runtime::tls::{Tls, TlsFiles};
 
 use crate::config::AccessConfig;
 
@@ -17,9 +18,13 @@ use crate::config::AccessConfig;
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Source(pub(crate) Option<Arc<str>>);
 
+/// Marks the calls of an operator.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Operator;
+
 /// TLS and tokens.
 pub(super) struct Access {
-    pub(super) tls: TlsAcceptor,
+    tls: Mutex<Tls>,
     tokens: PathBuf,
 }
 
@@ -28,18 +33,25 @@ impl Access {
     pub(super) fn load(config: &AccessConfig) -> Result<Self, String> {
         let AccessConfig { certificate, key, tokens } = config.clone();
         std::fs::metadata(&tokens).map_err(|e| format!("{}: {e}", tokens.display()))?;
-        Ok(Self { tls: TlsFiles { certificate, key, callers: None }.acceptor()?, tokens })
+        let tls = Mutex::new(Tls::new(TlsFiles { certificate, key, callers: None })?);
+        Ok(Self { tls, tokens })
     }
 
-    /// The name of the token that a request shows, if it counts.
-    pub(super) async fn admit(&self, authorization: Option<&[u8]>) -> Option<Source> {
+    /// TLS for the next connection.
+    pub(super) fn tls(&self) -> TlsAcceptor {
+        self.tls.lock().unwrap_or_else(PoisonError::into_inner).acceptor().clone()
+    }
+
+    /// The name of the token that a request shows, if it counts, and whether it is an operator's.
+    pub(super) async fn admit(&self, authorization: Option<&[u8]>) -> Option<(Source, Option<Operator>)> {
         let shown = std::str::from_utf8(authorization?).ok()?.strip_prefix("Bearer ")?;
         let hash = shown.trim().parse::<Token>().ok()?.hash();
         let known = tokio::fs::read_to_string(&self.tokens).await;
         let known = known.inspect_err(|error| tracing::error!(%error, "the tokens can't be read")).ok()?;
-        let mut lines = known.lines().filter_map(|line| line.trim().rsplit_once(' '));
+        let mut lines = known.lines().map(|line| line.split_whitespace().collect::<Vec<_>>());
         // Hashes of tokens are no secret, so it does not matter how long it takes to compare them.
-        let (name, _) = lines.find(|(_, known)| *known == hash)?;
-        Some(Source(Some(name.trim().into())))
+        let line = lines.find(|words| words.get(1) == Some(&hash.as_str()))?;
+        let operator = (line.get(2) == Some(&"operator")).then_some(Operator);
+        Some((Source(Some((*line.first()?).into())), operator))
     }
 }

@@ -1,18 +1,22 @@
 //! The calls of users, one by one.
 
+use std::sync::Weak;
 use std::time::Duration;
 
 use jsonrpsee::core::{RpcResult, SubscriptionResult, async_trait};
 use jsonrpsee::{Extensions, PendingSubscriptionSink, SubscriptionMessage};
 use wmall_chain_api::{
     AccountView, ApiCode, BlockView, Bytes, ChainApiServer, EstimateView, Hex, HistoryView, ParametersView,
-    PlaceView, ProofView, SeatView, Stage, StatusView, Subject, Submitted, TransactionView, ValidatorsView,
+    PlaceView, ProofView, ReportView, SeatView, Stage, StatusView, Subject, Submitted, TransactionView,
+    ValidatorsView,
 };
-use wmall_ledger::{AccountId, CertifiedCheckpoint, Reader, TransactionId, encode};
+use wmall_ledger::{AccountId, AssetId, Reader, TransactionId, account_key, encode, holding_key};
+use wmall_proto::status::ProcessReport;
 use wmall_rbft::Epoch;
 
-use super::access::Source;
-use super::{Api, MOST, error, unreadable};
+use super::access::{Operator, Source};
+use super::{Api, MOST, MOST_PROVEN, error, unreadable};
+use crate::ledger_state::LedgerState;
 
 /// A reader that does not take a message in this time is cut off.
 const SLOWEST: Duration = Duration::from_secs(10);
@@ -28,16 +32,16 @@ impl ChainApiServer for Api {
         if transactions.len() > MOST {
             return Err(error(ApiCode::OutOfBounds, format!("{MOST} transactions at most in one call")));
         }
-        let (this, source) = (self.clone(), asked.get::<Source>().cloned().unwrap_or_default());
-        // Signatures take the processor for long enough to be in the way of other calls.
-        let taken = tokio::task::spawn_blocking(move || {
+        let source = asked.get::<Source>().cloned().unwrap_or_default();
+        self.beside(move |this| {
             let bytes: Vec<&Vec<u8>> = transactions.iter().map(|bytes| &bytes.0).collect();
-            this.shared.submit(&bytes, &source)
-        });
-        taken.await.map_err(|e| error(ApiCode::Unavailable, e.to_string()))
+            Ok(this.shared.submit(&bytes, &source))
+        })
+        .await
     }
 
     async fn wait(&self, id: Hex, until: Stage, timeout_ms: u64) -> RpcResult<TransactionView> {
+        self.check_state().map_err(unreadable)?;
         let id = TransactionId(id.0);
         let limit = Duration::from_millis(timeout_ms).min(LONGEST_WAIT);
         let mut heights = self.shared.heights.subscribe();
@@ -69,6 +73,7 @@ impl ChainApiServer for Api {
             let why = format!("transaction {id} is not known here; older ones are found by their block");
             error(ApiCode::NotFound, why)
         };
+        self.check_state().map_err(unreadable)?;
         let (mut view, place) = self.shared.find(&TransactionId(id.0)).ok_or_else(missing)?;
         if let Some(place) = place.filter(|_| view.stage == Stage::Final) {
             view.proof = Some(self.prove(place).await.map_err(unreadable)?);
@@ -77,10 +82,8 @@ impl ChainApiServer for Api {
     }
 
     async fn order_proof(&self, id: Hex) -> RpcResult<Bytes> {
-        let this = self.clone();
-        // A block is read.
-        let found = tokio::task::spawn_blocking(move || this.prove_order(&TransactionId(id.0))).await;
-        let found = found.map_err(|e| error(ApiCode::Unavailable, e.to_string()))?.map_err(unreadable)?;
+        let prove = move |this: Self| this.prove_order(&TransactionId(id.0)).map_err(unreadable);
+        let found = self.beside(prove).await?;
         let missing = || {
             let why = format!("transaction {id} is not in a block that waits for its checkpoint here");
             error(ApiCode::NotFound, why)
@@ -89,9 +92,7 @@ impl ChainApiServer for Api {
     }
 
     async fn estimate(&self, transaction: Bytes) -> RpcResult<EstimateView> {
-        let this = self.clone();
-        let estimated = tokio::task::spawn_blocking(move || this.estimate_of(&transaction.0)).await;
-        estimated.map_err(|e| error(ApiCode::Unavailable, e.to_string()))?
+        self.beside(move |this| this.estimate_of(&transaction.0)).await
     }
 
     async fn block(&self, height: Option<u64>) -> RpcResult<BlockView> {
@@ -117,20 +118,33 @@ impl ChainApiServer for Api {
         Ok(found)
     }
 
-    async fn account(&self, id: Hex) -> RpcResult<AccountView> {
-        self.account_at(&AccountId(id.0)).map_err(unreadable)
+    async fn account(&self, id: Hex, after: Option<u32>) -> RpcResult<AccountView> {
+        let read =
+            move |this: Self| this.account_at(&AccountId(id.0), after.map(AssetId)).map_err(unreadable);
+        self.beside(read).await
     }
 
     async fn account_proof(&self, id: Hex) -> RpcResult<ProofView> {
-        let state = self.shared.state();
-        let Some(stable) = state.stable() else {
-            return Err(error(ApiCode::NotFound, "no checkpoint is stable yet"));
-        };
-        let proof = state.prove(&AccountId(id.0)).map_err(unreadable)?;
-        Ok(ProofView {
-            proof: Bytes(encode(&proof)),
-            checkpoint: Bytes(encode::<CertifiedCheckpoint>(stable)),
+        let id = AccountId(id.0);
+        self.beside(move |this| {
+            this.proof_by(|state| {
+                if state.holdings(&id, None, MOST_PROVEN + 1).map_err(unreadable)?.len() > MOST_PROVEN {
+                    let why =
+                        format!("it holds more than {MOST_PROVEN} assets; `entryProof` proves each alone");
+                    return Err(error(ApiCode::OutOfBounds, why));
+                }
+                state.prove(&id).map(|proof| encode(&proof)).map_err(unreadable)
+            })
         })
+        .await
+    }
+
+    async fn entry_proof(&self, id: Hex, asset: Option<u32>) -> RpcResult<ProofView> {
+        let id = AccountId(id.0);
+        let key = asset.map_or_else(|| account_key(&id), |asset| holding_key(&id, AssetId(asset)));
+        let prove =
+            move |state: &LedgerState| state.prove_key(&key).map(|proof| encode(&proof)).map_err(unreadable);
+        self.beside(move |this| this.proof_by(prove)).await
     }
 
     async fn checkpoint(&self, ends: Option<u64>) -> RpcResult<Bytes> {
@@ -143,6 +157,7 @@ impl ChainApiServer for Api {
     }
 
     async fn validators(&self) -> RpcResult<ValidatorsView> {
+        self.check_state().map_err(unreadable)?;
         let (state, connected) = (self.shared.state(), self.peers.connected());
         let reader = Reader(&*state);
         let seats = reader.seats().map_err(unreadable)?;
@@ -159,13 +174,32 @@ impl ChainApiServer for Api {
     }
 
     async fn parameters(&self) -> RpcResult<ParametersView> {
+        self.check_state().map_err(unreadable)?;
         let state = self.shared.state();
         Reader(&*state).parameters().map(|parameters| (&parameters).into()).map_err(unreadable)
     }
 
     async fn history(&self, of: Subject, from: PlaceView, limit: u32) -> RpcResult<HistoryView> {
+        self.check_state().map_err(unreadable)?;
         let most = (limit as usize).clamp(1, MOST);
         self.shared.history(self.index()?, (of, from), most).await.map_err(unreadable)
+    }
+
+    async fn report(&self, asked: &Extensions) -> RpcResult<ReportView> {
+        if asked.get::<Operator>().is_none() {
+            return Err(error(
+                ApiCode::Denied,
+                "an operator's token is needed: `wmall chain token --operator`",
+            ));
+        }
+        self.beside(|this| {
+            let telemetry = this.telemetry.get().and_then(Weak::upgrade);
+            let telemetry =
+                telemetry.ok_or_else(|| error(ApiCode::Unavailable, "the validator starts, or stops"))?;
+            let ProcessReport { settings, metrics, log } = wmall_runtime::report::report(&telemetry);
+            Ok(ReportView { settings, metrics, log })
+        })
+        .await
     }
 
     async fn discover(&self) -> RpcResult<serde_json::Value> {

@@ -4,28 +4,31 @@
 
 mod access;
 mod calls;
+mod counted;
 mod pace;
 mod serve;
 
-use std::sync::{Arc, PoisonError};
+use std::sync::{Arc, OnceLock, PoisonError, Weak};
 
 use jsonrpsee::core::RpcResult;
 use jsonrpsee::types::ErrorObjectOwned;
 use wmall_archive::{FinalBlock, StoredBatch, StoredBlock};
 use wmall_chain_api::{
-    AccountView, ApiCode, BlockView, Bytes, EstimateView, Hex, HoldingView, ProgressView, ReleaseView,
-    StatusView,
+    AccountView, ApiCode, BlockView, Bytes, EstimateView, Hex, HoldingView, ProgressView, ProofView,
+    ReleaseView, StatusView,
 };
 use wmall_chain_runtime::Modules;
 use wmall_ledger::{
-    AccountId, FinalReceipt, MAX_LANES, OrderedTransaction, Reader, StateError, Transaction, TransactionId,
-    encode, estimate, prove_inclusion,
+    AccountId, AssetId, FinalReceipt, MAX_LANES, OrderedTransaction, Reader, StateError, Transaction,
+    TransactionId, encode, estimate, prove_inclusion,
 };
 use wmall_proto::Release;
 use wmall_rbft::{Checker, PublicKey, Sequence, Signature};
+use wmall_runtime::ops::Telemetry;
 
 use crate::config::RawConfig;
 use crate::index::Index;
+use crate::ledger_state::LedgerState;
 use crate::peers::Peers;
 use crate::shared::Shared;
 use crate::submission::has_room;
@@ -38,6 +41,10 @@ pub(crate) use serve::serve;
 
 /// Transactions or blocks of one call.
 const MOST: usize = 100;
+/// Holdings of one answer.
+const HOLDINGS: usize = 1000;
+/// Holdings of an account that are proven at once.
+const MOST_PROVEN: usize = 10_000;
 
 /// The interface.
 #[derive(Clone)]
@@ -46,6 +53,8 @@ pub(crate) struct Api {
     key: PublicKey,
     shared: Arc<Shared>,
     peers: Arc<Peers>,
+    /// Set once it is there: it goes by this interface.
+    telemetry: Arc<OnceLock<Weak<Telemetry>>>,
 }
 
 /// Takes every signature: an estimate needs none.
@@ -67,7 +76,13 @@ fn unreadable(why: StateError) -> ErrorObjectOwned {
 
 impl Api {
     pub(crate) fn new(config: &RawConfig, key: PublicKey, shared: Arc<Shared>, peers: Arc<Peers>) -> Self {
-        Self { name: config.name.to_string(), key, shared, peers }
+        Self { name: config.name.to_string(), key, shared, peers, telemetry: Arc::default() }
+    }
+
+    /// Has operators see the process from now on.
+    pub(crate) fn show(&self, telemetry: &Arc<Telemetry>) {
+        // A process has one.
+        let _ = self.telemetry.set(Arc::downgrade(telemetry));
     }
 
     pub(crate) fn clock_off_by_ms(&self) -> u64 {
@@ -76,6 +91,17 @@ impl Api {
 
     pub(crate) fn clock_ahead_ms(&self) -> i64 {
         self.shared.consensus.lock().unwrap_or_else(PoisonError::into_inner).ahead_ms
+    }
+
+    /// Bytes that the system grants the socket for other validators, in the smaller of its buffers.
+    pub(crate) fn buffer_bytes(&self) -> u64 {
+        self.peers.buffer_bytes()
+    }
+
+    /// Queues of the validator: the name of each, how much waits there, and how much may.
+    pub(crate) fn queues(&self) -> impl Iterator<Item = (&'static str, u64, u64)> {
+        let pool = self.shared.pool().room();
+        self.peers.queues().into_iter().chain([("transactions", pool.0, pool.1)])
     }
 
     /// The state of the validator: what RPC, metrics and readiness all go by.
@@ -173,6 +199,7 @@ impl Api {
         let refused = |why: String| error(ApiCode::OutOfBounds, why);
         let checked = Transaction::check(transaction, &self.shared.chain, &AnySignature);
         let transaction = checked.map_err(|e| refused(e.to_string()))?;
+        self.check_state().map_err(unreadable)?;
         let state = self.shared.state();
         let place = (state.head().sequence.next(), state.head().time.plus(1));
         let outcome = estimate(&Modules, &*state, &transaction, place).map_err(unreadable)?;
@@ -202,22 +229,44 @@ impl Api {
         }))
     }
 
-    fn account_at(&self, id: &AccountId) -> Result<AccountView, StateError> {
+    /// Does something that takes long enough to be in the way of other tasks.
+    async fn beside<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(Self) -> RpcResult<T> + Send + 'static,
+    ) -> RpcResult<T> {
+        let this = self.clone();
+        let done = tokio::task::spawn_blocking(move || work(this)).await;
+        done.map_err(|e| error(ApiCode::Unavailable, e.to_string()))?
+    }
+
+    /// A proof under the stable checkpoint.
+    fn proof_by(&self, prove: impl FnOnce(&LedgerState) -> RpcResult<Vec<u8>>) -> RpcResult<ProofView> {
+        self.check_state().map_err(unreadable)?;
+        let state = self.shared.state();
+        let stable = state.stable().ok_or_else(|| error(ApiCode::NotFound, "no checkpoint is stable yet"))?;
+        Ok(ProofView { proof: Bytes(prove(&state)?), checkpoint: Bytes(encode(stable)) })
+    }
+
+    fn account_at(&self, id: &AccountId, after: Option<AssetId>) -> Result<AccountView, StateError> {
         self.check_state()?;
         let state = self.shared.state();
         let account = Reader(&*state).account(id)?;
         let nonce = |lane| account.as_ref().and_then(|account| account.nonce(lane)).unwrap_or(0);
-        let mut shown = Vec::new();
-        for holding in state.holdings(id)? {
+        let (mut shown, mut found) = (Vec::new(), state.holdings(id, after, HOLDINGS + 1)?);
+        let next = found.get(HOLDINGS).and(found.get(HOLDINGS - 1)).map(|last| last.asset.0);
+        found.truncate(HOLDINGS);
+        for holding in found {
             let asset = Reader(&*state).asset(holding.asset)?;
             let (name, decimals) = asset.map(|asset| (asset.name, asset.decimals)).unwrap_or_default();
             let (balance, entries) = (holding.balance, holding.entries);
             shown.push(HoldingView { asset: holding.asset.0, name, balance, decimals, entries });
         }
+        shown.sort_by_key(|holding| holding.asset);
         Ok(AccountView {
             id: (*id).into(),
             nonces: (0..MAX_LANES as u8).map(nonce).collect(),
             holdings: shown,
+            next,
             height: state.stable().map_or(0, |stable| stable.checkpoint.sequence.0),
         })
     }

@@ -1,5 +1,5 @@
-//! Limits calls, so that one user leaves processor and memory to others. Calls beyond the rate of a
-//! connection wait. Calls beyond the memory that they may take are refused.
+//! Limits calls, so that one user leaves processor and memory to others, and counts them. Calls beyond the
+//! rate of a connection wait. Calls beyond the memory that they may take are refused.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -10,6 +10,8 @@ use jsonrpsee::types::Request;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 use wmall_chain_api::ApiCode;
+
+use super::counted::CountedCalls;
 
 /// Calls a second, in the long run, and those that may come at once.
 const RATE: u32 = 2_000;
@@ -35,6 +37,7 @@ pub(super) struct Pace {
     busy_until: Arc<Mutex<Instant>>,
     own: Arc<Semaphore>,
     all: Room,
+    calls: Arc<CountedCalls>,
 }
 
 /// A service that keeps a pace.
@@ -45,9 +48,9 @@ pub(super) struct Paced<S> {
 }
 
 impl Pace {
-    pub(super) fn new(all: &Room) -> Self {
+    pub(super) fn new(all: &Room, calls: Arc<CountedCalls>) -> Self {
         let busy_until = Arc::new(Mutex::new(Instant::now()));
-        Self { busy_until, own: Arc::new(Semaphore::new(OF_ONE)), all: all.clone() }
+        Self { busy_until, own: Arc::new(Semaphore::new(OF_ONE)), all: all.clone(), calls }
     }
 
     pub(super) fn of<S>(&self, service: S) -> Paced<S> {
@@ -75,13 +78,18 @@ where
         let kib = request.params.as_ref().map_or(0, |params| params.get().len() >> 10) as u32 + 1;
         let own = self.pace.own.clone().try_acquire_many_owned(kib);
         let all = self.pace.all.0.clone().try_acquire_many_owned(kib);
+        let (calls, method, came) =
+            (self.pace.calls.clone(), request.method_name().to_string(), std::time::Instant::now());
         async move {
             let (Ok(_own), Ok(_all)) = (own, all) else {
+                calls.record(&method, false, came);
                 let why = "too many calls are under way; try again when some have ended";
                 return MethodResponse::error(request.id, super::error(ApiCode::Unavailable, why));
             };
             tokio::time::sleep_until(begin).await;
-            service.call(request).await
+            let answer = service.call(request).await;
+            calls.record(&method, answer.is_success(), came);
+            answer
         }
     }
 
@@ -99,11 +107,15 @@ where
 
 #[cfg(test)]
 mod tests {
+    use jsonrpsee::server::Methods;
+    use wmall_runtime::metrics::Metrics;
+
     use super::*;
 
     #[test]
     fn calls_beyond_the_rate_wait_and_those_after_a_pause_do_not() {
-        let (pace, now) = (Pace::new(&Room::new()), Instant::now());
+        let calls = CountedCalls::new(&Metrics::default(), &Methods::new()).unwrap();
+        let (pace, now) = (Pace::new(&Room::new(), Arc::new(calls)), Instant::now());
         assert!((0..AT_ONCE).all(|_| pace.book(now) <= now));
         for _ in 1..RATE / 10 {
             pace.book(now);

@@ -20,9 +20,11 @@ use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 use tower::Service;
 use wmall_chain_api::ChainApiServer;
 use wmall_runtime::Shutdown;
+use wmall_runtime::metrics::Metrics;
 
 use super::Api;
-use super::access::{Access, Source};
+use super::access::{Access, Operator, Source};
+use super::counted::CountedCalls;
 use super::pace::{Pace, Room};
 use crate::config::RpcConfig;
 use crate::error::RunError;
@@ -50,17 +52,24 @@ struct Endpoint {
     methods: Methods,
     stop: StopHandle,
     room: Room,
+    calls: Arc<CountedCalls>,
 }
 
 /// Serves until a stop is asked for.
-pub(crate) async fn serve(config: &RpcConfig, api: Api, shutdown: Shutdown) -> Result<(), RunError> {
+pub(crate) async fn serve(
+    config: &RpcConfig,
+    api: Api,
+    metrics: &Metrics,
+    shutdown: Shutdown,
+) -> Result<(), RunError> {
     let address = config.listen;
     let access = config.access.as_ref().map(Access::load).transpose().map_err(RunError::Access)?;
     let bound = TcpListener::bind(address).await;
     let listener = bound.map_err(|source| RunError::Endpoint { address, source })?;
     let (stop, handle) = stop_channel();
-    let endpoint =
-        Endpoint { access: access.map(Arc::new), methods: api.into_rpc().into(), stop, room: Room::new() };
+    let methods: Methods = api.into_rpc().into();
+    let calls = Arc::new(CountedCalls::new(metrics, &methods)?);
+    let endpoint = Endpoint { access: access.map(Arc::new), methods, stop, room: Room::new(), calls };
     tokio::spawn(async move {
         tokio::select! {
             () = accept(&listener, &endpoint) => {}
@@ -97,7 +106,7 @@ impl Endpoint {
         // It only makes short answers slower.
         let _ = stream.set_nodelay(true);
         let Some(access) = self.access.clone() else { return self.answer(stream, place).await };
-        match tokio::time::timeout(HANDSHAKE, access.tls.accept(stream)).await {
+        match tokio::time::timeout(HANDSHAKE, access.tls().accept(stream)).await {
             Ok(Ok(stream)) => self.answer(stream, place).await,
             Ok(Err(why)) => tracing::debug!(%why, "a user speaks no TLS"),
             Err(_) => {}
@@ -118,7 +127,7 @@ impl Endpoint {
             .set_batch_request_config(BatchRequestConfig::Disabled)
             .enable_ws_ping(PingConfig::new())
             .build();
-        let pace = Pace::new(&self.room);
+        let pace = Pace::new(&self.room, self.calls);
         let calls = RpcServiceBuilder::new().layer_fn(move |service| pace.of(service));
         let calls = ServerBuilder::with_config(config).set_rpc_middleware(calls).to_service_builder();
         let Self { access, methods, stop, .. } = self;
@@ -136,14 +145,16 @@ impl Endpoint {
                 let shown = request.headers().get("authorization").map(|value| value.as_bytes());
                 let source = match &access {
                     Some(access) => access.admit(shown).await,
-                    None => Some(Source::default()),
+                    // Those on this machine see as much by other ways.
+                    None => Some((Source::default(), Some(Operator))),
                 };
-                let Some(source) = source else {
+                let Some((source, operator)) = source else {
                     refuse.notify_one();
                     let why = "a token is needed: `authorization: Bearer TOKEN`";
                     return Ok::<_, BoxError>(refused(StatusCode::UNAUTHORIZED, why));
                 };
                 request.extensions_mut().insert(source);
+                operator.map(|operator| request.extensions_mut().insert(operator));
                 // A WebSocket outlives the connection that it began as, and keeps its place.
                 request.extensions_mut().insert(place);
                 service.call(request).await

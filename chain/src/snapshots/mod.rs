@@ -235,7 +235,7 @@ impl Snapshots {
     }
 
     /// Fails if nothing more is to be written: a snapshot is given up, or the volume is nearly full.
-    fn check_room(&self) -> std::io::Result<()> {
+    pub(crate) fn check_room(&self) -> std::io::Result<()> {
         if self.is_interrupted.load(Ordering::Relaxed) {
             return Err(ErrorKind::Interrupted.into());
         }

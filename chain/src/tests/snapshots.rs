@@ -38,7 +38,7 @@ async fn a_successor_goes_on_with_the_last_state() {
     drop(there);
     let holdings = {
         let shared = chain.parts_of(0);
-        shared.state().holdings(&chain.user.account()).unwrap()
+        shared.state().holdings(&chain.user.account(), None, 9).unwrap()
     };
     let taken = take_snapshot(&chain.configs[0]).unwrap();
     assert!(taken.0 > 0);
@@ -84,7 +84,7 @@ async fn a_successor_goes_on_with_the_last_state() {
     (0..4).for_each(|i| chain.start(i));
     // Its nonces go on as well.
     chain.put(1, 15..20).await;
-    let account = chain.client(2).await.account(chain.user.account().into()).await.unwrap();
+    let account = chain.client(2).await.account(chain.user.account().into(), None).await.unwrap();
     assert_eq!((account.nonces[0], account.holdings[0].balance), (20, holdings[0].balance));
     for i in 0..4 {
         chain.stop(i).await;
@@ -130,7 +130,8 @@ async fn a_state_comes_back_from_its_snapshot_and_proves_old_blocks() {
     theirs.load(&snapshot, &mut state).unwrap();
     assert_eq!((state.head(), state.is_certified()), (shared.state().head(), true));
     let user = chain.user.account();
-    assert_eq!(state.holdings(&user).unwrap(), shared.state().holdings(&user).unwrap());
+    let held = |state: &LedgerState| state.holdings(&user, None, 9).unwrap();
+    assert_eq!(held(&state), held(&shared.state()));
     let account = |state: &LedgerState| Reader(state).account(&user).unwrap();
     assert_eq!(account(&state), account(&shared.state()));
 

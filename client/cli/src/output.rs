@@ -5,6 +5,7 @@ use std::io::{self, Write};
 use comfy_table::{Table, presets};
 use schemars::JsonSchema;
 use serde::Serialize;
+use wmall_proto::capacity::CapacityReport;
 
 use crate::exit::Failure;
 use crate::format::Format;
@@ -156,6 +157,22 @@ pub(crate) fn time(ms: u64) -> String {
         .ok()
         .and_then(|t| t.format(format).ok())
         .unwrap_or_else(|| "-".into())
+}
+
+/// A day to come, with how far away it is.
+pub(crate) fn date(at_ms: Option<u64>, now_ms: u64) -> String {
+    let Some(at) = at_ms else { return "not in sight".into() };
+    let (date, days) = (time(at), at.saturating_sub(now_ms) / 86_400_000);
+    format!("{} (in {days} days)", date.split('T').next().unwrap_or(&date))
+}
+
+/// A ratio in millionths with two digits.
+pub(crate) fn ratio(ppm: u64) -> String {
+    if ppm >= CapacityReport::NO_ROOM_PPM {
+        "no room at all".into()
+    } else {
+        format!("{:.2}", ppm as f64 / 1e6)
+    }
 }
 
 #[cfg(test)]

@@ -174,4 +174,14 @@ mod tests {
         let told = include_str!("../../../docs/health.md");
         assert!(told.contains(&table), "docs/health.md is to have this table:\n\n{table}");
     }
+
+    #[test]
+    fn the_runbook_has_a_section_for_each_finding() {
+        let of_the_cluster = wmall_proto::health::TABLE.iter().map(|promise| promise.code);
+        let codes: Vec<&str> =
+            of_the_cluster.chain(CHAIN_PROMISES.iter().map(|promise| promise.code)).collect();
+        let runbook = include_str!("../../../docs/runbook.md");
+        let sections: Vec<&str> = runbook.lines().filter_map(|line| line.strip_prefix("## ")).collect();
+        assert_eq!(sections, codes);
+    }
 }

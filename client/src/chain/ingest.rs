@@ -191,7 +191,7 @@ impl ChainClient {
         // The first part is as dear as any other.
         let fee = self.sign(key, body(missing[0])?).await?.unsigned.max_fee;
         let client = self.any().await?;
-        let nonces = client.account(key.account().into()).await.map_err(failed)?.nonces;
+        let nonces = client.account(key.account().into(), None).await.map_err(failed)?.nonces;
         let until = wmall_runtime::clock::now_ms() + VALID.as_millis() as u64;
         let (mut taken, mut last, mut refused) = (0, Vec::new(), None);
         for (lane, numbers) in (0..LANES).zip(missing.chunks(OF_LANE)) {

@@ -21,15 +21,16 @@ use jsonrpsee::core::client::Subscription;
 use jsonrpsee_ws_client::WsClient;
 use wmall_archive::FinalBlock;
 use wmall_chain_api::{
-    BlockView, Bytes, ChainApiClient, EntryView, GenesisFiles, Hex, HistoryView, PlaceView, StatusView,
-    Subject, ValidatorsView,
+    BlockView, Bytes, ChainApiClient, EntryView, GenesisFiles, Hex, HistoryView, PlaceView, ProofView,
+    ReportView, StatusView, Subject, ValidatorsView,
 };
 use wmall_ledger::{
-    Account, AccountId, AccountProof, Body, CertifiedCheckpoint, Checkpoint, FinalReceipt, Genesis, Holding,
-    LightClient, MAX_VALID_MS, Transaction, Unsigned, council, decode, prove, state_root,
+    Account, AccountId, AccountProof, AssetId, Body, CertifiedCheckpoint, Checkpoint, FinalReceipt, Genesis,
+    Holding, Key, KeyProof, LightClient, MAX_VALID_MS, Malformed, Transaction, Unsigned, account_key,
+    council, decode, holding_key, prove, prove_key, state_root,
 };
 use wmall_proto::Address;
-use wmall_rbft::{Time, Zip215};
+use wmall_rbft::{Digest, Time, Zip215};
 
 pub use self::audit::Audited;
 pub use self::config::{ChainAccess, ChainConfig};
@@ -46,12 +47,9 @@ const VALID: Duration = Duration::from_secs(120);
 /// A client that knows the validators of an epoch, with the ends of the epochs that lead there.
 type Followed = (LightClient, Vec<CertifiedCheckpoint>);
 
-/// An account as a checkpoint proves it.
-struct Proven {
-    /// None if it was never used.
-    account: Option<Account>,
-    holdings: Vec<Holding>,
-    /// The checkpoint's.
+/// A state that a checkpoint proves.
+struct ProvenState {
+    root: Digest,
     height: u64,
     time: Time,
 }
@@ -146,11 +144,21 @@ impl ChainClient {
 
     /// The state of each validator, or why it does not answer.
     pub async fn statuses(&self) -> Vec<(Address, Result<StatusView, ChainError>)> {
-        let status = async |validator: &Address| match self.dialer.dial(validator).await {
-            Ok(client) => client.status().await.map_err(failed),
-            Err(error) => Err(error),
-        };
-        join_all(self.validators.iter().map(async |v| (v.clone(), status(v).await))).await
+        self.ask_each(|client| async move { client.status().await.map_err(failed) }).await
+    }
+
+    /// Settings, metrics and the end of the log of each validator, or the reason why they can't be had.
+    pub async fn reports(&self) -> Vec<(Address, Result<ReportView, ChainError>)> {
+        self.ask_each(|client| async move { client.report().await.map_err(failed) }).await
+    }
+
+    /// Has every validator answer a question, all at once.
+    async fn ask_each<T, F: Future<Output = Result<T, ChainError>>>(
+        &self,
+        ask: impl Fn(WsClient) -> F,
+    ) -> Vec<(Address, Result<T, ChainError>)> {
+        let answer = async |validator: &Address| ask(self.dialer.dial(validator).await?).await;
+        join_all(self.validators.iter().map(async |v| (v.clone(), answer(v).await))).await
     }
 
     /// A final transaction with its proof, checked.
@@ -187,15 +195,23 @@ impl ChainClient {
 
     /// All that an account holds, proven, with the height at which it did.
     pub async fn holdings(&self, id: &AccountId) -> Result<(Vec<Holding>, u64), ChainError> {
-        self.proven(&self.any().await?, id).await.map(|proven| (proven.holdings, proven.height))
+        let client = self.any().await?;
+        let (proof, state) = match client.account_proof((*id).into()).await.map_err(failed) {
+            Err(ChainError::NotFound(_)) => self.at_genesis(|state| prove(state, id))?,
+            answer => self.checked(&client, answer?, decode::<AccountProof>).await?,
+        };
+        let (_, holdings) =
+            proof.verify(&state.root, id).map_err(|e| ChainError::NotProven(e.to_string()))?;
+        Ok((holdings, state.height))
     }
 
     /// An act of the council, without signatures yet: it says how many it needs. It stays valid for a day.
     pub async fn draft(&self, body: Body) -> Result<Transaction, ChainError> {
         let client = self.any().await?;
-        let account = self.proven(&client, &council()).await?.account;
+        let (account, _) = self.entry(&client, &council(), None).await?;
         let account = account.ok_or_else(|| ChainError::NotFound("the chain has no council".into()))?;
-        let view = client.account(council().into()).await.map_err(failed)?;
+        let account: Account = decode(&account)?;
+        let view = client.account(council().into(), None).await.map_err(failed)?;
         let nonce = view.nonces.first().copied().unwrap_or(0);
         let until = wmall_runtime::clock::now_ms() + MAX_VALID_MS - VALID.as_millis() as u64;
         let unsigned = Unsigned::new(&self.genesis.id(), council(), nonce, until, body);
@@ -203,24 +219,44 @@ impl ChainClient {
         Ok(Transaction { unsigned: Unsigned { signatures, ..unsigned }, signatures: Vec::new() })
     }
 
-    async fn proven(&self, client: &WsClient, id: &AccountId) -> Result<Proven, ChainError> {
-        let view = match client.account_proof((*id).into()).await.map_err(failed) {
-            Err(ChainError::NotFound(_)) => return self.at_genesis(id),
-            answer => answer?,
+    /// Reads an account's holding of an asset, or without one its own entry, with the state that has it. None
+    /// if there is nothing.
+    async fn entry(
+        &self,
+        client: &WsClient,
+        id: &AccountId,
+        asset: Option<AssetId>,
+    ) -> Result<(Option<Vec<u8>>, ProvenState), ChainError> {
+        let key = asset.map_or_else(|| account_key(id), |asset| holding_key(id, asset));
+        let answer = client.entry_proof((*id).into(), asset.map(|asset| asset.0)).await.map_err(failed);
+        let (proof, state) = match answer {
+            Err(ChainError::NotFound(_)) => self.at_genesis(|state| prove_key(state, &key))?,
+            answer => self.checked(client, answer?, decode::<KeyProof>).await?,
         };
+        let found = proof.verify(&state.root, &key).map_err(|e| ChainError::NotProven(e.to_string()))?;
+        Ok((found.map(<[u8]>::to_vec), state))
+    }
+
+    /// Checks the checkpoint of a proof. The proof itself is checked by the root of its state.
+    async fn checked<P>(
+        &self,
+        client: &WsClient,
+        view: ProofView,
+        read: impl FnOnce(&[u8]) -> Result<P, Malformed>,
+    ) -> Result<(P, ProvenState), ChainError> {
         let certified: CertifiedCheckpoint = decode(&view.checkpoint.0)?;
         let (light, _) = self.light_at(client, certified.checkpoint.epoch.0).await?;
         light.check(&certified, &Zip215)?;
-        let proof: AccountProof = decode(&view.proof.0)?;
-        let proven = proof.verify(&certified.checkpoint.state, id);
-        let (account, holdings) = proven.map_err(|e| ChainError::NotProven(e.to_string()))?;
-        let Checkpoint { sequence, time, .. } = certified.checkpoint;
-        Ok(Proven { account, holdings, height: sequence.0, time })
+        let Checkpoint { sequence, time, state: root, .. } = certified.checkpoint;
+        Ok((read(&view.proof.0)?, ProvenState { root, height: sequence.0, time }))
     }
 
     /// Before the first checkpoint is stable, the genesis is all that is proven. The accounts of a chain that
     /// goes on from another one began there.
-    fn at_genesis(&self, id: &AccountId) -> Result<Proven, ChainError> {
+    fn at_genesis<P>(
+        &self,
+        prove: impl FnOnce(&[(Key, Vec<u8>)]) -> P,
+    ) -> Result<(P, ProvenState), ChainError> {
         if self.genesis.predecessor.is_some() {
             let why =
                 "accounts of this chain go on from another one; its first checkpoint proves what they have";
@@ -229,8 +265,6 @@ impl ChainClient {
         let state = self.genesis.state().map_err(|e| ChainError::Genesis(e.into()))?;
         let root = state_root(&state);
         let state: Vec<_> = state.into_iter().collect();
-        let proven = prove(&state, id).verify(&root, id);
-        let (account, holdings) = proven.map_err(|e| ChainError::NotProven(e.to_string()))?;
-        Ok(Proven { account, holdings, height: 0, time: self.genesis.time })
+        Ok((prove(&state), ProvenState { root, height: 0, time: self.genesis.time }))
     }
 }

@@ -53,7 +53,7 @@ impl ChainClient {
     /// cost now.
     pub async fn sign(&self, key: &KeyFile, body: Body) -> Result<Transaction, ChainError> {
         let client = self.connect(self.home(&key.account())).await?;
-        let account = client.account(key.account().into()).await.map_err(failed)?;
+        let account = client.account(key.account().into(), None).await.map_err(failed)?;
         let nonce = account.nonces.first().copied().unwrap_or(0);
         let until = wmall_runtime::clock::now_ms() + VALID.as_millis() as u64;
         let unsigned = Unsigned::new(&self.genesis.id(), key.account(), nonce, until, body);

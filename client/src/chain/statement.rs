@@ -5,21 +5,21 @@ use std::time::{Duration, Instant};
 
 use wmall_chain_api::{ChainApiClient, PlaceView, Subject};
 use wmall_chain_runtime::{Change, Statement};
-use wmall_ledger::{AccountId, AssetId, Holding, decode};
+use wmall_ledger::{AccountId, AssetId, Holding, decode, holding_key, prove_key};
 use wmall_rbft::Time;
 
 use super::error::{ChainError, failed};
-use super::{ChainClient, Proven};
+use super::{ChainClient, ProvenState};
 
 /// Transactions that a validator gives at once.
 const PAGE: u32 = 100;
 /// Before it is asked again whether its index has come as far as its checkpoint.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// The part of one asset. Of one that the account never had, there is nothing yet.
-fn held(proven: Proven, asset: AssetId) -> Holding {
-    let found = proven.holdings.into_iter().find(|holding| holding.asset == asset);
-    found.unwrap_or(Holding { asset, balance: 0, entries: 0, head: [0; 32] })
+/// Of an asset that the account never had, there is nothing yet.
+fn held(entry: Option<Vec<u8>>, asset: AssetId) -> Result<Holding, ChainError> {
+    let nothing = Holding { asset, balance: 0, entries: 0, head: [0; 32] };
+    Ok(entry.map(|entry| decode(&entry)).transpose()?.unwrap_or(nothing))
 }
 
 impl ChainClient {
@@ -31,15 +31,18 @@ impl ChainClient {
         asset: AssetId,
     ) -> Result<(Vec<Change>, u64), ChainError> {
         let (client, begun) = (self.any().await?, Instant::now());
-        let proven = self.proven(&client, account).await?;
+        let (now, state) = self.entry(&client, account, Some(asset)).await?;
         if self.genesis.predecessor.is_some() {
             let why =
                 "a statement begins with the genesis, and the accounts of this chain with another one's";
             return Err(ChainError::NotFound(why.into()));
         }
-        let (height, time) = (proven.height, proven.time);
+        let (height, time) = (state.height, state.time);
         let fees = AssetId(client.parameters().await.map_err(failed)?.fees.asset);
-        let mut statement = Statement::new(*account, fees, held(self.at_genesis(account)?, asset));
+        let key = holding_key(account, asset);
+        let (first, ProvenState { root, .. }) = self.at_genesis(|state| prove_key(state, &key))?;
+        let first = first.verify(&root, &key).map_err(|e| ChainError::NotProven(e.to_string()))?;
+        let mut statement = Statement::new(*account, fees, held(first.map(<[u8]>::to_vec), asset)?);
         let (of, mut next) = (Subject::Account((*account).into()), PlaceView::default());
         while next.height <= height {
             let part = client.history(of.clone(), next, PAGE).await.map_err(failed)?;
@@ -58,7 +61,7 @@ impl ChainClient {
                 tokio::time::sleep(PAUSE).await;
             }
         }
-        let changes = statement.finish(time, &held(proven, asset));
+        let changes = statement.finish(time, &held(now, asset)?);
         Ok((changes.map_err(|e| ChainError::NotProven(e.to_string()))?, height))
     }
 }

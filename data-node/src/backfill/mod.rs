@@ -9,11 +9,13 @@ pub(crate) mod fetch;
 pub(crate) mod limiter;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Display;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use tokio::sync::watch;
 use tokio::task::JoinSet;
+use tracing::{Instrument, Span};
 use wmall_proto::chunk::MissingPiece;
 use wmall_proto::feed::{FeedItem, PoolChunk};
 use wmall_proto::ids::IdPage;
@@ -270,6 +272,12 @@ impl Backfiller {
         true
     }
 
+    /// The trace of a piece that is fetched.
+    fn task(&self, disk: &DiskStore, piece: &MissingPiece) -> Span {
+        let group = self.group_of(piece.pool, &piece.chunk).map(|(pool, pg)| format!("{}/{}", pool.0, pg.0));
+        wmall_traces::task("backfill", Some(&disk.name), group.as_ref().map(|group| group as &dyn Display))
+    }
+
     fn group_of(&self, pool: PoolId, chunk: &ChunkId) -> Option<PgKey> {
         self.map.get().topology.row_of(pool, chunk).map(|(group, _)| group)
     }
@@ -308,14 +316,18 @@ impl Backfiller {
                     let Some(turn) = backfiller.limiter.next(&backfiller.load, places).await else {
                         return (places, Err((piece, false)));
                     };
-                    let fetched = turn.spend(backfiller.fetch(&disk, &piece)).await;
+                    let fetching = async {
+                        let fetched = backfiller.fetch(&disk, &piece).await;
+                        fetched.inspect_err(
+                            |error| tracing::warn!(%error, chunk = %piece.chunk, "failed to fetch piece"),
+                        )
+                    };
+                    let task = backfiller.task(&disk, &piece);
+                    let fetched = turn.spend(fetching.instrument(task)).await;
                     if fetched.is_ok() {
                         backfiller.load.record_fetched(Instant::now());
                     }
-                    let fetched = fetched.map_err(|error| {
-                        tracing::warn!(%error, chunk = %piece.chunk, "failed to fetch piece");
-                        (piece, error.code == ErrorCode::StaleRow)
-                    });
+                    let fetched = fetched.map_err(|error| (piece, error.code == ErrorCode::StaleRow));
                     (places, fetched)
                 });
             }

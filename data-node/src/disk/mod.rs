@@ -1,5 +1,6 @@
 //! One disk: its format, its journal of pieces, the index over them, and what keeps both in order.
 
+mod bad_piece;
 mod compaction;
 mod error;
 mod index;

@@ -25,7 +25,7 @@ use wmall_runtime::{FolderLock, TimedDisk, volume};
 use super::compaction::Compactor;
 use super::compaction::policy::Unprofitable;
 use super::error::DiskError;
-use super::index::{Counts, Index, IndexReader, PieceLocation, PieceState};
+use super::index::{Counts, Index, IndexReader, PieceLocation};
 use super::index_writer::{IndexOp, IndexWriter};
 use super::replay::replay;
 use super::sign::DiskSigner;
@@ -129,6 +129,8 @@ impl DiskStore {
         let lock = FolderLock::acquire(&config.path)?;
         let (index, replay_from) = Index::open(&config.path.join("index"))?;
         let disk = RealDisk::open(config.path.join("segments"))?.keeping_free(RESERVED_FREE_BYTES);
+        #[cfg(feature = "testing")]
+        let disk = crate::injected::InjectedDisk(disk);
         let disk = Arc::new(TimedDisk::new(disk, config.name.as_str()));
         let segment_bytes = segment_size(config);
         let nonce = |_| wmall_runtime::random::bytes();
@@ -267,6 +269,7 @@ impl DiskStore {
     fn indexed<T>(&self, outcome: Result<T, StoreError>) -> Result<T, StoreError> {
         outcome.inspect_err(|error| {
             tracing::error!(%error, disk = %self.name, "the index can't be read; restart the node to have it built anew");
+            self.reader.distrust();
             self.stats.fail();
         })
     }

@@ -14,6 +14,7 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
+use tracing::Instrument;
 use wmall_proto::feed::PoolChunk;
 use wmall_proto::{ChunkId, PoolId};
 use wmall_runtime::Shutdown;
@@ -69,7 +70,8 @@ impl Scrubber {
         while !shutdown.is_requested() {
             self.metrics.pass(&disk.name, place.begun_ms, now_ms());
             let begun = Instant::now();
-            let found = self.page(disk, &mut place, shutdown).await;
+            let task = wmall_traces::task("scrub", Some(&disk.name), None);
+            let found = self.page(disk, &mut place, shutdown).instrument(task).await;
             let wait = match found {
                 Some(true) => {
                     save(&path, &place);

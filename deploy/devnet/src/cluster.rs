@@ -12,12 +12,12 @@ use serde::Serialize;
 use wmall_client::{Client, ClientConfig};
 use wmall_proto::status::NodeState;
 use wmall_proto::{NodeName, PoolName, Scheme, ZoneName};
+use wmall_runtime::ports::Ports;
 
 use crate::chain::{make_archive, wait_until_active};
 use crate::error::{DevnetError, at};
 use crate::files::{rejoin_config, write_cluster};
 use crate::layout::{Layout, NodeKind, NodePlan};
-use crate::ports::Ports;
 use crate::process::{Launch, is_running, signal, wait_gone};
 use crate::prometheus;
 use crate::settings::Settings;

@@ -32,7 +32,7 @@ pub async fn run(folder: &Path, binary: &Path, files: &[PathBuf], say: Say<'_>) 
     let files = if files.is_empty() { generate(folder)? } else { files.to_vec() };
     say("1. A cluster comes up: 3 metadata nodes, 5 data nodes, 4 validators, each a process of its own.");
     let mut options = UpOptions { validators: 4, detach: false, ..UpOptions::default() };
-    options.settings.segment_blocks = 50;
+    options.settings.segment_blocks = demo_chain::SEGMENT_BLOCKS;
     let up = Devnet::up(folder, binary, &options).await;
     let mut devnet = up.inspect_err(|_| say(&format!("   It did not come up; see {}.", folder.display())))?;
     let outcome = scenes(&mut devnet, &files, say).await;

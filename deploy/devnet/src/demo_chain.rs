@@ -8,14 +8,17 @@ use wmall_chain_api::{KeyFile, StatusView};
 use wmall_chain_runtime::records::Record;
 use wmall_client::{ChainClient, ClientConfig};
 use wmall_ledger::{CertifiedCheckpoint, LightClient};
+use wmall_proto::NodeName;
 use wmall_rbft::Zip215;
 
 use crate::cluster::Devnet;
-use crate::error::{DevnetError, failed};
+use crate::error::{DevnetError, at, failed};
 
 /// The lines of the demonstration go here.
 pub type Say<'a> = &'a mut dyn FnMut(&str);
 
+/// Blocks of a segment. A validator that lacks as many asks the archive for them.
+pub(crate) const SEGMENT_BLOCKS: u64 = 20;
 /// How long each step may take.
 const LIMIT: Duration = Duration::from_secs(60);
 const POLL: Duration = Duration::from_millis(100);
@@ -71,7 +74,9 @@ pub(crate) async fn scenes(devnet: &mut Devnet, files: &[PathBuf], say: Say<'_>)
     let begun = Instant::now();
     devnet.start(&name, true).await?;
     wait_for(&chain, "it is back", |s| s.name == name && s.height >= height).await?;
-    say(&format!("   {name} is at block {height} again, after {} ms", begun.elapsed().as_millis()));
+    let ms = begun.elapsed().as_millis();
+    let archived = archived_part(devnet, &name, height)?;
+    say(&format!("   {name} is at block {height} again, after {ms} ms; the store had {archived}"));
 
     say("11. A block proves itself without any of them, by the genesis alone:");
     let (block, ends) = chain.export(height).await.map_err(failed)?;
@@ -84,6 +89,20 @@ pub(crate) async fn scenes(devnet: &mut Devnet, files: &[PathBuf], say: Say<'_>)
         "   block {height}, its records and receipts: signed for by {signers} of {validators} validators"
     ));
     Ok(())
+}
+
+/// The blocks that a validator has taken from the archive, by its log.
+fn archived_part(devnet: &Devnet, name: &str, of: u64) -> Result<String, DevnetError> {
+    let path = devnet.layout().log(&NodeName::new(name).map_err(failed)?);
+    let log = std::fs::read_to_string(&path).map_err(at(&path))?;
+    let last = log.lines().rfind(|line| line.contains("blocks came from the archive"));
+    let height = last.and_then(|line| line.split_once("height=")?.1.split_whitespace().next());
+    match height {
+        Some(height) => Ok(format!("those up to block {height}")),
+        // Small files make a short chain.
+        None if of <= SEGMENT_BLOCKS => Ok("too few to be asked".into()),
+        None => Err(failed("the store had none of them")),
+    }
 }
 
 /// Brings files into blocks. Returns the last of these.

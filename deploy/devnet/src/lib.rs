@@ -15,7 +15,6 @@ mod files;
 mod founding;
 mod in_process;
 mod layout;
-mod ports;
 mod process;
 mod prometheus;
 mod settings;

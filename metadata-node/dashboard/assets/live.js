@@ -3,8 +3,18 @@
 const main = document.querySelector("main[data-live]");
 if (main) {
   const source = new EventSource(main.dataset.live);
-  source.onopen = () => document.body.classList.remove("stale");
-  source.onerror = () => document.body.classList.add("stale");
+  const silence = document.getElementById("silence");
+  source.onopen = () => {
+    document.body.classList.remove("stale");
+    silence.hidden = true;
+  };
+  source.onerror = () => {
+    document.body.classList.add("stale");
+    if (silence.hidden) {
+      silence.textContent = `◆ No answer since ${new Date().toLocaleTimeString()}: this is the state of then.`;
+      silence.hidden = false;
+    }
+  };
   source.onmessage = (event) => {
     const news = new DOMParser().parseFromString(event.data, "text/html");
     for (const section of news.querySelectorAll("section[id]")) {

@@ -1,6 +1,7 @@
 //! The state of this member's backups, as the task that writes them found it last.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
 
 use wmall_proto::status::BackupStatus;
 
@@ -17,6 +18,8 @@ struct KnownBackups {
     begun_ms: Option<u64>,
     /// When the newest file was written that was read back, by the cluster's clock.
     newest_ms: Option<u64>,
+    /// When a file was last read back and found good.
+    good_at: Option<Instant>,
     /// Why the last try failed; none if it did not.
     write_failed: Option<String>,
     /// Why the folder could not be looked at.
@@ -32,10 +35,10 @@ impl BackupWatch {
 
     /// Backups are to be written from now on.
     pub(super) fn begin(&self, every_ms: u64) {
-        let (begun_ms, newest_ms) = (None, None);
+        let (begun_ms, newest_ms, good_at) = (None, None, None);
         let (write_failed, look_failed, damaged) = (None, None, None);
         *self.lock() =
-            Some(KnownBackups { every_ms, begun_ms, newest_ms, write_failed, look_failed, damaged });
+            Some(KnownBackups { every_ms, begun_ms, newest_ms, good_at, write_failed, look_failed, damaged });
     }
 
     /// A look at the folder has found this as the newest file of this member.
@@ -52,7 +55,10 @@ impl BackupWatch {
     pub(super) fn wrote(&self, outcome: Result<u64, String>) {
         if let Some(known) = &mut *self.lock() {
             match outcome {
-                Ok(at_ms) => (known.newest_ms, known.write_failed) = (Some(at_ms), None),
+                Ok(at_ms) => {
+                    (known.newest_ms, known.write_failed) = (Some(at_ms), None);
+                    known.good_at = Some(Instant::now());
+                }
                 Err(why) => known.write_failed = Some(bounded(why)),
             }
         }
@@ -61,6 +67,9 @@ impl BackupWatch {
     /// A file was read back, and is good or not.
     pub(super) fn read_back(&self, file: String, outcome: Result<(), String>) {
         if let Some(known) = &mut *self.lock() {
+            if outcome.is_ok() {
+                known.good_at = Some(Instant::now());
+            }
             match outcome {
                 Err(why) => known.damaged = Some((file, why)),
                 Ok(()) if known.damaged.as_ref().is_some_and(|(damaged, _)| *damaged == file) => {
@@ -76,6 +85,11 @@ impl BackupWatch {
         if let Some(known) = &mut *self.lock() {
             known.damaged.take_if(|(file, _)| !is_there(file));
         }
+    }
+
+    /// How long ago a file was last read back and found good; none if there was none since the start.
+    pub(crate) fn since_good(&self) -> Option<Duration> {
+        self.lock().as_ref()?.good_at.map(|at| at.elapsed())
     }
 
     /// For the status, at this reading of the cluster's clock.
@@ -141,7 +155,9 @@ mod tests {
         watch.looked(Ok(None));
         assert_eq!(watch.status(1310), status(310, None), "and a file that was taken away is none");
         let damaged = || watch.status(1310).unwrap().damaged;
+        let before = watch.since_good().expect("the last one was read back when it was written");
         watch.read_back("a.snap".into(), Err("its hash is another".into()));
+        assert!(watch.since_good() >= Some(before), "a damaged file is no good one");
         watch.read_back("b.snap".into(), Ok(()));
         assert_eq!(damaged().unwrap(), "a.snap: its hash is another");
         watch.retain(|file| file == "b.snap");

@@ -11,7 +11,7 @@ use wmall_proto::rpc::{MetadataRequest, Response};
 use wmall_proto::status::ClusterStatus;
 use wmall_transport::Endpoint;
 
-use crate::raft::{is_leader, leader};
+use crate::raft::{is_leader, leader, leads_majority};
 use crate::status::StatusSource;
 use crate::types::target;
 
@@ -73,6 +73,10 @@ impl StatusWatch {
 
     async fn ask(&self) -> Option<ClusterStatus> {
         if is_leader(&self.source.raft) {
+            // The state of the cluster is not known while no majority answers.
+            if !leads_majority(&self.source.raft) {
+                return None;
+            }
             let source = self.source.clone();
             return tokio::task::spawn_blocking(move || source.compute(Instant::now())).await.ok()?.ok();
         }

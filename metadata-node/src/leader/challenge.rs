@@ -16,14 +16,17 @@ use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use prometheus::IntCounterVec;
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
+use tracing::Instrument;
 use wmall_manifest::{leaves, verify_slice};
 use wmall_proto::challenge::{Challenge, ChallengeAnswer};
 use wmall_proto::ids::ClusterId;
 use wmall_proto::rpc::{DataRequest, Response};
 use wmall_proto::topology::{DiskInfo, Topology};
 use wmall_proto::{DiskId, ErrorCode, Incarnation, RpcError};
+use wmall_runtime::metrics::{Metrics, MetricsError};
 use wmall_state::command::Command;
 use wmall_state::{Expected, State};
 use wmall_transport::{Endpoint, Target};
@@ -56,8 +59,30 @@ enum Outcome {
     Unclear,
 }
 
+impl Outcome {
+    const ALL: [Self; 5] = [Self::Proven, Self::Failed, Self::Withheld, Self::Evaded, Self::Unclear];
+
+    /// The name, as metrics have it.
+    fn as_str(self) -> &'static str {
+        match self {
+            Self::Proven => "proven",
+            Self::Failed => "failed",
+            Self::Withheld => "withheld",
+            Self::Evaded => "evaded",
+            Self::Unclear => "unclear",
+        }
+    }
+}
+
+/// Counts challenges by their outcomes, from the start of the process on.
+pub(crate) fn outcomes(metrics: &Metrics) -> Result<IntCounterVec, MetricsError> {
+    let help = "Challenges of disks by this member, while it led.";
+    metrics.counters("wmall_challenges_total", help, "outcome", &Outcome::ALL.map(Outcome::as_str))
+}
+
 /// The challenger.
 pub(crate) struct Challenger {
+    pub(crate) outcomes: IntCounterVec,
     pub(crate) cluster: ClusterId,
     pub(crate) raft: Raft,
     pub(crate) state: Arc<State>,
@@ -131,12 +156,14 @@ impl Challenger {
                 let (this, room, topology) = (this.clone(), room.clone(), topology.clone());
                 running.spawn(async move {
                     let _place = room.acquire_owned().await;
-                    let outcome = this.challenge(&topology, &disk).await;
+                    let task = wmall_traces::task("challenge", Some(&disk.id), None);
+                    let outcome = this.challenge(&topology, &disk).instrument(task).await;
                     (disk, outcome)
                 });
             }
             let mut outcomes = Vec::new();
             while let Some(Ok(done)) = running.join_next().await {
+                this.outcomes.with_label_values(&[done.1.as_str()]).inc();
                 outcomes.push(done);
             }
             // If most of them say nothing, the way to them is cut, and not their word broken.

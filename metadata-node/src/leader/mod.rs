@@ -14,7 +14,7 @@ mod space;
 mod volumes;
 mod writes;
 
-pub(crate) use challenge::Challenger;
+pub(crate) use challenge::{Challenger, outcomes as challenge_outcomes};
 pub(crate) use clock::{Clocks, ClusterClock};
 pub(crate) use collector::new_epoch;
 pub use collector::{Collector, Graces};

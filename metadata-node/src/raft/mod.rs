@@ -15,7 +15,7 @@ mod wanted;
 mod wire;
 
 pub(crate) use due::snapshots_by_bytes;
-pub(crate) use leadership::{is_leader, leader};
+pub(crate) use leadership::{is_leader, leader, leads_majority};
 pub use log_store::{LogStore, LogStoreError};
 pub use machine::Machine;
 pub use network::{Network, answer};

@@ -79,7 +79,8 @@ pub(crate) fn recover(
             file.forget_cached(0, file.size()?);
         }
         let (salt, whole) = read_header(&file, options, number)?;
-        let segment = Segment { file, salt };
+        let size = file.size()?;
+        let segment = Segment { file, salt, size };
         segments.add(number, segment.clone());
         let from = options.replay_from.unwrap_or(Position { segment: 0, offset: 0 });
         let Some(salt) = salt else {

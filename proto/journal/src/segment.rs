@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::io;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
 
 use bytes::Bytes;
@@ -18,6 +19,8 @@ pub(crate) struct Segments {
     /// Draws the nonce of a segment.
     nonce: Nonces,
     files: RwLock<BTreeMap<u64, Segment>>,
+    /// Bytes that they take together.
+    bytes: AtomicU64,
     /// The list on disk; none where only the oldest segments were ever removed.
     retired: Mutex<Option<Retired>>,
 }
@@ -29,11 +32,14 @@ pub(crate) struct Segment {
     /// How the checksums of its records begin; none if its header is lost, and then no record of it can be
     /// told.
     pub(crate) salt: Option<Salt>,
+    /// Bytes that the file takes. Segments of before the journal was enlarged are smaller than new ones.
+    pub(crate) size: u64,
 }
 
 impl Segments {
     pub(crate) fn new(disk: Arc<dyn Disk>, identity: [u8; 16], nonce: Nonces) -> Self {
-        Self { disk, identity, nonce, files: RwLock::default(), retired: Mutex::default() }
+        let (files, bytes, retired) = Default::default();
+        Self { disk, identity, nonce, files, bytes, retired }
     }
 
     pub(crate) fn disk(&self) -> &Arc<dyn Disk> {
@@ -41,6 +47,7 @@ impl Segments {
     }
 
     pub(crate) fn add(&self, number: u64, segment: Segment) {
+        self.bytes.fetch_add(segment.size, Ordering::Relaxed);
         self.files.write().unwrap_or_else(PoisonError::into_inner).insert(number, segment);
     }
 
@@ -89,6 +96,11 @@ impl Segments {
         *self.retired.lock().unwrap_or_else(PoisonError::into_inner) = retired;
     }
 
+    /// Bytes that all segments take.
+    pub(crate) fn bytes(&self) -> u64 {
+        self.bytes.load(Ordering::Relaxed)
+    }
+
     /// Removes every segment below `number`.
     pub(crate) fn retire_below(&self, number: u64) -> io::Result<()> {
         let old: Vec<u64> = self.numbers().into_iter().filter(|&n| n < number).collect();
@@ -110,7 +122,8 @@ impl Segments {
             *retired = Some(next);
         }
         for n in gone {
-            self.files.write().unwrap_or_else(PoisonError::into_inner).remove(n);
+            let segment = self.files.write().unwrap_or_else(PoisonError::into_inner).remove(n);
+            self.bytes.fetch_sub(segment.map_or(0, |segment| segment.size), Ordering::Relaxed);
             self.disk.remove(&segment_name(*n))?;
         }
         self.disk.sync_dir()

@@ -232,12 +232,14 @@ impl Writer {
     fn write_some(&mut self, appends: &mut VecDeque<Append>) -> Result<(), Stop> {
         let Some(first) = appends.front() else { return Ok(()) };
         self.make_room(first.bytes(), first.maintenance)?;
+        let in_reserve = self.in_reserve();
         let Some(tail) = &mut self.tail else { return Ok(()) };
         let start = tail.offset;
         let (mut runs, mut offset) = (Runs::at(start), start);
         let mut taken = Vec::new();
         while let Some(next) = appends.front() {
-            if offset + next.bytes() + SEAL_SIZE > tail.size {
+            let is_in_turn = next.maintenance || !in_reserve;
+            if !is_in_turn || offset + next.bytes() + SEAL_SIZE > tail.size {
                 break;
             }
             let Some(append) = appends.pop_front() else { break };
@@ -297,8 +299,17 @@ impl Writer {
         }
     }
 
+    /// Whether the newest segment is one of the reserve. Others than maintenance would take the room there
+    /// that compaction needs to free any.
+    fn in_reserve(&self) -> bool {
+        self.segments.bytes() > self.limits.max_bytes.saturating_sub(self.limits.reserve_bytes)
+    }
+
     /// Seals the segment and starts the next if `bytes` do not fit any more.
     fn make_room(&mut self, bytes: u64, maintenance: bool) -> Result<(), Stop> {
+        if !maintenance && self.in_reserve() {
+            return Err(Stop::Full);
+        }
         if let Some(tail) = &self.tail
             && tail.offset + bytes + SEAL_SIZE <= tail.size
         {
@@ -308,9 +319,8 @@ impl Writer {
         // An append of several records may be longer than a usual segment; it gets one that fits.
         let Limits { segment_bytes, max_bytes, reserve_bytes } = self.limits;
         let size = segment_bytes.max(SEGMENT_OVERHEAD + bytes);
-        let count = self.segments.numbers().len() as u64;
         let room = if maintenance { max_bytes } else { max_bytes.saturating_sub(reserve_bytes) };
-        if count * segment_bytes + size > room {
+        if self.segments.bytes() + size > room {
             return Err(Stop::Full);
         }
         // Prepared before the old one is sealed: with no room for it, the old one stays open.
@@ -327,7 +337,7 @@ impl Writer {
         if let Some(old) = &self.tail {
             seal(old, self.synced).map_err(Stop::Fence)?;
         }
-        let segment = Segment { file: file.clone(), salt: Some(salt) };
+        let segment = Segment { file: file.clone(), salt: Some(salt), size };
         self.segments.publish(number, segment).map_err(Stop::Fence)?;
         let size = size - SEGMENT_FOOTER;
         self.tail = Some(Tail { segment: number, file, salt, offset: SEGMENT_HEADER, size });

@@ -18,6 +18,7 @@ pub mod memory;
 pub mod metrics;
 pub mod ops;
 pub mod out_file;
+pub mod ports;
 pub mod random;
 pub mod reload;
 pub mod report;

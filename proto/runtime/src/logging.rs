@@ -13,6 +13,7 @@ use tracing_subscriber::filter::FilterExt;
 use tracing_subscriber::layer::{Layer, SubscriberExt};
 use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{EnvFilter, Registry, fmt, registry, reload};
+pub use wmall_traces::TracesConfig;
 
 pub use format::LogFormat;
 use json::JsonLines;
@@ -52,10 +53,18 @@ const VARIABLE: &str = "WMALL_LOG";
 /// The filter of this process, which can be changed.
 static FILTER: OnceLock<reload::Handle<EnvFilter, Registry>> = OnceLock::new();
 
-/// Starts logging, and the collection of traces where the environment asks for it. Lines for machines and
-/// spans have the role and the name of the node. A second start, as in a process that runs several nodes,
-/// changes nothing.
-pub fn init(config: &LogConfig, role: &str, name: &str) {
+/// Starts the log of a command, and the collection of its traces where the environment names a collector.
+pub fn init(config: &LogConfig) {
+    start(config, None, "client", "client");
+}
+
+/// Starts the log of a node and the collection of its traces. Lines for machines and spans have its role and
+/// its name. A second start, as in a process that runs several nodes, changes nothing.
+pub fn init_node(config: &LogConfig, traces: &TracesConfig, role: &str, name: &str) {
+    start(config, Some(traces), role, name);
+}
+
+fn start(config: &LogConfig, traces: Option<&TracesConfig>, role: &str, name: &str) {
     let filter = EnvFilter::try_from_env(VARIABLE)
         .or_else(|_| EnvFilter::try_new(&config.filter))
         .unwrap_or_else(|_| EnvFilter::new("info"));
@@ -68,7 +77,8 @@ pub fn init(config: &LogConfig, role: &str, name: &str) {
         None => lines.boxed(),
         Some(json) => lines.event_format(json).boxed(),
     };
-    let started = registry().with(lines.with_filter(filter)).with(wmall_traces::layer(name)).try_init();
+    let spans = wmall_traces::layer(name, traces);
+    let started = registry().with(lines.with_filter(filter)).with(spans).try_init();
     if started.is_ok() {
         // It is set once.
         let _ = FILTER.set(handle);
@@ -78,6 +88,9 @@ pub fn init(config: &LogConfig, role: &str, name: &str) {
             Some(over) if new.filter == file => set_filter(over),
             _ => set_filter(&new.filter),
         });
+        if let Some(traces) = traces {
+            live::offer("traces", &["collector", "share"], traces, wmall_traces::collect);
+        }
     }
 }
 

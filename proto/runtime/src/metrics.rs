@@ -205,15 +205,15 @@ impl ServerMetrics {
         })
     }
 
-    /// Shows how long the certificate lasts, what the socket has, and each queue: its name, how much of it is
-    /// taken, and how much there is.
+    /// Shows how long the certificate lasts, for ever where there is none; what the socket has; and each
+    /// queue: its name, how much of it is taken, and how much there is.
     pub fn show(
         &self,
-        certificate: Duration,
+        certificate: Option<Duration>,
         buffer_bytes: u64,
         queues: impl IntoIterator<Item = (&'static str, u64, u64)>,
     ) {
-        self.certificate.set(certificate.as_secs_f64());
+        self.certificate.set(certificate.map_or(f64::INFINITY, |left| left.as_secs_f64()));
         set(&self.buffers, buffer_bytes);
         for (name, taken, bound) in queues {
             set(&self.taken.with_label_values(&[name]), taken);

@@ -40,8 +40,24 @@ pub fn report(telemetry: &Telemetry) -> ProcessReport {
         settings: SETTINGS.get().cloned().unwrap_or_default() + &live::later_lines(),
         // A bundle without them is better than none.
         metrics: telemetry.metrics_text().unwrap_or_else(|error| format!("# {error}\n")),
-        log: log(),
+        log: log() + &threads(),
     }
+}
+
+/// Lists the threads, each with its state, the place in the kernel where it waits, and the ticks that it has
+/// had of the processor (`proc(5)`). It shows where a process hangs.
+fn threads() -> String {
+    let mut lines = String::from("--- threads: state, waiting in, ticks\n");
+    for thread in std::fs::read_dir("/proc/self/task").into_iter().flatten().flatten() {
+        let read = |name| std::fs::read_to_string(thread.path().join(name)).unwrap_or_default();
+        let (name, stat, place) = (read("comm"), read("stat"), read("wchan"));
+        // The name in front of these may have blanks.
+        let rest: Vec<&str> = stat.rsplit(')').next().unwrap_or_default().split_whitespace().collect();
+        let [state, user, system] = [0, 11, 12].map(|at| rest.get(at).copied().unwrap_or("?"));
+        let place = if matches!(place.as_str(), "" | "0") { "-" } else { &place };
+        lines += &format!("{}: {state}, {place}, {user} + {system}\n", name.trim());
+    }
+    lines
 }
 
 /// Writes lines to stderr, and keeps the last of them.
@@ -110,6 +126,18 @@ impl MakeWriter<'_> for KeptLog {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn threads_are_listed() {
+        let waits = std::thread::Builder::new().name("a b) c".into()).spawn(std::thread::park).unwrap();
+        let is_there = || threads().contains("a b) c: S, ");
+        let deadline = std::time::Instant::now() + std::time::Duration::from_secs(10);
+        while !is_there() {
+            assert!(std::time::Instant::now() < deadline, "{}", threads());
+        }
+        waits.thread().unpark();
+        waits.join().unwrap();
+    }
 
     #[test]
     fn the_end_of_the_log_is_kept_within_its_bound() {

@@ -39,7 +39,7 @@ impl TlsFiles {
     }
 
     /// Reads them. The error is for the operator.
-    pub fn acceptor(&self) -> Result<TlsAcceptor, String> {
+    fn acceptor(&self) -> Result<TlsAcceptor, String> {
         let at = |path: &Path, why: &dyn std::fmt::Display| format!("{}: {why}", path.display());
         let certificates: Result<Vec<_>, _> =
             CertificateDer::pem_file_iter(&self.certificate).and_then(Iterator::collect);
@@ -71,20 +71,20 @@ impl TlsFiles {
 }
 
 /// The present certificate.
-pub(crate) struct Tls {
+pub struct Tls {
     files: TlsFiles,
     read_at: [Option<SystemTime>; 2],
     acceptor: TlsAcceptor,
 }
 
 impl Tls {
-    pub(crate) fn new(files: TlsFiles) -> Result<Self, String> {
+    /// Reads the files. The error is for the operator.
+    pub fn new(files: TlsFiles) -> Result<Self, String> {
         Ok(Self { read_at: modified(&files), acceptor: files.acceptor()?, files })
     }
 
-    /// Begins the handshake. It goes on with the first read, so that one who is slow is in nobody's way. Then
-    /// `shown` is set, if the caller shows a certificate.
-    pub(crate) fn accept(&mut self, stream: TcpStream, shown: Arc<OnceLock<Vec<u8>>>) -> Stream {
+    /// For the next connection. Files that can't be used leave the certificate of before in force.
+    pub fn acceptor(&mut self) -> &TlsAcceptor {
         let now = modified(&self.files);
         if now != self.read_at {
             self.read_at = now;
@@ -93,7 +93,13 @@ impl Tls {
                 Err(error) => tracing::error!(%error, "the new certificate can't be used; the old one stays"),
             }
         }
-        Stream::Handshake(Box::new(self.acceptor.accept(stream)), shown)
+        &self.acceptor
+    }
+
+    /// Begins the handshake. It goes on with the first read, so that one who is slow is in nobody's way. Then
+    /// `shown` is set, if the caller shows a certificate.
+    pub(crate) fn accept(&mut self, stream: TcpStream, shown: Arc<OnceLock<Vec<u8>>>) -> Stream {
+        Stream::Handshake(Box::new(self.acceptor().accept(stream)), shown)
     }
 }
 

@@ -5,6 +5,7 @@ use opentelemetry::trace::{SpanContext, SpanId, TraceContextExt, TraceFlags, Tra
 use tracing::Span;
 use tracing_opentelemetry::OpenTelemetrySpanExt;
 
+use crate::export;
 use crate::request::RequestTag;
 
 /// The request that a call belongs to, and the span of its trace that the call is made in: zeros where the
@@ -63,7 +64,7 @@ impl Carried {
 
 /// The place of a span in its trace, if that is sampled.
 fn sampled(span: &Span) -> Option<SpanContext> {
-    if span.is_disabled() {
+    if !export::is_collected() || span.is_disabled() {
         return None;
     }
     let context = span.context();

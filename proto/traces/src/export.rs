@@ -1,74 +1,133 @@
-//! The way of spans to a collector.
+//! The way of spans to a collector: which are collected, and how many traces begin here.
 
 use std::sync::OnceLock;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use async_trait::async_trait;
-use opentelemetry::KeyValue;
-use opentelemetry::trace::TracerProvider;
-use opentelemetry_http::{Bytes, HttpClient, HttpError, Request, Response};
-use opentelemetry_otlp::{RetryPolicy, SpanExporter, WithHttpConfig};
+use opentelemetry::trace::{Link, SpanKind, TraceId, TracerProvider};
+use opentelemetry::{Context, KeyValue};
+use opentelemetry_otlp::SpanExporter;
 use opentelemetry_sdk::Resource;
-use opentelemetry_sdk::trace::SdkTracerProvider;
+use opentelemetry_sdk::trace::{Config, Sampler, SamplingResult, SdkTracerProvider, ShouldSample};
 use tracing::Subscriber;
-use tracing_subscriber::Layer;
 use tracing_subscriber::filter::Targets;
 use tracing_subscriber::registry::LookupSpan;
+use tracing_subscriber::{Layer, reload};
 
-use crate::TARGET;
+use crate::collector::{PROCESS, ToPresent, collector, send_to};
+use crate::{TARGET, TracesConfig};
 
-/// Any of these turns traces on.
+/// Any of these names a collector. What the environment says lies over the settings.
 const ENDPOINTS: [&str; 2] = ["OTEL_EXPORTER_OTLP_TRACES_ENDPOINT", "OTEL_EXPORTER_OTLP_ENDPOINT"];
-/// How long the collector has for an answer.
-const TIMEOUT: Duration = Duration::from_secs(5);
+/// Says how traces are sampled.
+const SAMPLER: &str = "OTEL_TRACES_SAMPLER";
 /// How long a process waits for the collector when it ends.
 const LAST: Duration = Duration::from_secs(1);
 
+type SetFilter = Box<dyn Fn(Targets) -> Result<(), reload::Error> + Send + Sync>;
+
 static PROVIDER: OnceLock<SdkTracerProvider> = OnceLock::new();
+/// The filter of spans: none passes while there is no collector, so that they cost nothing.
+static FILTER: OnceLock<SetFilter> = OnceLock::new();
+static COLLECTED: AtomicBool = AtomicBool::new(false);
+/// The bits of the share of traces that are collected.
+static SHARE: AtomicU64 = AtomicU64::new(0);
 
-/// Requests to the collector, from the exporter's own thread.
-#[derive(Debug)]
-struct Collector(ureq::Agent);
+/// Draws the traces to be collected of those that begin here.
+#[derive(Debug, Clone)]
+struct Draw;
 
-#[async_trait]
-impl HttpClient for Collector {
-    async fn send_bytes(&self, request: Request<Bytes>) -> Result<Response<Bytes>, HttpError> {
-        let answer = self.0.run(request.map(|body| body.to_vec()))?;
-        let (head, mut body) = answer.into_parts();
-        Ok(Response::from_parts(head, Bytes::from(body.read_to_vec()?)))
+impl ShouldSample for Draw {
+    fn should_sample(
+        &self,
+        parent: Option<&Context>,
+        trace: TraceId,
+        name: &str,
+        kind: &SpanKind,
+        attributes: &[KeyValue],
+        links: &[Link],
+    ) -> SamplingResult {
+        let share = f64::from_bits(SHARE.load(Ordering::Relaxed));
+        let sampler = Sampler::ParentBased(Box::new(Sampler::TraceIdRatioBased(share)));
+        sampler.should_sample(parent, trace, name, kind, attributes, links)
     }
 }
 
-/// Collects the spans of this process, which goes by this name. None if no collector is named, or if its
-/// address is none.
-pub fn layer<S>(name: &str) -> Option<impl Layer<S>>
+fn is_set(name: &str) -> bool {
+    std::env::var_os(name).is_some_and(|value| !value.is_empty())
+}
+
+fn is_set_by_environment() -> bool {
+    ENDPOINTS.iter().any(|name| is_set(name))
+}
+
+/// Whether spans of this process are collected.
+pub(crate) fn is_collected() -> bool {
+    COLLECTED.load(Ordering::Relaxed)
+}
+
+/// Collects the spans of this process, which goes by this name, where its settings or its environment name a
+/// collector. A process without settings of its own, as a command, has none but the latter.
+pub fn layer<S>(name: &str, config: Option<&TracesConfig>) -> Option<impl Layer<S> + use<S>>
 where
     S: Subscriber + for<'span> LookupSpan<'span>,
 {
-    ENDPOINTS.iter().find(|name| std::env::var_os(name).is_some_and(|value| !value.is_empty()))?;
-    let config = ureq::Agent::config_builder().timeout_global(Some(TIMEOUT)).http_status_as_error(false);
-    // A collector that is named is meant, and no proxy for other things.
-    let config = config.proxy(None);
-    let collector = Collector(config.build().new_agent());
-    let exporter = match SpanExporter::builder()
-        .with_http()
-        .with_http_client(collector)
-        .with_retry_policy(RetryPolicy::disabled())
-        .build()
-    {
-        Ok(exporter) => exporter,
-        Err(error) => {
-            // There is no log yet.
-            eprintln!("no traces are collected: {error}");
-            return None;
-        }
-    };
+    if !is_set_by_environment() && config.is_none() {
+        return None;
+    }
     let instance = KeyValue::new("service.instance.id", name.to_string());
     let resource = Resource::builder().with_service_name("wmall").with_attribute(instance).build();
-    let provider = SdkTracerProvider::builder().with_batch_exporter(exporter).with_resource(resource).build();
-    let tracer = PROVIDER.get_or_init(|| provider).tracer("wmall");
+    // A process has one name.
+    let _ = PROCESS.set(resource.clone());
+    let provider = SdkTracerProvider::builder().with_batch_exporter(ToPresent).with_resource(resource);
+    let provider = match is_set(SAMPLER) {
+        true => provider.with_sampler(Config::default().sampler),
+        false => provider.with_sampler(Draw),
+    };
+    let tracer = PROVIDER.get_or_init(|| provider.build()).tracer("wmall");
+    let (filter, handle) = reload::Layer::new(Targets::new());
+    // It is set once, as is all that a process logs by.
+    let _ = FILTER.set(Box::new(move |filter| handle.reload(filter)));
+    let config = config.cloned().unwrap_or_default();
+    let first = match is_set_by_environment() {
+        // It lies over the settings, until one of them is changed.
+        true => TracesConfig { collector: String::new(), ..config },
+        false => config,
+    };
+    if let Err(error) = collect(&first) {
+        // There is no log yet.
+        eprintln!("no traces are collected: {error}");
+    }
     let layer = tracing_opentelemetry::layer().with_tracer(tracer).with_location(false).with_threads(false);
-    Some(layer.with_filter(Targets::new().with_target(TARGET, tracing::Level::DEBUG)))
+    Some(layer.with_filter(filter))
+}
+
+fn reason(error: impl std::fmt::Display) -> String {
+    error.to_string()
+}
+
+/// Has spans go to this collector from now on, or to none.
+fn take(to: Option<SpanExporter>, share: f64) -> Result<(), String> {
+    let filter = match to {
+        Some(_) => Targets::new().with_target(TARGET, tracing::Level::DEBUG),
+        None => Targets::new(),
+    };
+    let set_filter = FILTER.get().ok_or("this process collects no traces")?;
+    SHARE.store(share.to_bits(), Ordering::Relaxed);
+    COLLECTED.store(to.is_some(), Ordering::Relaxed);
+    send_to(to);
+    set_filter(filter).map_err(reason)
+}
+
+/// Has these settings count from now on. Without a collector among them that of the environment is told. The
+/// error says why they can't.
+pub fn collect(config: &TracesConfig) -> Result<(), String> {
+    let to = match config.collector.as_str() {
+        "" if !is_set_by_environment() => None,
+        "" => Some(collector(None).map_err(reason)?),
+        address => Some(collector(Some(address)).map_err(reason)?),
+    };
+    take(to, config.share)
 }
 
 /// Sends what is left. A collector that does not answer is waited for no longer than a second.

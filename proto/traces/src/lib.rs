@@ -2,24 +2,32 @@
 //! errors and log lines name it, whether it is traced or not ([`RequestTag`]).
 //!
 //! A trace begins with a command of the CLI. Its calls carry it to the nodes ([`Carried`]), which continue it
-//! in their own calls and down to their disks. Each process sends its spans to the collector that the
-//! variables of OpenTelemetry name (<https://opentelemetry.io/docs/specs/otel/protocol/exporter/>), over HTTP
-//! and as JSON. Without `OTEL_EXPORTER_OTLP_ENDPOINT` there are no spans, and they cost nothing.
+//! in their own calls and down to their disks. What a node does by itself begins a trace too ([`task`]). Each
+//! process sends its spans to the collector that its settings name ([`TracesConfig`]), or the variables of
+//! OpenTelemetry (<https://opentelemetry.io/docs/specs/otel/protocol/exporter/>), over HTTP and as JSON.
+//! Without one there are no spans, and they cost nothing.
 //!
 //! A queue of bounded length stands between requests and the collector, and what does not fit in is dropped:
-//! no request waits for a collector. Deliberately absent: traces of what nodes do by themselves.
+//! no request waits for a collector.
 
 #![warn(missing_docs)]
 
 mod carried;
+mod collector;
+mod config;
 mod export;
 mod request;
+mod task;
+
+use std::fmt::Display;
 
 use tracing::Span;
 
 pub use carried::Carried;
-pub use export::{finish, layer};
+pub use config::TracesConfig;
+pub use export::{collect, finish, layer};
 pub use request::RequestTag;
+pub use task::Task;
 
 /// The target of all spans here.
 const TARGET: &str = "wmall::traces";
@@ -36,6 +44,17 @@ pub fn begin(name: &str) -> Span {
     if span.is_disabled() { request } else { span }
 }
 
+/// Something that a process does by itself, as `backfill`, at a disk or for a group. What the log says
+/// meanwhile names it ([`Task`]), and it begins a trace.
+pub fn task(name: &'static str, disk: Option<&dyn Display>, group: Option<&dyn Display>) -> Span {
+    let task = Task::new(name, disk, group);
+    let request = tracing::error_span!(target: REQUESTS, parent: None, "task", %task);
+    let span = tracing::debug_span!(target: TARGET, parent: &request, "task", otel.name = name, %task);
+    carried::trace_of(&span).unwrap_or_else(RequestTag::new).mark(&request);
+    request::mark(&request, task);
+    if span.is_disabled() { request } else { span }
+}
+
 /// A step of the present trace; none outside of one.
 pub fn step(name: &str) -> Span {
     if carried::trace_of(&Span::current()).is_none() {
@@ -45,7 +64,7 @@ pub fn step(name: &str) -> Span {
 }
 
 /// A call to another process, as a step of the present trace; none outside of one.
-pub fn call(name: &str, peer: &dyn std::fmt::Display) -> Span {
+pub fn call(name: &str, peer: &dyn Display) -> Span {
     if carried::trace_of(&Span::current()).is_none() {
         return Span::none();
     }
@@ -54,7 +73,7 @@ pub fn call(name: &str, peer: &dyn std::fmt::Display) -> Span {
 
 /// The answer to a call: what the log says meanwhile is about its request, and the second span is its part of
 /// the trace, within the first. None where there is no request, or no trace.
-pub fn answer(name: &str, peer: &dyn std::fmt::Display, carried: Option<Carried>) -> (Span, Span) {
+pub fn answer(name: &str, peer: &dyn Display, carried: Option<Carried>) -> (Span, Span) {
     let Some(carried) = carried else { return (Span::none(), Span::none()) };
     let id = carried.request();
     let request = tracing::error_span!(target: REQUESTS, "call", call = name, %peer, request = %id);

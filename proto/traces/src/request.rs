@@ -65,13 +65,18 @@ impl RequestTag {
 
     /// Has everything within a span belong to this request.
     pub(crate) fn mark(self, span: &Span) {
-        span.with_subscriber(|(id, dispatch)| {
-            let registry = dispatch.downcast_ref::<Registry>();
-            if let Some(span) = registry.and_then(|registry| registry.span(id)) {
-                span.extensions_mut().replace(self);
-            }
-        });
+        mark(span, self);
     }
+}
+
+/// Has everything within a span find this value.
+pub(crate) fn mark<T: Send + Sync + 'static>(span: &Span, value: T) {
+    span.with_subscriber(|(id, dispatch)| {
+        let registry = dispatch.downcast_ref::<Registry>();
+        if let Some(span) = registry.and_then(|registry| registry.span(id)) {
+            span.extensions_mut().replace(value);
+        }
+    });
 }
 
 #[cfg(test)]

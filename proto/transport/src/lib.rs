@@ -55,5 +55,7 @@ pub use outgoing::{Call, Reply};
 pub use rate::{Rate, Rates};
 pub use renewal::{RenewBy, Renewal};
 pub use room::{Reservation, Room};
-pub use serve::{Handler, Incoming, Replier};
+pub use serve::{Handler, Incoming, Replier, admit};
+pub use sockets::open_socket;
 pub use target::Target;
+pub use tuning::tune_path;

@@ -84,6 +84,11 @@ impl Members {
         self.known.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
+    /// The members as far as is known.
+    pub fn targets(&self) -> Vec<Target> {
+        self.known().targets.clone()
+    }
+
     /// Asks these members from now on, as the cluster's map names them. An empty list tells nothing.
     pub fn learn(&self, members: &[MetadataAddress]) {
         let members = targets(members);

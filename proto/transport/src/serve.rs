@@ -209,7 +209,7 @@ impl Endpoint {
 
 /// Judges if a connection is worth a handshake: its address is its own, and has a place among `handshakes`,
 /// which it holds from then on.
-pub(crate) fn admit(
+pub fn admit(
     incoming: quinn::Incoming,
     handshakes: &Room<IpAddr>,
 ) -> Option<(quinn::Incoming, Reservation<IpAddr>)> {

@@ -21,6 +21,12 @@ pub(crate) struct Sockets {
     resets: Option<ResetSecret>,
 }
 
+/// Binds a socket for connections that are not of this crate, with the buffers and datagrams of its own ones.
+/// Returns the bytes of the smaller buffer as well. Needs a tokio runtime around it.
+pub fn open_socket(address: SocketAddr) -> io::Result<(quinn::Endpoint, usize)> {
+    open(address, None)
+}
+
 /// Binds an endpoint. Needs a tokio runtime around it.
 fn open(address: SocketAddr, resets: Option<ResetSecret>) -> io::Result<(quinn::Endpoint, usize)> {
     let socket = tuning::bind(address)?;

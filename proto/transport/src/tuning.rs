@@ -114,8 +114,6 @@ pub(crate) fn transport(peer: IpAddr, small_buffers: bool, window: u64) -> Arc<T
     let window = window.min(FULL_WINDOW);
     let bytes = |n: u64| VarInt::from_u32(u32::try_from(n).unwrap_or(u32::MAX));
     let mut config = TransportConfig::default();
-    let mut cubic = CubicConfig::default();
-    cubic.initial_window(INITIAL_WINDOW);
     config
         .receive_window(bytes(window))
         .stream_receive_window(bytes(STREAM_WINDOW))
@@ -125,9 +123,22 @@ pub(crate) fn transport(peer: IpAddr, small_buffers: bool, window: u64) -> Arc<T
         .max_concurrent_bidi_streams(VarInt::from_u32(MAX_STREAMS))
         .max_concurrent_uni_streams(VarInt::from_u32(0))
         .datagram_receive_buffer_size(None)
-        .congestion_controller_factory(Arc::new(cubic))
         .keep_alive_interval(Some(KEEP_ALIVE))
         .max_idle_timeout(IdleTimeout::try_from(IDLE_TIMEOUT).ok());
+    set_path(&mut config, peer, small_buffers);
+    Arc::new(config)
+}
+
+/// Sets a connection up for the way to a peer, from a socket whose smaller buffer has so many bytes: how
+/// large datagrams are, and how fast it begins.
+pub fn tune_path(config: &mut TransportConfig, peer: IpAddr, buffer_bytes: usize) {
+    set_path(config, peer, buffer_bytes < SMALL_BUFFER);
+}
+
+fn set_path(config: &mut TransportConfig, peer: IpAddr, small_buffers: bool) {
+    let mut cubic = CubicConfig::default();
+    cubic.initial_window(INITIAL_WINDOW);
+    config.congestion_controller_factory(Arc::new(cubic));
     if peer.to_canonical().is_loopback() {
         config
             .initial_mtu(if small_buffers { 8_952 } else { LOOPBACK_MTU })
@@ -138,7 +149,6 @@ pub(crate) fn transport(peer: IpAddr, small_buffers: bool, window: u64) -> Arc<T
         discovery.upper_bound(NETWORK_MTU_BOUND);
         config.initial_mtu(1452).mtu_discovery_config(Some(discovery));
     }
-    Arc::new(config)
 }
 
 #[cfg(test)]

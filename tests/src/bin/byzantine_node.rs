@@ -1,5 +1,5 @@
 //! A data node that lies: `byzantine_node CONFIG FAULT…`, where a fault is `wrong-bytes`, `false-receipts`,
-//! `withhold` or `full`.
+//! `withhold`, `full` or `slow`.
 
 use std::path::Path;
 
@@ -16,6 +16,7 @@ fn main() {
             "false-receipts" => faults.false_receipts = true,
             "withhold" => faults.withhold = true,
             "full" => faults.full = true,
+            "slow" => faults.slow = true,
             other => panic!("{other} is no fault"),
         }
     }

@@ -1,12 +1,14 @@
 //! Reading a state that is kept in pages: values, and their proofs.
 
-use std::ops::Range;
+use std::ops::{Range, RangeInclusive};
 
 use nomt_core::trie::Node;
 
 use super::page::Page;
 use super::{HALF_BITS, PageId, Pages, damaged, join, owned, present};
-use crate::ids::AccountId;
+use crate::account::Holding;
+use crate::codec::decode;
+use crate::ids::{AccountId, AssetId};
 use crate::keys::{self, Key};
 use crate::state::{State, StateError};
 use crate::trie::{ACCOUNT_BITS, AccountProof, KEY_BITS, KeyProof, bit, descend};
@@ -90,37 +92,65 @@ impl PagedState<'_> {
         }
     }
 
+    /// Reads holdings of an account in the order of their keys: at most so many, behind that of one asset.
+    pub fn holdings(
+        &self,
+        account: &AccountId,
+        after: Option<AssetId>,
+        most: usize,
+    ) -> Result<Vec<Holding>, StateError> {
+        let after = after.map_or(keys::account(account), |asset| keys::holding(account, asset));
+        // The first one is known already.
+        let found = self.range(after..=keys::range_of(account).1, most.saturating_add(1))?;
+        let behind = found.into_iter().filter(|(key, _)| *key != after).take(most);
+        behind.map(|(_, value)| decode(&value).map_err(|e| StateError(e.to_string()))).collect()
+    }
+
     /// The leaves whose keys have their first bits in common with this one.
     fn with_prefix(&self, towards: &Key, bits: usize) -> Result<Vec<(Key, Vec<u8>)>, StateError> {
+        self.range(span(towards, bits), usize::MAX)
+    }
+
+    /// The first leaves of a range, at most so many.
+    fn range(&self, range: RangeInclusive<Key>, most: usize) -> Result<Vec<(Key, Vec<u8>)>, StateError> {
         let mut all = Vec::new();
-        self.gather((PageId::ROOT, 0), (towards, bits), &mut all)?;
+        self.gather((PageId::ROOT, 0), (&range, most), &mut all)?;
         Ok(all)
     }
 
     fn gather(
         &self,
         (id, leaves): (PageId, u64),
-        (towards, bits): (&Key, usize),
+        (range, most): (&RangeInclusive<Key>, usize),
         all: &mut Vec<(Key, Vec<u8>)>,
     ) -> Result<(), StateError> {
-        let in_common = |key: &Key, range: Range<usize>| {
-            range.into_iter().take_while(|at| *at < bits).all(|at| bit(key, at) == bit(towards, at))
-        };
         match Page::read(&self.page(&id, leaves)?).map_err(damaged)? {
             Page::Leaves(leaves, _) => {
-                all.extend(leaves.into_iter().filter(|(key, _)| in_common(key, 0..bits)).map(owned));
+                let room = most.saturating_sub(all.len());
+                all.extend(leaves.into_iter().filter(|(key, _)| range.contains(*key)).take(room).map(owned));
             }
             Page::Inner(below) => {
                 for (half, below) in (0..).zip(below.iter()).filter(|(_, below)| below.leaves > 0) {
                     let child = id.child(half);
-                    if in_common(&child.prefix, half_bits(&id)) {
-                        self.gather((child, below.leaves), (towards, bits), all)?;
+                    let keys = span(&child.prefix, child.bits());
+                    if all.len() < most && keys.start() <= range.end() && range.start() <= keys.end() {
+                        self.gather((child, below.leaves), (range, most), all)?;
                     }
                 }
             }
         }
         Ok(())
     }
+}
+
+/// The keys that have their first bits in common with this one.
+fn span(key: &Key, bits: usize) -> RangeInclusive<Key> {
+    let (mut first, mut last) = (*key, *key);
+    for (at, (first, last)) in first.iter_mut().zip(&mut last).enumerate() {
+        let free = 255u8.checked_shr(bits.saturating_sub(at.saturating_mul(8)) as u32).unwrap_or(0);
+        (*first, *last) = (*first & !free, *last | free);
+    }
+    first..=last
 }
 
 /// The bits of the half byte behind a prefix.

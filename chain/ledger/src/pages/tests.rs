@@ -1,7 +1,10 @@
 use proptest::prelude::*;
 
 use super::*;
-use crate::ids::AccountId;
+use crate::account::Holding;
+use crate::codec::encode;
+use crate::ids::{AccountId, AssetId};
+use crate::keys;
 use crate::state::State;
 use crate::trie::{prove, prove_key, state_root};
 
@@ -113,4 +116,24 @@ fn many_changes_at_once_lead_to_the_same_root() {
     // Almost nothing is left, and the root takes it in again.
     both.write(&(0..6990).map(|n| (key(n), None)).collect());
     both.check((6980..7000).map(key));
+}
+
+/// Anybody may give an account as many assets as he likes, so it is read part by part.
+#[test]
+fn what_an_account_holds_comes_in_parts_that_miss_nothing() {
+    let mut both = Both::default();
+    let ids: [AccountId; 3] = [6, 7, 8].map(|first| AccountId([first; 32]));
+    let held = |id| (0..200).map(move |n| (keys::holding(id, AssetId(n)), Holding::new(AssetId(n))));
+    let holdings = ids.iter().flat_map(held).map(|(key, holding)| (key, Some(encode(&holding))));
+    both.write(&holdings.chain(ids.iter().map(|id| (keys::account(id), Some(vec![1])))).collect());
+    let state = PagedState(&both.pages);
+    let (mut found, mut after) = (Vec::new(), None);
+    loop {
+        let part = state.holdings(&ids[1], after, 33).unwrap();
+        let Some(last) = part.last() else { break };
+        after = Some(last.asset);
+        found.extend(part.into_iter().map(|holding| holding.asset.0));
+    }
+    found.sort_unstable();
+    assert_eq!(found, Vec::from_iter(0..200));
 }

@@ -1,11 +1,12 @@
 //! A chain of 200 blocks that every later version has to replay to the same checkpoints. Its transactions lie
-//! in `golden/chain.bin`, the digests of its checkpoints in `golden/checkpoints.txt`.
+//! in `golden/chain.bin`, the digests of its checkpoints in `golden/checkpoints.txt`. A short one beside it
+//! has the acts that it lacks: `golden/acts.bin` and `acts.txt`.
 
 use std::path::Path;
 
 use bincode::{Decode, Encode};
 use wmall_ledger::{Checkpoint, council, decode};
-use wmall_rbft::{Ed25519Signer, Nonce};
+use wmall_rbft::{Ed25519Signer, Evidence, Nonce, Seat, Signer, View, Vote, VoteKind};
 
 use super::*;
 use crate::council::{Act as Decision, Ready};
@@ -31,30 +32,35 @@ fn step(chain: &mut Chain, transactions: Vec<Transaction>) -> (Executed, Option<
     (done, is_due.then(|| AccountId(checkpoint.digest().0).to_string()))
 }
 
-#[test]
-fn the_golden_chain_comes_to_the_same_checkpoints() {
-    let Golden { genesis, blocks } = decode(include_bytes!("../../golden/chain.bin")).unwrap();
+/// Executes a chain, and holds its checkpoints against those of before.
+fn replay(bytes: &[u8], expected: &str) -> Chain {
+    let Golden { genesis, blocks } = decode(bytes).unwrap();
     let mut chain = Chain::of(&genesis);
     let mut found = Vec::new();
     for transactions in blocks {
         for transaction in &transactions {
-            assert_eq!(
-                Transaction::check(&encode(transaction), &chain.id, &Zip215).as_ref(),
-                Ok(transaction)
-            );
+            let checked = Transaction::check(&encode(transaction), &chain.id, &Zip215);
+            assert_eq!(checked.as_ref(), Ok(transaction));
         }
         found.extend(step(&mut chain, transactions).1);
     }
-    let expected: Vec<&str> = include_str!("../../golden/checkpoints.txt").lines().collect();
-    assert_eq!(found, expected);
-    assert_eq!((found.len(), chain.epoch), (20, Epoch(2)));
+    assert_eq!(found, expected.lines().collect::<Vec<_>>());
+    chain
+}
+
+#[test]
+fn the_golden_chains_come_to_the_same_checkpoints() {
+    let chain =
+        replay(include_bytes!("../../golden/chain.bin"), include_str!("../../golden/checkpoints.txt"));
+    assert_eq!((chain.sequence, chain.epoch), (200, Epoch(2)));
+    let acts = replay(include_bytes!("../../golden/acts.bin"), include_str!("../../golden/acts.txt"));
+    assert_eq!((acts.sequence, acts.epoch), (40, Epoch(0)));
 }
 
 /// Makes the golden chain anew. Once a chain runs anywhere, a version that needs this can't follow it any
 /// more.
 #[test]
-#[ignore = "writes the files that the test beside it reads"]
-#[expect(clippy::disallowed_methods, reason = "the files are for the repository, and no part of the ledger")]
+#[ignore = "writes the files that the test above reads"]
 fn make_the_golden_chain() {
     let genesis = genesis(FeeRule { asset: POINTS, base: 1, per_byte: 0, per_leaf: 2 });
     let mut chain = Chain::of(&genesis);
@@ -114,8 +120,54 @@ fn make_the_golden_chain() {
             *nonces.entry(transaction.unsigned.sender).or_default() += u64::from(used);
         }
     }
+    save(["chain.bin", "checkpoints.txt"], &Golden { genesis, blocks }, &checkpoints);
+}
+
+#[expect(clippy::disallowed_methods, reason = "the files are for the repository, and no part of the ledger")]
+fn save([name, digests]: [&str; 2], golden: &Golden, checkpoints: &[String]) {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("golden");
     std::fs::create_dir_all(&folder).unwrap();
-    std::fs::write(folder.join("chain.bin"), encode(&Golden { genesis, blocks })).unwrap();
-    std::fs::write(folder.join("checkpoints.txt"), checkpoints.join("\n") + "\n").unwrap();
+    std::fs::write(folder.join(name), encode(golden)).unwrap();
+    std::fs::write(folder.join(digests), checkpoints.join("\n") + "\n").unwrap();
+}
+
+/// Makes the second one: units that come later, all lanes, and acts by which validators tell of themselves
+/// and of others.
+#[test]
+#[ignore = "writes the files that the test above reads"]
+fn make_the_golden_chain_of_acts() {
+    let genesis = genesis(FeeRule { asset: POINTS, base: 1, per_byte: 0, per_leaf: 0 });
+    let mut chain = Chain::of(&genesis);
+    let (mut blocks, mut checkpoints) = (Vec::new(), Vec::new());
+    let mut duties = BTreeMap::<u8, u64>::new();
+    for sequence in 1..=40u64 {
+        let lane = ((sequence - 1) % 16) as u8;
+        let at_ms = chain.now + sequence + 7;
+        let later = Act::Schedule { asset: POINTS, to: account(2), units: 2, at_ms }.body();
+        let units = Unsigned { lane, max_fee: 40, ..chain.act(1, (sequence - 1) / 16, later) };
+        let mut transactions = vec![signed(units, &[1])];
+        let mut tell = |who: u8, duty: Duty| {
+            let nonce = duties.entry(who).or_default();
+            transactions.push(signed(chain.act(who, *nonce, duty.body()), &[who]));
+            *nonce += 1;
+        };
+        if sequence.is_multiple_of(5) {
+            tell(20, Duty::Address(format!("moved-{sequence}:7500")));
+        }
+        if sequence.is_multiple_of(13) {
+            let vote = |digest: u8| {
+                let (kind, view, sequence) = (VoteKind::Prepare, View(1), Sequence(sequence));
+                let vote = Vote { epoch: Epoch(0), kind, view, sequence, digest: Digest([digest; 32]) };
+                vote.sign(&chain.id, Seat(2), &Ed25519Signer(key(22)) as &dyn Signer)
+            };
+            let evidence = Evidence { seat: Seat(2), first: vote(1), second: vote(2) };
+            tell(21, Duty::Evidence(evidence.encode()));
+        }
+        blocks.push(transactions.clone());
+        let (done, checkpoint) = step(&mut chain, transactions);
+        assert!(done.outcomes.iter().all(|outcome| matches!(outcome, Outcome::Done(r) if r.code == 0)));
+        checkpoints.extend(checkpoint);
+    }
+    assert!(chain.balance(&account(2)) > 1000, "units have come");
+    save(["acts.bin", "acts.txt"], &Golden { genesis, blocks }, &checkpoints);
 }

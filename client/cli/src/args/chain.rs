@@ -169,6 +169,9 @@ pub(crate) enum ChainCommand {
         file: PathBuf,
         /// Whose token it is.
         name: String,
+        /// It also shows the validator's settings, metrics and log, for `wmall support bundle`.
+        #[arg(long)]
+        operator: bool,
     },
     /// Begin a chain that is archived in the store at hand: keys, identities and configurations of all
     /// validators, and their buckets. Takes an operator.

@@ -10,7 +10,7 @@ use super::Context;
 use super::growth::ChainGrowth;
 use crate::args::CapacityCommand;
 use crate::exit::Failure;
-use crate::output::{bytes, table, time};
+use crate::output::{bytes, date, ratio, table};
 
 /// The forecast, beside the part of it that is exact.
 #[derive(Serialize, JsonSchema)]
@@ -36,7 +36,7 @@ pub(crate) async fn capacity(context: &Context, command: Option<CapacityCommand>
     let growth = match &command {
         // The forecast of the store stands by itself.
         Some(CapacityCommand::Forecast) => {
-            ChainGrowth::read(context, &store).await.unwrap_or_else(|failure| {
+            ChainGrowth::read(context, &store, &status).await.unwrap_or_else(|failure| {
                 eprintln!("how the chain grows is not known: {}", failure.reason());
                 None
             })
@@ -55,7 +55,7 @@ pub(crate) async fn capacity(context: &Context, command: Option<CapacityCommand>
             let all = WithChain { forecast: status.forecast, chain: growth };
             context
                 .format
-                .print(&all, |all| describe_forecast(all.forecast.as_ref(), now) + &all.chain.describe())
+                .print(&all, |all| describe_forecast(all.forecast.as_ref(), now) + &all.chain.describe(now))
         }
     }
 }
@@ -68,17 +68,9 @@ fn describe_forecast(forecast: Option<&Forecast>, now_ms: u64) -> String {
         let sign = if n < 0 { "-" } else { "" };
         format!("{sign}{}", bytes(n.unsigned_abs()))
     };
-    let day = |at: Option<u64>| match at {
-        Some(at) => {
-            let date = time(at);
-            let days = at.saturating_sub(now_ms) / 86_400_000;
-            format!("{} (in {days} days)", date.split('T').next().unwrap_or(&date))
-        }
-        None => "not in sight".into(),
-    };
     let row = |c: &Crossing| match c.reached {
         true => vec![ratio(c.ratio_ppm), "reached".into(), "reached".into()],
-        false => vec![ratio(c.ratio_ppm), day(c.p50_ms), day(c.p90_ms)],
+        false => vec![ratio(c.ratio_ppm), date(c.p50_ms, now_ms), date(c.p90_ms, now_ms)],
     };
     let count = |n: Option<u32>| n.map_or_else(|| "no number helps".into(), |n| n.to_string());
     let PeerAdvice { peer_bytes, now, in_90_days } = &forecast.peers;
@@ -93,15 +85,6 @@ fn describe_forecast(forecast: Option<&Forecast>, now_ms: u64) -> String {
         count(*in_90_days),
         table(&["ratio", "as likely as not", "one case in ten"], forecast.crossings.iter().map(row))
     )
-}
-
-/// A ratio in millionths with two digits.
-fn ratio(ppm: u64) -> String {
-    if ppm >= CapacityReport::NO_ROOM_PPM {
-        "no room at all".into()
-    } else {
-        format!("{:.2}", ppm as f64 / 1e6)
-    }
 }
 
 fn describe(report: &CapacityReport) -> String {

@@ -71,8 +71,8 @@ impl Context {
 pub(crate) async fn run(context: &Context, command: ChainCommand) -> Result<(), Failure> {
     match command {
         ChainCommand::Key(command) => return key::key(context, command),
-        ChainCommand::Token { file, name } => {
-            let token = Token::add_to(&file, &name);
+        ChainCommand::Token { file, name, operator } => {
+            let token = Token::add_to(&file, &name, operator);
             return line(&token.map_err(|e| Failure::local("there is no token", &e))?.to_string());
         }
         ChainCommand::Init(args) => return chain_init::init(context, args).await,
@@ -411,7 +411,12 @@ pub(crate) async fn validator(context: &Context, command: ValidatorCommand) -> R
             line(&format!("validator {key}: `chain genesis add` names it in a new chain"))
         }
         RoleCommand::Run { exit_with_parent } => {
-            wmall_runtime::logging::init(&config.raw.log, "validator", config.raw.name.as_str());
+            wmall_runtime::logging::init_node(
+                &config.raw.log,
+                &config.raw.traces,
+                "validator",
+                config.raw.name.as_str(),
+            );
             let load = |file: &Path| Config::load(file).map(|config| config.raw);
             role::reloads(context.role_config()?, config.raw.clone(), load)?;
             let ran = wmall_chain::run(config, role::shutdown(exit_with_parent)?).await;

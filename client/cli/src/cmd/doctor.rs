@@ -44,6 +44,7 @@ pub(super) async fn run(context: &Context, folder: &Path, node: Option<&Path>) -
         is_clock_synchronized: is_clock_synchronized().await,
         disk,
         ports: node.map(ports_of).transpose()?.unwrap_or_default(),
+        certificate: node.and_then(certificate_of),
         cluster: look_at_cluster(context).await,
     };
     let checks = judge(&facts);
@@ -111,6 +112,17 @@ fn ports_of(config: &Path) -> Result<Vec<(String, bool)>, Failure> {
     Ok(own.chain(served).collect())
 }
 
+/// How long the certificate of the node of this configuration is still valid. None for one that has none, as
+/// a validator.
+fn certificate_of(config: &Path) -> Option<Result<Duration, String>> {
+    let table: toml::Table = std::fs::read_to_string(config).ok()?.parse().ok()?;
+    let is_named = table.contains_key("identity_dir");
+    let named = table.get("identity_dir").and_then(toml::Value::as_str).unwrap_or("identity");
+    let folder = config.parent()?.join(named);
+    let identity = Identity::load(&folder).map_err(|error| error.to_string());
+    (is_named || folder.exists()).then(|| identity.map(|identity| identity.peer().remaining(now_ms())))
+}
+
 /// None on a machine that does not say.
 async fn is_clock_synchronized() -> Option<bool> {
     let mut command = tokio::process::Command::new("timedatectl");
@@ -123,9 +135,12 @@ async fn is_clock_synchronized() -> Option<bool> {
     }
 }
 
-/// None without a client's configuration.
+/// None without a client's configuration. One that is named has to be there.
 async fn look_at_cluster(context: &Context) -> Option<Result<ClusterFacts, String>> {
-    let config = context.client_config().ok()?;
+    let config = match context.client_config() {
+        Ok(config) => config,
+        Err(why) => return context.config.is_some().then(|| Err(why.reason().to_string())),
+    };
     let certificate = match Identity::load(&config.identity_dir) {
         Ok(identity) => identity.peer().remaining(now_ms()),
         Err(error) => return Some(Err(error.to_string())),

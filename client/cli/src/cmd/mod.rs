@@ -76,11 +76,20 @@ impl Context {
 
     /// Connects to the cluster that the configuration names.
     pub(crate) async fn connect(&self) -> Result<Client, Failure> {
+        Ok(Client::connect(&self.timed_config()?).await?)
+    }
+
+    /// As [`Self::connect`], for a cluster that may be away.
+    pub(crate) async fn open(&self) -> Result<Client, Failure> {
+        Ok(Client::open(&self.timed_config()?).await?)
+    }
+
+    fn timed_config(&self) -> Result<ClientConfig, Failure> {
         let mut config = self.client_config()?;
         if let Some(timeout) = self.timeout {
             config.timeout_ms = timeout.as_millis() as u64;
         }
-        Ok(Client::connect(&config).await?)
+        Ok(config)
     }
 }
 
@@ -104,7 +113,7 @@ pub(crate) async fn run(args: Args) -> Result<(), Failure> {
             filter: "warn,openraft=error,quinn=error".into(),
             ..wmall_runtime::logging::LogConfig::default()
         };
-        wmall_runtime::logging::init(&quiet_logs, "client", "client");
+        wmall_runtime::logging::init(&quiet_logs);
         let name = format!("{command:?}").to_lowercase();
         span = wmall_traces::begin(name.split(|c: char| !c.is_alphanumeric()).next().unwrap_or_default());
     }

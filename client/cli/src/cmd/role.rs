@@ -150,7 +150,12 @@ pub(crate) async fn metadata_node(
         }
         RoleCommand::Run { exit_with_parent } => {
             let config = Config::load(file)?;
-            wmall_runtime::logging::init(&config.raw.log, "metadata-node", config.raw.name.as_str());
+            wmall_runtime::logging::init_node(
+                &config.raw.log,
+                &config.raw.traces,
+                "metadata-node",
+                config.raw.name.as_str(),
+            );
             reloads(file, config.raw.clone(), |file| Config::load(file).map(|config| config.raw))?;
             run(config, shutdown(exit_with_parent)?).await.map_err(|e| Failure::metadata_node(&e))
         }
@@ -181,7 +186,12 @@ pub(crate) async fn data_node(context: &Context, command: RoleCommand<DataJoinAr
         }
         RoleCommand::Run { exit_with_parent } => {
             let config = Config::load(file)?;
-            wmall_runtime::logging::init(&config.raw.log, "data-node", config.raw.name.as_str());
+            wmall_runtime::logging::init_node(
+                &config.raw.log,
+                &config.raw.traces,
+                "data-node",
+                config.raw.name.as_str(),
+            );
             reloads(file, config.raw.clone(), |file| Config::load(file).map(|config| config.raw))?;
             run(config, shutdown(exit_with_parent)?).await.map_err(|e| Failure::data_node(&e))
         }

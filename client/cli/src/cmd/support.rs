@@ -5,6 +5,7 @@ use std::path::Path;
 use serde::Serialize;
 use serde_json::json;
 use wmall_client::ChainClient;
+use wmall_proto::Address;
 use wmall_proto::health::health;
 use wmall_runtime::OutFile;
 
@@ -33,6 +34,25 @@ impl Bundle {
         added.map_err(|e| Failure::local("cannot put the bundle together", &e))
     }
 
+    /// Adds settings, metrics and log of a process, or notes that there are none.
+    fn report<E: std::fmt::Display>(
+        &mut self,
+        process: &str,
+        parts: Result<[String; 3], E>,
+    ) -> Result<(), Failure> {
+        match parts {
+            Ok(parts) => {
+                let names = ["settings.toml", "metrics.txt", "log.txt"].into_iter();
+                let mut all = names.zip(&parts);
+                all.try_for_each(|(name, text)| self.add(&format!("{process}/{name}"), text.as_bytes()))
+            }
+            Err(error) => {
+                self.missing.push(format!("{process}: {error}"));
+                Ok(())
+            }
+        }
+    }
+
     /// Adds an answer, or notes that there is none.
     fn answer<T: Serialize, E: std::fmt::Display>(
         &mut self,
@@ -54,29 +74,30 @@ impl Bundle {
 
 /// Writes the file. Parts that can't be had are listed in `about.json`, and are no failure.
 pub(super) async fn bundle(context: &Context, path: &Path) -> Result<(), Failure> {
-    let store = context.connect().await?;
+    // It is wanted most when the cluster does not answer.
+    let store = context.open().await?;
     let mut bundle = Bundle { tar: tar::Builder::new(Vec::new()), missing: Vec::new() };
-    let status = store.status().await;
+    let (status, events, jobs, layout) =
+        tokio::join!(store.status(), latest(&store, EVENTS), store.jobs(), store.layout());
     bundle.answer("health.json", status.as_ref().map(health))?;
     bundle.answer("status.json", status)?;
-    let events = latest(&store, EVENTS).await;
     bundle.answer("events.json", events.map(|latest| latest.lines))?;
-    bundle.answer("jobs.json", store.jobs().await)?;
-    bundle.answer("layout.json", store.layout().await)?;
+    bundle.answer("jobs.json", jobs)?;
+    bundle.answer("layout.json", layout)?;
     for (node, report) in store.reports().await {
-        match report {
-            Ok(report) => {
-                bundle.add(&format!("{node}/settings.toml"), report.settings.as_bytes())?;
-                bundle.add(&format!("{node}/metrics.txt"), report.metrics.as_bytes())?;
-                bundle.add(&format!("{node}/log.txt"), report.log.as_bytes())?;
-            }
-            Err(error) => bundle.missing.push(format!("{node}: {error}")),
-        }
+        bundle.report(&node, report.map(|report| [report.settings, report.metrics, report.log]))?;
     }
     store.close().await;
     if let Some(chain) = context.client_config()?.chain {
-        for (validator, status) in ChainClient::new(&chain, context.chain_timeout())?.statuses().await {
-            bundle.answer(&format!("validators/{}.json", validator.to_string().replace(':', "-")), status)?;
+        let chain = ChainClient::new(&chain, context.chain_timeout())?;
+        let (statuses, reports) = tokio::join!(chain.statuses(), chain.reports());
+        let named = |validator: &Address| format!("validators/{}", validator.to_string().replace(':', "-"));
+        for (validator, status) in statuses {
+            bundle.answer(&format!("{}.json", named(&validator)), status)?;
+        }
+        for (validator, report) in reports {
+            let parts = report.map(|report| [report.settings, report.metrics, report.log]);
+            bundle.report(&named(&validator), parts)?;
         }
     }
     let missing = std::mem::take(&mut bundle.missing);

@@ -3,8 +3,10 @@
 //!
 //! Order: the copies are durable; the index points to them; the index is written out; the segment is listed
 //! as retired; it is unlinked. A tombstone is carried along as long as an older segment is there that may
-//! hold what it ended. A piece that turns out rotten or unreadable is not copied: it is reported and goes.
-//! Where records can't be made out, the index says which pieces are there.
+//! hold what it ended. A piece that turns out rotten or unreadable is not copied but reported. If its chunk
+//! is committed it stays, and its segment with it, until another takes its place: it may be the last one, and
+//! a disk may read a sector at a later try. Where records can't be made out, the index says which pieces are
+//! there.
 //!
 //! One thread a disk. At most [`BATCH_BYTES`] are in memory. Between batches it rests as long as the last one
 //! took, unless the disk is short of room: foreground requests go first.
@@ -21,6 +23,7 @@ use wmall_proto::UploadId;
 use wmall_proto::feed::PoolChunk;
 
 use self::policy::{AT_EASE, Sealed, Unprofitable, min_dead_ratio, pick_segment};
+use super::bad_piece::must_stay;
 use super::index::{IndexEntry, IndexReader, PieceState};
 use super::index_writer::{IndexOp, Move};
 use super::piece::{Entry, KIND_COPY, KIND_STAMP, KIND_TOMBSTONE, PieceHeader, Tombstone, header_length};
@@ -32,6 +35,8 @@ const BATCH_BYTES: u64 = 8 << 20;
 const BATCH_RECORDS: usize = 1024;
 /// A segment that could not be compacted is left alone for so long.
 const GIVE_UP_FOR: Duration = Duration::from_secs(60);
+/// And one with a bad piece that has to stay: another takes that one's place soon, or none can.
+const KEEP_BAD_FOR: Duration = Duration::from_secs(600);
 /// A disk that was found full is given a try after so long: room may have come from elsewhere.
 const FULL_FOR: Duration = Duration::from_secs(30);
 /// Pieces that are looked through at once for those of a damaged place.
@@ -53,7 +58,7 @@ pub(super) struct Compactor {
     pub(super) room: u64,
     /// Segments with too little garbage.
     pub(super) unprofitable: Unprofitable,
-    /// Segments that could not be compacted, and when.
+    /// Segments that could not be compacted, and until when they are left alone.
     pub(super) given_up: Vec<(u64, Instant)>,
     /// The segment that must go first, since it keeps too many tombstones alive.
     pub(super) first: Option<u64>,
@@ -66,6 +71,8 @@ pub(super) enum Left {
     Read(#[from] OpenError),
     #[error("a piece cannot be read: {0}")]
     Piece(std::io::Error),
+    #[error("a committed piece in it is bad; it waits for another to take that one's place")]
+    Bad,
     #[error("a copy could not be written: {0}")]
     Append(#[from] wmall_journal::AppendError),
     #[error("the index cannot be read: {0}")]
@@ -94,7 +101,7 @@ impl Compactor {
     pub(super) fn run(mut self, stop: &mpsc::Receiver<()>) {
         let mut looked = Instant::now();
         while let Err(mpsc::RecvTimeoutError::Timeout) = stop.recv_timeout(LOOK_EVERY) {
-            self.given_up.retain(|(_, at)| at.elapsed() < GIVE_UP_FOR);
+            self.given_up.retain(|(_, until)| Instant::now() < *until);
             if self.ballast.relieve() {
                 looked = Instant::now();
                 self.stats.set_full(true);
@@ -114,6 +121,7 @@ impl Compactor {
     pub(super) fn sweep(&mut self, stop: &mpsc::Receiver<()>) -> ControlFlow<()> {
         while let Some((victim, least)) = self.pick_segment() {
             let segment = victim.number;
+            let _task = wmall_traces::task("compaction", Some(&self.name), None).entered();
             match self.compact(segment, least, stop) {
                 Ok(()) => {
                     self.stats.set_full(false);
@@ -122,13 +130,14 @@ impl Compactor {
                 Err(Left::Closing) => return ControlFlow::Break(()),
                 // If that one can't go, neither can this.
                 Err(Left::OldestFirst(oldest)) if self.is_given_up(oldest) => {
-                    self.given_up.push((segment, Instant::now()));
+                    self.given_up.push((segment, Instant::now() + GIVE_UP_FOR));
                 }
                 Err(Left::OldestFirst(oldest)) => self.first = Some(oldest),
                 Err(Left::Unprofitable(garbage)) => self.unprofitable.record(victim, self.oldest(), garbage),
                 Err(error) => {
                     tracing::warn!(%error, disk = %self.name, segment, "a segment stays as it is");
-                    self.given_up.push((segment, Instant::now()));
+                    let pause = if matches!(error, Left::Bad) { KEEP_BAD_FOR } else { GIVE_UP_FOR };
+                    self.given_up.push((segment, Instant::now() + pause));
                 }
             }
         }
@@ -171,7 +180,9 @@ impl Compactor {
     pub(super) fn compact(&self, segment: u64, least: f64, stop: &mpsc::Receiver<()>) -> Result<(), Left> {
         // Records of a segment that was sealed a moment ago may still be on their way into the index.
         self.catch_up()?;
-        let (carried, garbage) = self.wanted_of(segment)?;
+        let (mut carried, garbage) = self.wanted_of(segment)?;
+        // Pieces first: where one has to stay, nothing else is written in vain at each try.
+        carried.sort_by_key(|carried| !matches!(carried, Carried::Piece(..)));
         let oldest = self.oldest();
         let stones = carried.iter().filter(|c| matches!(c, Carried::Tombstone(_))).count() as u64;
         let size = self.journal.segment_bytes(segment).unwrap_or(u64::MAX) as f64;
@@ -182,6 +193,10 @@ impl Compactor {
         }
         if garbage < least && !carried.is_empty() {
             return Err(Left::Unprofitable(garbage));
+        }
+        if self.stats.full() {
+            // The room for copies is all there is, and it comes back only if the whole segment can go.
+            self.check(&carried)?;
         }
         let mut rest = carried.as_slice();
         while !rest.is_empty() {
@@ -195,6 +210,18 @@ impl Compactor {
             }
         }
         self.finish(segment)
+    }
+
+    /// Reads all pieces that are to be carried over.
+    fn check(&self, carried: &[Carried]) -> Result<(), Left> {
+        for carried in carried {
+            if let Carried::Piece(header, position, length) = carried
+                && self.read(header, *position, *length).map_err(Left::Piece)?.is_none()
+            {
+                self.report(header, *position)?;
+            }
+        }
+        Ok(())
     }
 
     /// Lists the records of a segment that must be carried over, and its bytes of garbage.
@@ -344,7 +371,7 @@ impl Compactor {
                     moves.push(Move { key: header.key(), from: *position, to: None });
                     match self.read(header, *position, *length) {
                         Ok(Some(record)) => records.push((Some(moves.len() - 1), record)),
-                        Ok(None) => self.report(header, *position)?,
+                        Ok(None) => io_fault = self.report(header, *position).err().or(io_fault),
                         Err(error) => io_fault = Some(Left::Piece(error)),
                     }
                 }
@@ -415,8 +442,16 @@ impl Compactor {
         Ok(Some(Record { kind: KIND_COPY, meta: header.encode(), payload, payload_crc: None, cold: true }))
     }
 
+    /// Has a bad piece replaced. One that has to stay until then is an error.
     fn report(&self, header: &PieceHeader, position: Position) -> Result<(), Left> {
         tracing::error!(disk = %self.name, chunk = %header.chunk, "a piece is rotten");
+        let held = self.reader.held(&header.key())?.filter(|held| held.located.position == position);
+        // Another has taken its place.
+        let Some(IndexEntry { located, .. }) = held else { return Ok(()) };
+        if must_stay(&located, &self.reader, &self.stats)? {
+            self.stats.add_corrupt(header.key());
+            return Err(Left::Bad);
+        }
         self.send(IndexOp::Rotten(header.key(), position))
     }
 

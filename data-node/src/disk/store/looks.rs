@@ -14,7 +14,8 @@ use wmall_proto::feed::PoolChunk;
 use wmall_proto::rpc::PieceCheck;
 use wmall_proto::{ErrorCode, RpcError};
 
-use super::{DiskStore, IndexOp, PieceLocation, PieceState};
+use super::{DiskStore, IndexOp, PieceLocation};
+use crate::disk::bad_piece::must_stay;
 use crate::disk::error::starved;
 
 /// Looks at a piece that is moved between finding and reading it.
@@ -115,8 +116,8 @@ impl DiskStore {
     /// Looks at a piece that is said to be bad, and takes care of it if that is so and its chunk is not known
     /// to be committed. False if it is to be reported as it is. Blocking.
     pub(crate) fn drops_bad(&self, key: &PoolChunk) -> Result<bool, RpcError> {
-        let staged = self.locate(key)?.is_some_and(|located| located.state == PieceState::Staged);
-        if !staged {
+        let Some(located) = self.locate(key)? else { return Ok(false) };
+        if must_stay(&located, &self.reader, &self.stats).map_err(RpcError::internal)? {
             return Ok(false);
         }
         let Look::Bad(at) = self.look(key)? else { return Ok(false) };
@@ -130,10 +131,11 @@ impl DiskStore {
     pub(crate) fn found_bad(&self, key: PoolChunk, at: Position) {
         match self.locate(&key) {
             Ok(Some(located)) if located.position != at => {}
-            Ok(Some(located)) if located.state == PieceState::Staged => {
-                let _ = self.work.send(IndexOp::Rotten(key, at));
-            }
-            Ok(Some(_)) => self.stats.add_corrupt(key),
+            Ok(Some(located)) => match must_stay(&located, &self.reader, &self.stats) {
+                Ok(true) => self.stats.add_corrupt(key),
+                Ok(false) => drop(self.work.send(IndexOp::Rotten(key, at))),
+                Err(_) => {}
+            },
             // An index that can't be read has failed its disk.
             Ok(None) | Err(_) => {}
         }

@@ -15,6 +15,7 @@ use super::super::error::DiskError;
 use super::super::superblock::FormatError;
 use super::*;
 use crate::disk::PieceHeader;
+use crate::disk::PieceState;
 
 const CLUSTER: ClusterId = ClusterId([1; 16]);
 

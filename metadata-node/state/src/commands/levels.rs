@@ -4,8 +4,8 @@ use wmall_proto::release::{Release, VIEWERS};
 use wmall_proto::rpc::{Registration, Response};
 use wmall_proto::{ErrorCode, NodeName, Role, RpcError};
 
-use crate::State;
 use crate::context::{Context, Outcome};
+use crate::{Derived, State};
 
 impl Context<'_> {
     /// Refuses a data node whose release does not run at the cluster's level.
@@ -16,7 +16,7 @@ impl Context<'_> {
         }
         match self.derived.counters.feature_level {
             0 => Ok(()),
-            level => release.check(node, level),
+            level => release.check(node, level).map_err(|refused| name_release(refused, self.derived, level)),
         }
     }
 
@@ -46,7 +46,31 @@ impl Context<'_> {
     }
 }
 
+/// Adds the release to install where a data node has one that runs at this level.
+fn name_release(refused: RpcError, known: &Derived, level: u32) -> RpcError {
+    let releases = known.starts.values().filter_map(|starts| starts.release.as_ref());
+    let fits = |release: &&Release| (release.oldest_level..=release.newest_level).contains(&level);
+    match releases.filter(fits).map(|release| &release.version).min() {
+        Some(version) => {
+            refused.hint(format!("install release {version}, which other nodes run at this level"))
+        }
+        None => refused,
+    }
+}
+
 impl State {
+    /// Refuses a process whose release does not run at the cluster's level. `what` names it.
+    pub fn check_release(&self, what: &NodeName) -> Result<(), RpcError> {
+        match self.feature_level() {
+            // No leader has said it yet.
+            0 => Ok(()),
+            level => {
+                let refused = Release::own().check(what, level);
+                refused.map_err(|refused| name_release(refused, &self.read(), level))
+            }
+        }
+    }
+
     /// The cluster's feature level; 0 as long as no leader has said it.
     pub fn feature_level(&self) -> u32 {
         self.read().counters.feature_level

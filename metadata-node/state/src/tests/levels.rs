@@ -32,7 +32,10 @@ fn a_level_waits_for_the_last_old_node_and_then_keeps_it_out() {
     raise(&mut m, VIEWERS).unwrap();
     raise(&mut m, VIEWERS).unwrap();
     assert_eq!(m.state.check_role(Role::Viewer), Ok(()));
-    assert_eq!(code(m.register_as(older(2), &[])), Err(ErrorCode::OtherRelease));
+    let refused = m.register_as(older(3), &[]).unwrap_err();
+    assert_eq!(refused.code, ErrorCode::OtherRelease);
+    let fits = format!("install release {}", Release::own().version);
+    assert!(refused.hint.contains(&fits), "data-2 runs it: {refused:?}");
     assert_eq!(raise(&mut m, VIEWERS - 1).unwrap_err().code, ErrorCode::PreconditionFailed);
     m.assert_same_after_reload();
 }

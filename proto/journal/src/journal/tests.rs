@@ -462,6 +462,8 @@ fn a_gap_that_was_not_retired_is_damage_and_the_reserve_is_for_maintenance() {
         let _ = sender.send(outcome.is_ok());
     });
     assert!(receiver.recv().unwrap());
+    // The segment has room, which is kept for maintenance as well.
+    assert!(matches!(journal.append_and_wait(vec![record(8, 10)]), Err(AppendError::Full)));
     let mut seen = Vec::new();
     journal
         .scan(

@@ -12,7 +12,7 @@ use tracing_subscriber::fmt::format::Writer;
 use tracing_subscriber::fmt::time::{FormatTime, SystemTime};
 use tracing_subscriber::fmt::{FmtContext, FormatEvent, FormatFields};
 use tracing_subscriber::registry::LookupSpan;
-use wmall_traces::RequestTag;
+use wmall_traces::{RequestTag, Task};
 
 /// A line.
 #[derive(Debug, Serialize, JsonSchema)]
@@ -27,12 +27,20 @@ pub struct LogLine {
     node: String,
     /// The part of the program that speaks.
     source: String,
-    /// The event in words. They stay the same whatever the values are, so that alarms can go by them.
+    /// The event, for labels and alarms: its words in lower case, joined by `_`.
+    code: String,
+    /// The event in words. They stay the same whatever the values are.
     text: String,
     /// The request that it happened for, as the command's error names it. It is the trace's id as well.
     request: Option<String>,
-    /// Names and values.
+    /// Names and values. What a process does by itself has its name in `task`, as `backfill`, and where it
+    /// is about one, its `disk` and its `group`.
     values: Map<String, Value>,
+}
+
+fn code_of(text: &str) -> String {
+    let words = text.split(|c: char| !c.is_ascii_alphanumeric()).filter(|word| !word.is_empty());
+    words.map(str::to_ascii_lowercase).collect::<Vec<_>>().join("_")
 }
 
 /// Writes such lines for one process.
@@ -53,14 +61,16 @@ impl JsonLines {
         let mut time = String::new();
         // It is written into memory.
         let _ = SystemTime.format_time(&mut Writer::new(&mut time));
-        let text = values.remove("message").map(|text| text.as_str().unwrap_or_default().to_string());
+        let text = values.remove("message").and_then(|text| text.as_str().map(String::from));
+        let text = text.unwrap_or_default();
         let line = LogLine {
             time,
             level: of.level().to_string(),
             role: self.role.clone(),
             node: self.node.clone(),
             source: of.target().to_string(),
-            text: text.unwrap_or_default(),
+            code: code_of(&text),
+            text,
             request: request.map(|id| id.to_string()),
             values,
         };
@@ -82,6 +92,10 @@ where
         let mut values = Values(Map::new());
         event.record(&mut values);
         let request = context.event_scope().and_then(RequestTag::in_scope);
+        let task = context.event_scope().and_then(Task::in_scope);
+        for (name, value) in task.iter().flat_map(Task::values) {
+            values.0.entry(*name).or_insert_with(|| value.as_str().into());
+        }
         writeln!(writer, "{}", self.line(event.metadata(), request, values.0))
     }
 }
@@ -118,5 +132,16 @@ impl Visit for Values {
 
     fn record_bool(&mut self, field: &Field, value: bool) {
         self.add(field, value);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_code_is_one_word() {
+        assert_eq!(code_of("a segment was compacted away"), "a_segment_was_compacted_away");
+        assert_eq!(code_of("`metadata` isn't  known; stopped"), "metadata_isn_t_known_stopped");
     }
 }

@@ -34,6 +34,9 @@ pub(super) struct Facts {
     pub(super) disk: Disk,
     /// Addresses that a node is to listen at, each with whether it is free.
     pub(super) ports: Vec<(String, bool)>,
+    /// How long the node's certificate is still valid; none without a node that has one.
+    pub(super) certificate: Option<Result<Duration, String>>,
+    /// None without a client's configuration.
     pub(super) cluster: Option<Result<ClusterFacts, String>>,
 }
 
@@ -133,8 +136,28 @@ pub(super) fn judge(facts: &Facts) -> Vec<Check> {
             format!("{address} is {}", if *is_free { "free" } else { "taken, or not of this machine" });
         check("port", poor_if(!is_free), found, "`ss -lnptu` says by whom, unless the node runs already")
     }));
-    checks.extend(facts.cluster.as_ref().into_iter().flat_map(judge_cluster));
+    let of_node = |certificate: &Result<Duration, String>| match certificate {
+        Ok(left) => {
+            judge_certificate("node's certificate", *left, "see the node's log: it renews it by itself")
+        }
+        Err(why) => {
+            check("node's certificate", Verdict::Wrong, why.clone(), "a new one by a token: `init --join`")
+        }
+    };
+    checks.extend(facts.certificate.as_ref().map(of_node));
+    match &facts.cluster {
+        Some(cluster) => checks.extend(judge_cluster(cluster)),
+        None => {
+            let found = "not looked at: `--config` names no client's configuration";
+            checks.push(check("cluster", Verdict::Fine, found.into(), ""));
+        }
+    }
     checks
+}
+
+fn judge_certificate(what: &'static str, left: Duration, advice: &'static str) -> Check {
+    let found = format!("valid for {} days", left.as_secs() / 86_400);
+    check(what, poor_if(left < CERTIFICATE), found, advice)
 }
 
 fn judge_disk(disk: &Disk) -> [Check; 3] {
@@ -176,7 +199,6 @@ fn judge_cluster(cluster: &Result<ClusterFacts, String>) -> Vec<Check> {
     };
     let own = env!("CARGO_PKG_VERSION");
     let others: Vec<&str> = releases.iter().map(String::as_str).filter(|version| *version != own).collect();
-    let days = certificate.as_secs() / 86_400;
     vec![
         check("cluster", Verdict::Fine, "answers".into(), ""),
         check(
@@ -191,10 +213,9 @@ fn judge_cluster(cluster: &Result<ClusterFacts, String>) -> Vec<Check> {
             format!("{off_ms} ms off"),
             "timedatectl set-ntp true",
         ),
-        check(
+        judge_certificate(
             "certificate",
-            poor_if(*certificate < CERTIFICATE),
-            format!("valid for {days} days"),
+            *certificate,
             "a new one by a token: `wmall user init --join TOKEN`",
         ),
     ]
@@ -213,6 +234,7 @@ mod tests {
             is_clock_synchronized: Some(true),
             disk: Disk { sync: Duration::from_millis(1), free: 1 << 40, size: 2 << 40, kind: 0xef53 },
             ports: vec![("127.0.0.1:7400".into(), true)],
+            certificate: None,
             cluster: Some(Ok(cluster(env!("CARGO_PKG_VERSION")))),
         }
     }
@@ -247,6 +269,9 @@ mod tests {
         assert_eq!(disk(|d| d.sync = Duration::from_nanos(300)), [("durable writes", Verdict::Wrong)]);
         assert_eq!(disk(|d| d.free = 0), [("room", Verdict::Poor)]);
         assert_eq!(found(|f| f.ports[0].1 = false), [("port", Verdict::Poor)]);
+        let of_node = |certificate| found(|f| f.certificate = Some(certificate));
+        assert_eq!(of_node(Ok(Duration::from_secs(60))), [("node's certificate", Verdict::Poor)]);
+        assert_eq!(of_node(Err("no file".into())), [("node's certificate", Verdict::Wrong)]);
         assert_eq!(found(|f| f.cluster = Some(Ok(cluster("0.0.1")))), [("version", Verdict::Poor)]);
         assert_eq!(found(|f| f.cluster = Some(Err("no way".into()))), [("cluster", Verdict::Wrong)]);
     }

@@ -16,6 +16,8 @@ fn corrupt(disk: &SimDisk, store: &DiskStore, content: &[u8]) -> Position {
 async fn a_piece_that_was_put_again_outlives_what_was_found_of_the_former_one() {
     let disk = SimDisk::new();
     let store = simulated(&disk, Arc::default()).unwrap();
+    // It knows of all commits.
+    store.follow(Vec::new(), Some((1, 0)));
     let content = bytes(1);
     try_put(&store, &content, 1).await.unwrap();
     let at = corrupt(&disk, &store, &content);

@@ -108,7 +108,15 @@ async fn an_unreadable_sector_anywhere_costs_a_disk_what_it_hits_and_no_more() {
                 // The disk takes puts, and compaction takes the segment away.
                 try_put(&store, &vec![200; 3000], 20).await.unwrap_or_else(|e| panic!("{context}: {e}"));
                 if segment != *store.journal.segments().last().unwrap() {
-                    assert!(compact(&store, segment), "{context}");
+                    if !compact(&store, segment) {
+                        // A committed piece that was hit keeps it until another takes its place.
+                        assert!(!hit.is_empty(), "{context}");
+                        for n in &hit {
+                            try_put(&store, &piece(*n), 20).await.unwrap();
+                        }
+                        wait_idle(&store);
+                        assert!(compact(&store, segment), "{context}");
+                    }
                     assert!(!store.journal.segments().contains(&segment), "{context}");
                 }
                 hold_against(&store, &kept, &hit, &mut told, &context);
@@ -127,6 +135,8 @@ async fn a_piece_whose_header_is_unreadable_survives_compaction() {
     for content in &long {
         try_put(&store, content, 30).await.unwrap();
     }
+    // The disk knows of all commits, and these are not among them.
+    store.follow(Vec::new(), Some((1, 0)));
     wait_idle(&store);
     let header = store.locate(&key(&long[1])).unwrap().unwrap().position.offset;
     // In the piece of 4 KiB that the second header is in, and in the first one's bytes.
@@ -201,6 +211,8 @@ async fn a_piece_that_is_found_bad_before_its_commit_is_reported_with_the_commit
     let (bad, good) = (bytes(1), bytes(2));
     try_put(&store, &bad, 1).await.unwrap();
     try_put(&store, &good, 1).await.unwrap();
+    store.follow(Vec::new(), Some((1, 0)));
+    wait_idle(&store);
     let located = store.locate(&key(&bad)).unwrap().unwrap();
     disk.flip("0000000000.seg", located.payload_offset() as usize + 10);
     assert!(!store.drops_bad(&key(&good)).unwrap(), "on nobody's word but the disk's own");

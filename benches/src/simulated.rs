@@ -1,0 +1,143 @@
+//! Files that are in the metadata alone. Receipts for their chunks are signed here, with the keys of disks
+//! that are none. So a cluster of any size can be looked at.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use anyhow::{Context, Result, bail};
+use ed25519_zebra::SigningKey;
+use tokio::task::JoinSet;
+use wmall_manifest::Manifest;
+use wmall_proto::chunk::{ChunkCommit, MAX_CHUNKS_PER_COMMIT, MIN_CHUNK_SIZE};
+use wmall_proto::pg::{PgId, PgRow};
+use wmall_proto::receipt::{MAX_BATCH, Receipt, ReceiptProof, sign_together};
+use wmall_proto::rpc::{Ack, CommitRequest, Condition, MetadataRequest, Response};
+use wmall_proto::topology::Topology;
+use wmall_proto::{ChunkId, DiskId, PoolId, RequestId, UploadId};
+use wmall_runtime::clock::now_ms;
+use wmall_runtime::random;
+use wmall_transport::{Endpoint, Target};
+
+use crate::operators::LIMIT;
+
+/// Files that are made and committed at once.
+const AT_ONCE: usize = 4;
+
+/// Puts files into the metadata.
+pub(crate) struct Simulated {
+    pub(crate) endpoint: Endpoint,
+    pub(crate) member: Target,
+    pub(crate) topology: Arc<Topology>,
+    pub(crate) pool: PoolId,
+    /// Keys of the disks that are none.
+    pub(crate) keys: BTreeMap<DiskId, SigningKey>,
+}
+
+impl Simulated {
+    /// Commits so many files of 4096 chunks each.
+    pub(crate) async fn commit(self, files: u64) -> Result<()> {
+        let rows = &self.topology.pools.get(&self.pool).context("no pool")?.rows;
+        let ours = (0..).zip(rows).filter(|(_, row)| self.is_ours(row));
+        let groups: Arc<[u32]> = ours.map(|(group, _)| group).collect();
+        let (this, mut running) = (Arc::new(self), JoinSet::new());
+        for lane in 0..AT_ONCE as u64 {
+            let (this, groups) = (this.clone(), groups.clone());
+            running.spawn(async move {
+                for number in (lane..files).step_by(AT_ONCE) {
+                    let (maker, groups) = (this.clone(), groups.clone());
+                    let commit = tokio::task::spawn_blocking(move || maker.file(number, &groups)).await??;
+                    let request = RequestId::new(now_ms(), random::bytes());
+                    let call = MetadataRequest::Commit { request, commit }.into();
+                    match this.endpoint.call(&this.member, &call, LIMIT).await? {
+                        Response::Committed(outcome) if outcome.tickets == 0 => {}
+                        other => bail!("{other:?}"),
+                    }
+                }
+                Ok(())
+            });
+        }
+        running.join_all().await.into_iter().collect()
+    }
+
+    /// Whether all receipts for a group can be signed here.
+    fn is_ours(&self, row: &PgRow) -> bool {
+        row.slots.iter().all(|disk| self.keys.contains_key(disk))
+    }
+
+    /// A file whose chunks are in these groups.
+    fn file(&self, number: u64, groups: &[u32]) -> Result<CommitRequest> {
+        let bits = self.topology.pools.get(&self.pool).context("no pool")?.pool.pg_bits;
+        let upload = UploadId::new(now_ms(), random::bytes());
+        // Those that are signed together are of one group, and so on the same disks.
+        let id = |n: u64| {
+            let batch = number * (MAX_CHUNKS_PER_COMMIT / MAX_BATCH) as u64 + n / MAX_BATCH as u64;
+            let mut id = PgId(groups[(batch % groups.len() as u64) as usize]).range(bits).0;
+            id.0[8..16].copy_from_slice(&number.to_be_bytes());
+            id.0[16..24].copy_from_slice(&n.to_be_bytes());
+            id
+        };
+        let mut ids: Vec<ChunkId> = (0..MAX_CHUNKS_PER_COMMIT as u64).map(id).collect();
+        let size = u64::from(MIN_CHUNK_SIZE) * MAX_CHUNKS_PER_COMMIT as u64;
+        // The block with the ids is where its hash has it: another hash, if that is not one of these disks.
+        let (file, block) = loop {
+            let manifest = Manifest::new(size, MIN_CHUNK_SIZE, ids.clone())?;
+            let block = manifest.root_block(Vec::new()).context("a file has a block")?;
+            let named = ChunkId::of(&block);
+            if self.topology.row_of(self.pool, &named).is_some_and(|(_, row)| self.is_ours(row)) {
+                break (manifest.id(), (named, u32::try_from(block.len())?));
+            }
+            ids[0].0[31] += 1;
+        };
+        let mut chunks = Vec::new();
+        for some in ids.chunks(MAX_BATCH) {
+            let some: Vec<_> = some.iter().map(|id| (*id, MIN_CHUNK_SIZE)).collect();
+            chunks.extend(self.promised(upload, &some)?);
+        }
+        chunks.extend(self.promised(upload, &[block])?);
+        let (pool, chunk_size) = (self.pool, MIN_CHUNK_SIZE);
+        let (object, condition, parts, ack) = (None, Condition::None, 0, Ack::All);
+        Ok(CommitRequest::File {
+            upload,
+            pool,
+            id: file,
+            size,
+            chunk_size,
+            object,
+            condition,
+            parts,
+            chunks,
+            ack,
+        })
+    }
+
+    /// Chunks of one group with the receipts of all its disks.
+    fn promised(&self, upload: UploadId, chunks: &[(ChunkId, u32)]) -> Result<Vec<ChunkCommit>> {
+        let (_, row) = self.topology.row_of(self.pool, &chunks[0].0).context("no row")?;
+        let mut receipts: Vec<Vec<ReceiptProof>> = vec![Vec::new(); chunks.len()];
+        for (slot, disk) in (0..).zip(&row.slots) {
+            let incarnation = self.topology.disks.get(disk).context("no disk")?.incarnation;
+            let promise = |&(chunk, length): &(ChunkId, u32)| Receipt {
+                disk: *disk,
+                incarnation,
+                upload,
+                pool: self.pool,
+                row_version: row.version,
+                chunk,
+                slot,
+                digest: chunk.0,
+                length,
+            };
+            let promises: Vec<Receipt> = chunks.iter().map(promise).collect();
+            let signed = sign_together(&promises, &self.endpoint.cluster(), &self.keys[disk]);
+            receipts.iter_mut().zip(signed).for_each(|(all, signed)| all.push(signed.into_proof()));
+        }
+        let commit = |(&(id, length), receipts)| ChunkCommit {
+            id,
+            length,
+            row_version: row.version,
+            digests: Vec::new(),
+            receipts,
+        };
+        Ok(chunks.iter().zip(receipts).map(commit).collect())
+    }
+}

@@ -1,0 +1,61 @@
+//! Messages of other validators, and what they tell of a second process with this one's key.
+
+use std::time::{Duration, Instant};
+
+use wmall_rbft::{Input, Message, PublicKey};
+
+use super::Engine;
+use crate::error::RunError;
+use crate::event::{Heard, Hearing};
+use crate::guard::foreign_promise;
+
+/// Peers that name a second process with this key count for so long.
+const TWIN_FOR: Duration = Duration::from_secs(10);
+/// A peer has to name it for so long: the connections of this validator's former process are gone before
+/// that.
+const TWIN_LASTS: Duration = Duration::from_secs(7);
+
+impl Engine {
+    pub(super) fn heard(&mut self, (event, _share): Hearing) -> Result<(), RunError> {
+        match event {
+            Heard::Message(verified) => {
+                if let Message::PrePrepare { proposal, .. } = verified.message() {
+                    self.ahead_ms =
+                        self.parts.shared.clock.now().0.cast_signed() - proposal.time_ms.cast_signed();
+                }
+                if let Message::Commit(vote) = verified.message() {
+                    self.parts.metrics.hear_commit(vote.seat);
+                }
+                let key = self.parts.key.public();
+                if let Some(promise) = foreign_promise(self.parts.votes.durable(), &key, verified.message()) {
+                    return Err(RunError::TwoVoices(format!(
+                        "{promise}, and its log does not know it: the log was put back to an older copy, or another \
+                         process has this key"
+                    )));
+                }
+                self.step(Input::Message(*verified));
+            }
+            Heard::FutureEpoch(from) => self.step(Input::FutureEpoch(from)),
+            Heard::OwnKey(from) => {
+                let why = format!("another process, at {from}, has this validator's key");
+                return Err(RunError::TwoVoices(why));
+            }
+            Heard::Twin(peer) => return self.named_twin(peer),
+        }
+        Ok(())
+    }
+
+    /// A peer says that another process with this key is connected to it. One correct peer that goes on
+    /// saying so is enough, and F may lie.
+    fn named_twin(&mut self, peer: PublicKey) -> Result<(), RunError> {
+        let now = Instant::now();
+        self.twins.retain(|_, (_, last)| now.duration_since(*last) < TWIN_FOR);
+        self.twins.entry(peer).or_insert((now, now)).1 = now;
+        let lasting = self.twins.values().filter(|(first, last)| last.duration_since(*first) >= TWIN_LASTS);
+        if lasting.count() > self.replica.set().faulty() {
+            let why = "another process with this validator's key is connected to the other validators";
+            return Err(RunError::TwoVoices(why.into()));
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,50 @@
+//! A validator's UDP socket. Each connection is set up for the way to its peer: on one machine datagrams are
+//! as large as UDP allows, and a batch costs few of them.
+
+use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
+
+use quinn::{ClientConfig, Connecting, Endpoint, Incoming, ServerConfig};
+use wmall_transport::{open_socket, tune_path};
+
+use super::tls;
+
+/// The socket, with the settings of both sides.
+#[derive(Clone)]
+pub(super) struct Socket {
+    pub(super) endpoint: Endpoint,
+    /// Bytes of the smaller of its two buffers.
+    pub(super) buffer_bytes: usize,
+    server: ServerConfig,
+    client: ClientConfig,
+}
+
+impl Socket {
+    /// Binds an address. Needs a tokio runtime around it.
+    pub(super) fn bind(address: SocketAddr) -> Result<Self, String> {
+        let (server, client) = tls::configs()?;
+        let (endpoint, buffer_bytes) = open_socket(address).map_err(|e| e.to_string())?;
+        endpoint.set_server_config(Some(server.clone()));
+        Ok(Self { endpoint, buffer_bytes, server, client })
+    }
+
+    fn transport(&self, peer: IpAddr) -> Arc<quinn::TransportConfig> {
+        let mut config = tls::transport();
+        tune_path(&mut config, peer, self.buffer_bytes);
+        Arc::new(config)
+    }
+
+    /// Dials a peer.
+    pub(super) fn connect(&self, peer: SocketAddr) -> Result<Connecting, String> {
+        let mut config = self.client.clone();
+        config.transport_config(self.transport(peer.ip()));
+        self.endpoint.connect_with(config, peer, tls::SERVER_NAME).map_err(|e| e.to_string())
+    }
+
+    /// Lets a peer in.
+    pub(super) fn accept(&self, incoming: Incoming) -> Result<Connecting, String> {
+        let mut config = self.server.clone();
+        config.transport_config(self.transport(incoming.remote_address().ip()));
+        incoming.accept_with(Arc::new(config)).map_err(|e| e.to_string())
+    }
+}

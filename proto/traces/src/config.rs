@@ -1,0 +1,40 @@
+//! The settings of traces.
+
+use serde::de::Error;
+use serde::{Deserialize, Deserializer, Serialize};
+
+/// The `[traces]` section.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct TracesConfig {
+    /// The collector, `http://HOST:PORT`. Without one there are no traces.
+    #[serde(deserialize_with = "checked_collector")]
+    pub collector: String,
+    /// The share that is collected of the traces that begin in this process, from 0 to 1.
+    #[serde(deserialize_with = "checked_share")]
+    pub share: f64,
+}
+
+impl Default for TracesConfig {
+    fn default() -> Self {
+        Self { collector: String::new(), share: 1.0 }
+    }
+}
+
+fn checked_collector<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {
+    let text = String::deserialize(deserializer)?;
+    if text.is_empty() || text.strip_prefix("http://").is_some_and(|host| !host.is_empty()) {
+        return Ok(text);
+    }
+    Err(D::Error::custom(format!(
+        "{text:?} is no collector: it has to be http://HOST:PORT, or empty for none"
+    )))
+}
+
+fn checked_share<'de, D: Deserializer<'de>>(deserializer: D) -> Result<f64, D::Error> {
+    let share = f64::deserialize(deserializer)?;
+    if (0.0..=1.0).contains(&share) {
+        return Ok(share);
+    }
+    Err(D::Error::custom(format!("{share} is no share: it has to be from 0 to 1")))
+}

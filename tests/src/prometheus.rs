@@ -1,0 +1,118 @@
+//! Prometheus and Alertmanager from Debian's packages, as operators have them watch a cluster.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
+use std::time::Duration;
+
+use serde_json::Value;
+
+use crate::{Cluster, http_get, wait_until};
+
+const LONG: Duration = Duration::from_secs(90);
+
+/// The folder of the rules.
+pub fn rules() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../deploy/prometheus")
+}
+
+/// A Prometheus that watches a cluster, and an Alertmanager that hears of it, until the end of the test.
+pub struct Prometheus {
+    processes: [Child; 2],
+    address: String,
+    alerts: String,
+}
+
+impl Drop for Prometheus {
+    fn drop(&mut self) {
+        for process in &mut self.processes {
+            let _ = process.kill();
+            let _ = process.wait();
+        }
+    }
+}
+
+impl Prometheus {
+    /// Alerts fire at once: how long each waits is tested with made-up series.
+    pub fn run(cluster: &Cluster) -> Self {
+        let folder = cluster.folder().join("scraped");
+        std::fs::create_dir(&folder).unwrap();
+        let text = std::fs::read_to_string(rules().join("wmall.rules.yml")).unwrap();
+        let at_once = text.lines().filter(|line| !line.trim_start().starts_with("for:"));
+        std::fs::write(folder.join("rules.yml"), at_once.collect::<Vec<_>>().join("\n")).unwrap();
+        let targets: Vec<String> = cluster.nodes().iter().map(|node| cluster.ops(node)).collect();
+        let alerts = wmall_runtime::ports::free().unwrap().to_string();
+        let config = format!(
+            "global: {{ scrape_interval: 1s, evaluation_interval: 1s }}\n\
+             rule_files: [rules.yml]\n\
+             alerting: {{ alertmanagers: [{{ static_configs: [{{ targets: ['{alerts}'] }}] }}] }}\n\
+             scrape_configs:\n\
+             - job_name: wmall\n  static_configs:\n  - labels: {{ cluster: test }}\n    targets: {targets:?}\n"
+        );
+        let path = folder.join("prometheus.yml");
+        std::fs::write(&path, config).unwrap();
+        let address = wmall_runtime::ports::free().unwrap().to_string();
+        let process = Command::new("prometheus")
+            .arg(format!("--config.file={}", path.display()))
+            .arg(format!("--storage.tsdb.path={}", folder.join("data").display()))
+            .arg(format!("--web.listen-address={address}"))
+            .stderr(Stdio::null())
+            .spawn()
+            .expect("no prometheus; `make test-tools` installs it");
+        let manager = Command::new("prometheus-alertmanager")
+            .arg(format!("--config.file={}", rules().join("alertmanager.yml").display()))
+            .arg(format!("--storage.path={}", folder.join("alerts").display()))
+            .arg(format!("--web.listen-address={alerts}"))
+            .arg("--cluster.listen-address=")
+            .stderr(Stdio::null())
+            .spawn()
+            .expect("no prometheus-alertmanager; `make test-tools` installs it");
+        let prometheus = Self { processes: [process, manager], address, alerts };
+        wait_until("Prometheus scrapes all", LONG, || {
+            prometheus.value("sum(up)") == Some(cluster.nodes().len() as f64)
+        });
+        prometheus
+    }
+
+    /// An answer of its interface; null if there is none.
+    pub fn get(&self, path: &str) -> Value {
+        let body = http_get(&self.address, path).unwrap_or_default();
+        serde_json::from_str::<Value>(&body).unwrap_or_default()["data"].clone()
+    }
+
+    /// The only value of an expression; none if it has no series.
+    pub fn value(&self, expression: &str) -> Option<f64> {
+        let encoded: String = expression.bytes().map(|byte| format!("%{byte:02x}")).collect();
+        let found = self.get(&format!("/api/v1/query?query={encoded}"))["result"].clone();
+        let found = found.as_array().cloned().unwrap_or_default();
+        assert!(found.len() < 2, "{expression} has {} series", found.len());
+        found.first()?["value"][1].as_str()?.parse().ok()
+    }
+
+    /// The alerts that fire, and the codes of those that go by the findings of health.
+    pub fn firing(&self) -> BTreeSet<String> {
+        let alerts = self.get("/api/v1/alerts")["alerts"].clone();
+        names_of(alerts.as_array().into_iter().flatten().filter(|alert| alert["state"] == "firing"))
+    }
+
+    /// The alerts that the Alertmanager would tell people, by name or code.
+    pub fn told(&self) -> BTreeSet<String> {
+        let path = "/api/v2/alerts?active=true&inhibited=false&silenced=false";
+        let body = http_get(&self.alerts, path).unwrap_or_default();
+        let alerts: Value = serde_json::from_str(&body).unwrap_or_default();
+        names_of(alerts.as_array().into_iter().flatten())
+    }
+
+    /// Waits until people are told of this, or of nothing such any more.
+    pub fn wait_told(&self, name: &str, is_told: bool) {
+        wait_until(&format!("{name} is told: {is_told}"), LONG, || self.told().contains(name) == is_told);
+    }
+}
+
+fn names_of<'a>(alerts: impl Iterator<Item = &'a Value>) -> BTreeSet<String> {
+    let names = alerts.flat_map(|alert| {
+        let labels = &alert["labels"];
+        [&labels["alertname"], &labels["code"]].map(|name| name.as_str().unwrap_or_default().to_string())
+    });
+    names.filter(|name| !name.is_empty()).collect()
+}
