@@ -345,13 +345,12 @@ mod tests {
         let chunk = shard(b"").key();
         disk.follow(vec![FeedItem::Committed { chunk, counted: vec![DiskId(4)] }], None);
         let deadline = Instant::now() + Duration::from_secs(10);
-        let doubted = loop {
-            match disk.take_doubted(9) {
-                none if none.is_empty() => tokio::task::yield_now().await,
-                some => break some,
-            }
+        // The doubt is noted before readers see the commit.
+        while disk.locate(&chunk).unwrap().unwrap().state != PieceState::Live {
             assert!(Instant::now() < deadline, "the commit is not noticed");
-        };
+            tokio::task::yield_now().await;
+        }
+        let doubted = disk.take_doubted(9);
         assert_eq!(
             doubted.iter().map(|d| (d.key, d.slot, d.digest)).collect::<Vec<_>>(),
             [(chunk, 2, digest(b"right"))]
