@@ -84,13 +84,20 @@ async function main() {
 
   // Without a reload: the news come by themselves.
   const end = (node) => execFileSync(program, rest.map((word) => (word === "data-1" ? node : word)));
+  await page.focus("#nodes [tabindex]");
   end("data-1");
   const ended = Date.now();
   await page.waitForFunction(() => /data-1\s*\S*\s*suspect/.test(document.querySelector("#nodes").textContent));
   const shown = Date.now() - ended;
   expect(shown <= SHOWN_WITHIN, `the end of data-1 is shown after ${shown} ms`);
+  expect(await page.evaluate(() => document.activeElement.matches("#nodes [tabindex]")), "news take the focus away");
   console.error(`the end of data-1 is shown after ${shown} ms`);
   if (process.env.WMALL_SCREENSHOT) await page.screenshot({ path: process.env.WMALL_SCREENSHOT });
+  // A stream that brings nothing and never ends.
+  const deaf = await context.newPage();
+  await deaf.route("**/live", () => {});
+  await deaf.goto(url);
+  await deaf.waitForSelector("#silence:not([hidden])", { timeout: LIMIT });
   isServed = false;
   end("metadata-1");
   await page.waitForFunction(() => /No answer since/.test(document.querySelector("#silence:not([hidden])")?.textContent));
