@@ -224,10 +224,12 @@ fn measure_long(
         let m = runtime.block_on(million::run(devnet))?;
         let count = m.count;
         report.at_most(&format!("memory of a metadata node, {count} files"), mib(m.metadata), 200.0, "MiB");
+        report.at_most("likewise, for each file of the second half", m.slope, 60.0, "B");
         report.at_most(&format!("memory of a data node, {count} pieces"), mib(m.data), 256.0, "MiB");
         let seconds = |d: std::time::Duration| d.as_secs_f64();
         report.at_most("a data node serves after a stop", seconds(m.after_stop), 5.0, "s");
         report.at_most("a data node serves after SIGKILL", seconds(m.after_kill), 5.0, "s");
+        report.at_most("a put after SIGKILL of all metadata nodes", seconds(m.members_after_kill), 10.0, "s");
     }
     Ok(())
 }

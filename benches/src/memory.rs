@@ -9,8 +9,17 @@ use wmall_devnet::{Devnet, NodeKind};
 
 /// Bytes that a process has had resident at most so far.
 pub(crate) fn peak(pid: u32) -> Result<u64> {
+    counted(pid, "VmHWM:")
+}
+
+/// Bytes that a process has resident now.
+pub(crate) fn resident(pid: u32) -> Result<u64> {
+    counted(pid, "VmRSS:")
+}
+
+fn counted(pid: u32, name: &str) -> Result<u64> {
     let status = std::fs::read_to_string(format!("/proc/{pid}/status"))?;
-    let line = status.lines().find(|l| l.starts_with("VmHWM:")).context("no VmHWM")?;
+    let line = status.lines().find(|l| l.starts_with(name)).with_context(|| format!("no {name}"))?;
     let kib: u64 = line.split_whitespace().nth(1).context("no number")?.parse()?;
     Ok(kib << 10)
 }

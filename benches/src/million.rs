@@ -3,6 +3,7 @@
 //!
 //! `WMALL_MILLION=n` asks for another number.
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -14,7 +15,7 @@ use wmall_proto::ChunkId;
 use wmall_proto::rpc::{DataRequest, ReadRequest};
 use wmall_transport::{Endpoint, Identity, Target};
 
-use crate::memory;
+use crate::{asked, memory};
 
 const CLIENTS: u64 = 8;
 /// Puts under way by each client.
@@ -25,9 +26,12 @@ const NODE: &str = "data-1";
 pub(crate) struct Million {
     pub(crate) count: u64,
     pub(crate) metadata: u64,
+    /// Bytes by which a metadata node has grown for each file of the second half.
+    pub(crate) slope: f64,
     pub(crate) data: u64,
     pub(crate) after_stop: Duration,
     pub(crate) after_kill: Duration,
+    pub(crate) members_after_kill: Duration,
 }
 
 fn content(n: u64) -> Vec<u8> {
@@ -36,15 +40,15 @@ fn content(n: u64) -> Vec<u8> {
     bytes
 }
 
-pub(crate) async fn run(devnet: &mut Devnet) -> Result<Million> {
-    let count = std::env::var("WMALL_MILLION").ok().and_then(|n| n.parse().ok()).unwrap_or(1_000_000);
+/// Puts a file for each of these numbers.
+async fn fill(devnet: &Devnet, Range { start, end }: Range<u64>) -> Result<()> {
     let mut running: JoinSet<Result<()>> = JoinSet::new();
     for client in 0..CLIENTS {
         let store = Arc::new(devnet.connect().await?);
         for lane in 0..PARALLEL {
             let store = store.clone();
             running.spawn(async move {
-                for n in (client * PARALLEL + lane..count).step_by((CLIENTS * PARALLEL) as usize) {
+                for n in (start + client * PARALLEL + lane..end).step_by((CLIENTS * PARALLEL) as usize) {
                     store.put(&mut content(n).as_slice(), &PutOptions::default()).await?;
                 }
                 Ok(())
@@ -54,7 +58,16 @@ pub(crate) async fn run(devnet: &mut Devnet) -> Result<Million> {
     while let Some(done) = running.join_next().await {
         done??;
     }
+    Ok(())
+}
+
+pub(crate) async fn run(devnet: &mut Devnet) -> Result<Million> {
+    let count = asked("WMALL_MILLION", 1_000_000);
+    fill(devnet, 0..count / 2).await?;
+    let (at_half, _) = memory::of_nodes(devnet)?;
+    fill(devnet, count / 2..count).await?;
     let (metadata, data) = memory::of_nodes(devnet)?;
+    let slope = (metadata - at_half) as f64 / (count - count / 2) as f64;
     devnet.stop(NODE)?;
     let after_stop = until_it_serves(devnet, count).await?;
     // In the middle of puts, so that the end of its journal is not in its index.
@@ -74,7 +87,20 @@ pub(crate) async fn run(devnet: &mut Devnet) -> Result<Million> {
     putting.shutdown().await;
     let after_kill = until_it_serves(devnet, count).await?;
     let (metadata, data) = memory::of_nodes(devnet).map(|(m, d)| (m.max(metadata), d.max(data)))?;
-    Ok(Million { count, metadata, data, after_stop, after_kill })
+    let members_after_kill = restart_members(devnet).await?;
+    Ok(Million { count, metadata, slope, data, after_stop, after_kill, members_after_kill })
+}
+
+/// Kills all metadata nodes, starts them, and waits until they take a file.
+async fn restart_members(devnet: &mut Devnet) -> Result<Duration> {
+    const MEMBERS: [&str; 3] = ["metadata-1", "metadata-2", "metadata-3"];
+    MEMBERS.iter().try_for_each(|member| devnet.kill(member))?;
+    let started = Instant::now();
+    for member in MEMBERS {
+        devnet.start(member, false).await?;
+    }
+    devnet.connect().await?.put(&mut content(u64::MAX).as_slice(), &PutOptions::default()).await?;
+    Ok(started.elapsed())
 }
 
 /// Starts the node, and waits until it hands out a piece.

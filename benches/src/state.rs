@@ -3,15 +3,15 @@
 //! `WMALL_LEAVES=n` asks for another size.
 
 use std::path::Path;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use wmall_kv::{Changes, Store};
 use wmall_ledger::{Key, PageId, Pages, StateError, Writes, encode, update};
 use wmall_runtime::view::{Buffered, LsmStore, OnDisk};
 
-use crate::asked;
 use crate::report::Report;
+use crate::{asked, memory, mib};
 
 /// Keys that change at once, and how often they do.
 const CHANGES: u64 = 10_000;
@@ -60,8 +60,18 @@ fn changed(round: u64, leaves: u64, key: Numbered) -> impl Iterator<Item = Key> 
     (0..CHANGES).map(move |n| key((n / 2 * 2 * 7919 + round * 104_728 + n % 2) % leaves))
 }
 
-/// Microseconds for each changed key, and bytes written for each.
-fn pages(folder: &Path, leaves: u64, key: Numbered) -> Result<(f64, f64)> {
+/// The cost of changes.
+struct Cost {
+    /// Microseconds for each changed key, and bytes of pages written for each.
+    micros: f64,
+    bytes: f64,
+    /// Bytes that the process has resident behind the last change.
+    memory: u64,
+    /// From opening the folder until the root is known.
+    restart: Duration,
+}
+
+fn pages(folder: &Path, leaves: u64, key: Numbered) -> Result<Cost> {
     let disk = Disk(Buffered::new(LsmStore::create_anew(folder)?.letting_wait(WAITING)));
     let change = |keys: &mut dyn Iterator<Item = Key>, value: u8| -> Result<usize> {
         let writes: Writes = keys.map(|key| (key, Some(vec![value; VALUE]))).collect();
@@ -80,7 +90,14 @@ fn pages(folder: &Path, leaves: u64, key: Numbered) -> Result<(f64, f64)> {
         bytes += change(&mut changed(round, leaves, key), round as u8 + 1)?;
     }
     let count = (CHANGES * ROUNDS) as f64;
-    Ok((started.elapsed().as_secs_f64() * 1e6 / count, bytes as f64 / count))
+    let micros = started.elapsed().as_secs_f64() * 1e6 / count;
+    let (memory, root) = (memory::resident(std::process::id())?, update(&disk, &Writes::new())?.root);
+    disk.0.flush();
+    drop(disk);
+    let started = Instant::now();
+    let disk = Disk(Buffered::new(LsmStore::open(folder)?));
+    ensure!(update(&disk, &Writes::new())?.root == root, "the state is another one after a restart");
+    Ok(Cost { micros, bytes: bytes as f64 / count, memory, restart: started.elapsed() })
 }
 
 /// Measures a Jellyfish Merkle tree (the crate `jmt`) in memory, with the same keys and the same hash:
@@ -134,12 +151,14 @@ fn jellyfish(leaves: u64) -> Result<f64> {
 /// All of it.
 pub(crate) fn run(folder: &Path, report: &mut Report) -> Result<()> {
     let leaves = asked("WMALL_LEAVES", 1_000_000);
-    let (of_account, _) = pages(&folder.join("accounts"), leaves, key_of_account)?;
-    let (micros, bytes) = pages(&folder.join("state"), leaves, key)?;
+    let Cost { micros, bytes, memory, restart } = pages(&folder.join("state"), leaves, key)?;
+    let of_account = pages(&folder.join("accounts"), leaves, key_of_account)?.micros;
     let what = format!("a changed key of {leaves}, 10,000 for each checkpoint");
     report.at_most(&what, micros, 8.0, "µs");
     report.at_most("likewise, of accounts with one asset", of_account, 8.0, "µs");
     report.plain("likewise, bytes of pages written", &format!("{bytes:.0} B"), "");
+    report.plain("likewise, memory", &format!("{:.0} MiB", mib(memory)), "");
+    report.plain("the state opened again", &format!("{:.1} ms", restart.as_secs_f64() * 1e3), "");
     #[cfg(feature = "peers")]
     {
         let other = jellyfish(leaves)?;

@@ -9,34 +9,29 @@ use anyhow::{Context, Result};
 use wmall_tests::collector::{Collector, Span};
 
 use crate::report::Report;
+use crate::{asked, median};
 
-/// The share of traces that each run samples.
-const SHARES: [&str; 3] = ["0", "0.01", "1"];
+/// Pairs of runs. Single runs differ by more than a few traces cost.
+const PAIRS: u64 = 9;
 /// Beginnings of the lines of the report that are compared.
 const CALLS: [&str; 2] = ["put of 16 KiB", "get of 16 KiB"];
 
-/// Runs the benchmark of small files without traces, with few and with all.
+/// Runs the benchmark of small files without traces and with few, in turns; then once with all.
 pub(crate) fn run(report: &mut Report) -> Result<()> {
-    let mut usual = None;
-    for share in SHARES {
-        let collector = Collector::start();
-        let rates = small(share, collector.address())?;
-        for (i, call) in CALLS.iter().enumerate() {
-            let figure = format!("{:.0}/s", rates[i]);
-            let Some(without) = usual else {
-                report.plain(&format!("{call}, without traces"), &figure, "");
-                continue;
-            };
-            let without: [f64; 2] = without;
-            let reference = format!("without traces: {:.0}/s", without[i]);
-            let what = format!("{call}, a share of {share} traced");
-            report.share(&what, figure, reference, rates[i] / without[i], 0.97);
-        }
-        usual = usual.or(Some(rates));
-        if share == "1" {
-            steps(&collector.spans(), report);
-        }
+    let (collector, mut pairs) = (Collector::start(), Vec::new());
+    for _ in 0..asked("WMALL_RUNS", PAIRS) {
+        pairs.push([small("0", collector.address())?, small("0.01", collector.address())?]);
     }
+    let collector = Collector::start();
+    let all = small("1", collector.address())?;
+    for (i, call) in CALLS.iter().enumerate() {
+        let [without, with] = [0, 1].map(|run| median(pairs.iter().map(|pair| pair[run][i]).collect()));
+        let ratio = median(pairs.iter().map(|[without, with]| with[i] / without[i]).collect());
+        let (what, reference) = (format!("{call}, 1% traced"), format!("without traces: {without:.0}/s"));
+        report.share(&what, format!("{with:.0}/s"), reference, ratio, 0.97);
+        report.plain(&format!("{call}, all traced"), &format!("{:.0}/s", all[i]), "");
+    }
+    steps(&collector.spans(), report);
     Ok(())
 }
 
