@@ -29,6 +29,8 @@ type SetFilter = Box<dyn Fn(Targets) -> Result<(), reload::Error> + Send + Sync>
 static PROVIDER: OnceLock<SdkTracerProvider> = OnceLock::new();
 /// The filter of spans: none passes while there is no collector, so that they cost nothing.
 static FILTER: OnceLock<SetFilter> = OnceLock::new();
+/// The collector of the settings at the start. That of the environment lies over it.
+static FIRST_COLLECTOR: OnceLock<String> = OnceLock::new();
 static COLLECTED: AtomicBool = AtomicBool::new(false);
 /// The bits of the share of traces that are collected.
 static SHARE: AtomicU64 = AtomicU64::new(0);
@@ -89,12 +91,8 @@ where
     // It is set once, as is all that a process logs by.
     let _ = FILTER.set(Box::new(move |filter| handle.reload(filter)));
     let config = config.cloned().unwrap_or_default();
-    let first = match is_set_by_environment() {
-        // It lies over the settings, until one of them is changed.
-        true => TracesConfig { collector: String::new(), ..config },
-        false => config,
-    };
-    if let Err(error) = collect(&first) {
+    let _ = FIRST_COLLECTOR.set(config.collector.clone());
+    if let Err(error) = collect(&config) {
         // There is no log yet.
         eprintln!("no traces are collected: {error}");
     }
@@ -119,12 +117,13 @@ fn take(to: Option<SpanExporter>, share: f64) -> Result<(), String> {
     set_filter(filter).map_err(reason)
 }
 
-/// Has these settings count from now on. Without a collector among them that of the environment is told. The
-/// error says why they can't.
+/// Has these settings count from now on. The environment's collector stays, unless they name a new one. The
+/// error says why they can't count.
 pub fn collect(config: &TracesConfig) -> Result<(), String> {
+    let is_new = !config.collector.is_empty() && FIRST_COLLECTOR.get() != Some(&config.collector);
     let to = match config.collector.as_str() {
-        "" if !is_set_by_environment() => None,
-        "" => Some(collector(None).map_err(reason)?),
+        _ if is_set_by_environment() && !is_new => Some(collector(None).map_err(reason)?),
+        "" => None,
         address => Some(collector(Some(address)).map_err(reason)?),
     };
     take(to, config.share)
