@@ -13,6 +13,8 @@ const SLEW: u64 = 200;
 struct Reading {
     at: Instant,
     time_ms: u64,
+    /// Milliseconds gone by that have not earned a step yet.
+    rest_ms: u64,
 }
 
 /// The clock.
@@ -22,7 +24,7 @@ pub(crate) struct Clock(Mutex<Reading>);
 impl Clock {
     /// Begins with the wall clock.
     pub(crate) fn new() -> Self {
-        Self(Mutex::new(Reading { at: Instant::now(), time_ms: wmall_runtime::clock::now_ms() }))
+        Self(Mutex::new(Reading { at: Instant::now(), time_ms: wmall_runtime::clock::now_ms(), rest_ms: 0 }))
     }
 
     /// Now, in milliseconds since the Unix epoch. It never goes back.
@@ -43,7 +45,8 @@ impl Reading {
         // The rest of a millisecond is counted next time.
         self.at += std::time::Duration::from_millis(passed);
         let plain = self.time_ms + passed;
-        let step = passed.div_ceil(SLEW);
+        let step = (self.rest_ms + passed) / SLEW;
+        self.rest_ms = (self.rest_ms + passed) % SLEW;
         self.time_ms = if wall_ms > plain {
             plain + step.min(wall_ms - plain)
         } else {
@@ -60,15 +63,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_wall_clock_that_jumps_is_followed_slowly() {
+    fn a_wall_clock_that_jumps_is_followed_slowly_however_often_it_is_read() {
         let start = Instant::now();
-        for jump in [3_600_000i64, -3_600_000] {
-            let mut clock = Reading { at: start, time_ms: 10_000_000 };
+        for (jump, every_ms) in [(3_600_000i64, 1), (3_600_000, 1000), (-3_600_000, 1), (-3_600_000, 1000)] {
+            let mut clock = Reading { at: start, time_ms: 10_000_000, rest_ms: 0 };
             let mut last = clock.time_ms;
-            for second in 1..=1000u64 {
-                let wall = (10_000_000 + second as i64 * 1000 + jump) as u64;
-                let now = clock.read(start + Duration::from_secs(second), wall);
-                assert!((990..=1010).contains(&(now - last)), "{}", now - last);
+            for passed in (every_ms..=1_000_000u64).step_by(every_ms as usize) {
+                let wall = (10_000_000 + passed as i64 + jump) as u64;
+                let now = clock.read(start + Duration::from_millis(passed), wall);
+                assert!((now - last).abs_diff(every_ms) <= every_ms.div_ceil(SLEW), "{}", now - last);
                 last = now;
             }
             let towards = last as i64 - 11_000_000;

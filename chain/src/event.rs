@@ -41,6 +41,8 @@ pub(crate) enum Heard {
     Message(Box<Verified>),
     /// A message of an epoch that is not known here.
     FutureEpoch(PublicKey),
+    /// A peer has sent a message that is no good, such as a batch with a wrongly signed transaction.
+    Refused(PublicKey),
     /// This peer is connected to another process that has this validator's key.
     Twin(PublicKey),
     /// Another process with this validator's key has called.

@@ -14,6 +14,7 @@ use wmall_rbft::{Certificate, Committed, Sequence};
 use crate::batch_log::HeldBatch;
 use crate::error::RunError;
 use crate::extend::{AddedBlock, ExecutedBlock, add_block, conclude, must_settle, replay_block};
+use crate::fault_point::FaultPoint;
 use crate::shared::Shared;
 use crate::snapshots::{LocalSnapshot, SnapshotError, take};
 
@@ -207,6 +208,7 @@ impl Executor {
             }
             let added = replay_block(&self.shared, block)?;
             self.unwritten.push_back((added, None));
+            FaultPoint::BlockReplayed.reach();
             let must_settle = must_settle(&self.shared, sequence);
             while (must_settle || self.unwritten.len() >= MOST_UNWRITTEN) && self.report_next()? {}
             if must_settle {
@@ -228,9 +230,12 @@ fn restore_now(shared: &Shared, snapshot: &LocalSnapshot) -> Result<(), Snapshot
     snapshots.interrupt();
     let new = shared.state().begin_new()?;
     snapshots.build(snapshot, &new)?;
+    FaultPoint::StateBuilt.reach();
     shared.change_state().replace(new, (&snapshot.checkpoint, &snapshot.ends))?;
+    FaultPoint::StateReplaced.reach();
     // After a kill between these two the next start does the second.
     snapshots.begin_log(snapshot, &shared.blocks)?;
+    FaultPoint::LogBegun.reach();
     shared.state().tidy();
     shared.record_restored(height);
     shared.announce(|heights| (heights.executed, heights.stable) = (height.0, height.0));

@@ -16,6 +16,7 @@ mod error;
 mod event;
 mod execution;
 mod extend;
+mod fault_point;
 mod file_id;
 mod guard;
 mod history;
@@ -49,9 +50,11 @@ mod tests;
 
 pub use config::{AccessConfig, Config, MovedValidator, RawConfig, RpcConfig};
 pub use error::RunError;
+#[cfg(feature = "testing")]
+pub use fault_point::abort_at;
 pub use init::{InitError, InitOptions, init};
 #[cfg(feature = "testing")]
-pub use peers::attack::attack;
+pub use peers::{attack::attack, lying::begin_lying};
 pub use run::run;
 pub use snapshot_command::take_snapshot;
 pub use snapshots::{SuccessionError, check_succession, succeed};

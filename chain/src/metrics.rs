@@ -19,6 +19,7 @@ const FINALIZE: &str = "finalize";
 pub(crate) struct EngineMetrics {
     views: IntCounterVec,
     commits: IntCounterVec,
+    refused: IntCounterVec,
     phases: HistogramVec,
     last_turn: Option<(u64, ViewCause)>,
     /// Blocks that are not executed, and not final. Bounded by the window of consensus.
@@ -39,6 +40,12 @@ impl EngineMetrics {
             commits: metrics.counters(
                 "wmall_chain_commits_heard_total",
                 "Votes for blocks that came from each seat: one that votes falls behind no other.",
+                "seat",
+                &[],
+            )?,
+            refused: metrics.counters(
+                "wmall_chain_refused_messages_total",
+                "Batches and votes that came from each seat and were malformed or wrongly signed.",
                 "seat",
                 &[],
             )?,
@@ -64,7 +71,14 @@ impl EngineMetrics {
 
     /// An epoch has so many seats.
     pub(crate) fn seats(&self, size: usize) {
-        (0..size).for_each(|seat| drop(self.commits.with_label_values(&[&seat.to_string()])));
+        for counters in [&self.commits, &self.refused] {
+            (0..size).for_each(|seat| drop(counters.with_label_values(&[&seat.to_string()])));
+        }
+    }
+
+    /// A seat has sent a message that is no good.
+    pub(crate) fn refuse(&self, seat: Seat) {
+        self.refused.with_label_values(&[&seat.0.to_string()]).inc();
     }
 
     /// A seat has voted for a block.

@@ -10,15 +10,12 @@ use crate::rpc::Api;
 
 /// The role, as `/version` and the metrics name it.
 pub(crate) const ROLE: &str = "validator";
-/// Milliseconds between this clock and the primary's from which on an operator should look: half of what
-/// others take in a proposal.
-const MOST_AHEAD_MS: u64 = 2_500;
 
 /// The value of a gauge.
 type Reading = fn(&StatusView) -> u64;
 
 /// Gauges that show a value of the status: name, help, value.
-const GAUGES: [(&str, &str, Reading); 12] = [
+const GAUGES: [(&str, &str, Reading); 14] = [
     ("wmall_chain_height", "The last executed block.", |s| s.height),
     ("wmall_chain_final_height", "The last block under a stable checkpoint.", |s| s.final_height),
     ("wmall_chain_persisted_height", "Up to which block the chain is archived.", |s| s.persisted_height),
@@ -27,6 +24,8 @@ const GAUGES: [(&str, &str, Reading); 12] = [
     ("wmall_chain_epoch", "The epoch of the validators.", |s| s.epoch),
     ("wmall_chain_validators", "Validators of the epoch.", |s| s.validators),
     ("wmall_chain_validators_connected", "Validators that are connected, with this one.", |s| s.connected),
+    ("wmall_chain_quorum", "Validators that have to vote for a block.", StatusView::quorum),
+    ("wmall_chain_abstains", "1 if the validator has a seat and must not vote.", |s| u64::from(s.abstains())),
     ("wmall_chain_active", "1 if the validator takes part in consensus.", |s| u64::from(s.state == "active")),
     ("wmall_chain_waiting_for_archive", "1 if the chain waits for its archive.", |s| {
         u64::from(s.state == "waiting")
@@ -43,6 +42,7 @@ pub(crate) struct ValidatorOps {
     gauges: Vec<(IntGauge, Reading)>,
     clock: Gauge,
     ahead: Gauge,
+    wanted: IntGauge,
     server: ServerMetrics,
     /// Has the certificate for the archive's store.
     store: Option<ClientConfig>,
@@ -64,6 +64,8 @@ impl ValidatorOps {
             )?,
             ahead: metrics
                 .ratio("wmall_chain_clock_ahead_of_primary_seconds", "When a proposal last came.")?,
+            wanted: metrics
+                .gauge("wmall_chain_block_wanted", "1 if transactions wait that a block could execute.")?,
             server: ServerMetrics::new(metrics)?,
             store: store.cloned(),
         })
@@ -77,20 +79,22 @@ impl Ops for ValidatorOps {
 
     fn readiness(&self) -> Readiness {
         let status = self.api.view();
-        if !self.api.has_room() {
-            return Readiness::Degraded("its disk is nearly full, and it takes no transactions".into());
-        }
-        let ahead = self.api.clock_ahead_ms();
-        if ahead.unsigned_abs() > MOST_AHEAD_MS {
-            return Readiness::Degraded(format!("its clock is {ahead} ms ahead of the primary's"));
-        }
-        let archive_error = status.archive_error.unwrap_or_else(|| "it is slow".into());
-        match status.state.as_str() {
-            "waiting" => Readiness::Degraded(format!("it waits for the archive: {archive_error}")),
-            "active" => Readiness::Ready,
-            "changing" | "watching" => Readiness::Degraded(format!("it is {}", status.state)),
-            other => Readiness::NotReady(format!("it is {other}")),
-        }
+        let degraded = match status.state.as_str() {
+            state if !matches!(state, "active" | "waiting" | "changing" | "watching") => {
+                return Readiness::NotReady(format!("it is {state}"));
+            }
+            _ if !self.api.has_room() => "its disk is nearly full, and it takes no transactions".into(),
+            _ if status.is_clock_off() => {
+                format!("its clock is {} ms ahead of the primary's", status.clock_ahead_ms)
+            }
+            "active" => return Readiness::Ready,
+            "waiting" => format!(
+                "it waits for the archive: {}",
+                status.archive_error.as_deref().unwrap_or("it is slow")
+            ),
+            state => format!("it is {state}"),
+        };
+        Readiness::Degraded(degraded)
     }
 
     fn refresh(&self) -> Option<&Metrics> {
@@ -98,7 +102,8 @@ impl Ops for ValidatorOps {
         for (gauge, value) in &self.gauges {
             set(gauge, value(&status));
         }
-        self.ahead.set(self.api.clock_ahead_ms() as f64 / 1e3);
+        self.wanted.set(self.api.wants_block().into());
+        self.ahead.set(status.clock_ahead_ms as f64 / 1e3);
         self.clock.set(self.api.clock_off_by_ms() as f64 / 1e3);
         // Without one the validator reaches no store.
         let certificate = self.store.as_ref().map(|store| store.certificate_left().unwrap_or_default());

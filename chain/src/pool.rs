@@ -8,7 +8,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use wmall_ledger::{Transaction, TransactionId, encode};
+use wmall_ledger::{AccountId, Transaction, TransactionId, encode};
 use wmall_rbft::Time;
 
 use crate::pending::Lane;
@@ -75,8 +75,8 @@ pub(crate) struct Pool {
     most: usize,
     count: usize,
     bytes: usize,
-    /// Transactions that have come with each token.
-    sources: BTreeMap<Source, usize>,
+    /// Transactions that have come with each token, and their bytes.
+    sources: BTreeMap<Source, (usize, usize)>,
     lanes: BTreeMap<Lane, Waiting>,
     /// Lanes with something to send, each once.
     queue: VecDeque<Lane>,
@@ -106,7 +106,8 @@ impl Pool {
 
     fn enter(&mut self, lane: Lane, entry: Entry) {
         (self.count, self.bytes) = (self.count + 1, self.bytes + entry.bytes);
-        *self.sources.entry(entry.source.clone()).or_default() += 1;
+        let (count, bytes) = self.sources.entry(entry.source.clone()).or_default();
+        (*count, *bytes) = (*count + 1, *bytes + entry.bytes);
         let nonce = entry.transaction.unsigned.nonce;
         let before = self.lanes.entry(lane).or_default().transactions.insert(nonce, entry);
         before.iter().for_each(|before| self.left(before));
@@ -115,8 +116,8 @@ impl Pool {
     /// An entry is in its lane no more.
     fn left(&mut self, entry: &Entry) {
         (self.count, self.bytes) = (self.count - 1, self.bytes - entry.bytes);
-        if let Some(count) = self.sources.get_mut(&entry.source) {
-            *count -= 1;
+        if let Some((count, bytes)) = self.sources.get_mut(&entry.source) {
+            (*count, *bytes) = (*count - 1, *bytes - entry.bytes);
             if *count == 0 {
                 self.sources.remove(&entry.source);
             }
@@ -134,8 +135,8 @@ impl Pool {
         let unsigned = &transaction.unsigned;
         let (lane, nonce) = ((unsigned.sender, unsigned.lane), unsigned.nonce);
         let bytes = encode(&transaction).len();
-        if source.0.is_some() && self.sources.get(source).is_some_and(|count| *count >= self.most.div_ceil(2))
-        {
+        let (count, held) = self.sources.get(source).copied().unwrap_or_default();
+        if source.0.is_some() && (count >= self.most.div_ceil(2) || held + bytes > MOST_BYTES / 2) {
             return Err(Refused::TooMany);
         }
         if nonce >= next.saturating_add(AHEAD) {
@@ -167,6 +168,29 @@ impl Pool {
         self.enter(lane, Entry { transaction, bytes, source: source.clone() });
         self.enqueue(lane);
         Ok(dropped.iter().map(|(_, entry)| entry.transaction.unsigned.id()).collect())
+    }
+
+    /// Takes an act of this validator, also where users have filled the pool. One that waits already is as
+    /// good.
+    pub(crate) fn add_duty(&mut self, transaction: Transaction, next: u64) {
+        if self.add(transaction.clone(), next, &Source::default()) == Err(Refused::Full) {
+            self.put_back(transaction);
+        }
+    }
+
+    /// The first transaction that waits in each lane of an account.
+    pub(crate) fn firsts_of(&self, sender: AccountId) -> impl Iterator<Item = &Transaction> {
+        let lanes = self.lanes.range((sender, 0)..=(sender, u8::MAX));
+        lanes.filter_map(|(_, waiting)| Some(&waiting.transactions.first_key_value()?.1.transaction))
+    }
+
+    /// Takes out a transaction that can have no effect any more. Later ones of its lane wait for its nonce.
+    pub(crate) fn remove(&mut self, lane: &Lane, nonce: u64) {
+        if let Some(entry) = self.lanes.get_mut(lane).and_then(|waiting| waiting.transactions.remove(&nonce))
+        {
+            self.left(&entry);
+            self.enqueue(*lane);
+        }
     }
 
     /// Takes out the last transaction of a lane that lacks one before it, if there is such a lane.
@@ -313,131 +337,4 @@ impl Pool {
 }
 
 #[cfg(test)]
-mod tests {
-    use wmall_ledger::{AccountId, Body, Unsigned};
-    use wmall_rbft::{ChainId, Digest};
-
-    use super::*;
-
-    fn transaction(sender: u8, nonce: u64) -> Transaction {
-        let chain = ChainId(Digest([9; 32]));
-        let body = Body { module: 2, payload: vec![0; 100] };
-        let unsigned = Unsigned::new(&chain, AccountId([sender; 32]), nonce, 1000, body);
-        Transaction { unsigned, signatures: Vec::new() }
-    }
-
-    fn add(pool: &mut Pool, transaction: Transaction, next: u64) -> Result<(), Refused> {
-        pool.add(transaction, next, &Source::default()).map(drop)
-    }
-
-    fn taken(pool: &mut Pool, bytes: usize) -> Vec<(u8, u64)> {
-        let name = |t: &Transaction| (t.unsigned.sender.0[0], t.unsigned.nonce);
-        pool.take(bytes, Time(500)).iter().map(name).collect()
-    }
-
-    #[test]
-    fn a_lane_leaves_in_order_and_waits_for_what_is_missing() {
-        let mut pool = Pool::new(10);
-        for nonce in [7, 5, 8] {
-            add(&mut pool, transaction(1, nonce), 5).unwrap();
-        }
-        add(&mut pool, transaction(2, 0), 0).unwrap();
-        assert_eq!(add(&mut pool, transaction(1, 7), 5), Err(Refused::Used { nonce: 7, next: 5 }));
-        assert_eq!(add(&mut pool, transaction(1, 4), 5), Err(Refused::Used { nonce: 4, next: 5 }));
-        assert_eq!(add(&mut pool, transaction(1, 69), 5), Err(Refused::TooFarAhead { nonce: 69, next: 5 }));
-        assert_eq!(taken(&mut pool, 1 << 20), [(1, 5), (2, 0)]);
-        assert!(!pool.has_ready(), "6 is missing");
-        add(&mut pool, transaction(1, 6), 5).unwrap();
-        assert_eq!(taken(&mut pool, 1 << 20), [(1, 6), (1, 7), (1, 8)]);
-        assert_eq!(pool.len(), 0);
-        // A batch that was not taken comes back, and those that were executed elsewhere are void.
-        for nonce in 6..9 {
-            pool.put_back(transaction(1, nonce));
-        }
-        pool.advance(&(AccountId([1; 32]), 0), 8);
-        assert_eq!(taken(&mut pool, 1 << 20), [(1, 8)]);
-        // Also once nothing else of the lane is left.
-        pool.advance(&(AccountId([1; 32]), 0), 9);
-        pool.put_back(transaction(1, 10));
-        pool.put_back(transaction(1, 9));
-        assert_eq!(taken(&mut pool, 1 << 20), [(1, 9), (1, 10)]);
-    }
-
-    /// The first of a lane could not pay. The later ones must not fill block after block.
-    #[test]
-    fn a_lane_waits_for_a_nonce_that_is_free_again() {
-        let mut pool = Pool::new(10);
-        (0..3).for_each(|nonce| add(&mut pool, transaction(1, nonce), 0).unwrap());
-        assert_eq!(taken(&mut pool, 1 << 20), [(1, 0), (1, 1), (1, 2)]);
-        pool.fall_back(&(AccountId([1; 32]), 0), 0);
-        (1..3).for_each(|nonce| pool.put_back(transaction(1, nonce)));
-        assert!(!pool.has_ready() && pool.len() == 2);
-        add(&mut pool, transaction(1, 0), 0).unwrap();
-        assert_eq!(taken(&mut pool, 1 << 20), [(1, 0), (1, 1), (1, 2)]);
-    }
-
-    #[test]
-    fn what_is_over_makes_room_and_its_lane_begins_again() {
-        let mut pool = Pool::new(3);
-        add(&mut pool, transaction(1, 0), 0).unwrap();
-        assert_eq!(taken(&mut pool, 1 << 20), [(1, 0)]);
-        assert!(add(&mut pool, transaction(1, 0), 0).is_err(), "it is on its way");
-        (0..3).for_each(|sender| add(&mut pool, transaction(10 + sender, 5), 0).unwrap());
-        pool.expire(Time(1000));
-        assert_eq!(add(&mut pool, transaction(1, 0), 0), Err(Refused::Used { nonce: 0, next: 1 }));
-        assert_eq!(add(&mut pool, transaction(1, 2), 0), Err(Refused::Full));
-        let over: Vec<TransactionId> = (10..13).map(|sender| transaction(sender, 5).unsigned.id()).collect();
-        assert_eq!(pool.expire(Time(1001)), over, "others may forget them as well");
-        assert_eq!((pool.count, pool.bytes, pool.lanes.len()), (0, 0, 0));
-        add(&mut pool, transaction(1, 0), 0).unwrap();
-    }
-
-    #[test]
-    fn a_batch_and_the_pool_have_room_for_so_many() {
-        let mut pool = Pool::new(4);
-        for sender in 0..4 {
-            add(&mut pool, transaction(sender, 0), 0).unwrap();
-        }
-        assert_eq!(add(&mut pool, transaction(9, 0), 0), Err(Refused::Full));
-        let one = encode(&transaction(0, 0)).len() + 8;
-        assert_eq!(taken(&mut pool, 8 + 2 * one), [(0, 0), (1, 0)]);
-        assert_eq!(taken(&mut pool, 8 + 2 * one), [(2, 0), (3, 0)]);
-        assert_eq!(taken(&mut pool, 8 + 2 * one), []);
-        assert_eq!((pool.count, pool.bytes), (0, 0));
-    }
-
-    #[test]
-    fn a_transaction_that_can_be_executed_takes_the_place_of_one_that_waits_for_others() {
-        let mut pool = Pool::new(4);
-        for (sender, nonce) in [(1, 0), (2, 5), (2, 6), (3, 9)] {
-            add(&mut pool, transaction(sender, nonce), 0).unwrap();
-        }
-        assert_eq!(add(&mut pool, transaction(4, 1), 0), Err(Refused::Full), "it would wait as well");
-        add(&mut pool, transaction(4, 0), 0).unwrap();
-        let second = (AccountId([2; 32]), 0);
-        assert!(pool.has(&second, 5) && !pool.has(&second, 6), "the last of its lane went");
-        let gone = pool.add(transaction(5, 0), 0, &Source::default());
-        assert_eq!(gone, Ok(vec![transaction(2, 5).unsigned.id()]));
-        add(&mut pool, transaction(5, 1), 0).unwrap();
-        assert_eq!(add(&mut pool, transaction(7, 0), 0), Err(Refused::Full), "all can be executed");
-        assert_eq!(taken(&mut pool, 1 << 20), [(1, 0), (4, 0), (5, 0), (5, 1)]);
-        assert_eq!((pool.len(), pool.gapped.len()), (0, 0));
-        // A lane of which a part has left may lack one as well.
-        for (sender, nonce) in [(2, 0), (2, 2), (3, 1), (3, 2)] {
-            add(&mut pool, transaction(sender, nonce), 0).unwrap();
-        }
-        assert_eq!((taken(&mut pool, 1 << 20), pool.gapped.len()), (vec![(2, 0)], 2));
-    }
-
-    #[test]
-    fn those_with_one_token_have_half_of_the_pool() {
-        let mut pool = Pool::new(4);
-        let (shop, wallet) = (Source(Some("shop".into())), Source(Some("wallet".into())));
-        (0..2).for_each(|sender| drop(pool.add(transaction(sender, 0), 0, &shop).unwrap()));
-        assert_eq!(pool.add(transaction(2, 0), 0, &shop), Err(Refused::TooMany));
-        (2..4).for_each(|sender| drop(pool.add(transaction(sender, 0), 0, &wallet).unwrap()));
-        assert_eq!(taken(&mut pool, 1 << 20).len(), 4);
-        pool.add(transaction(4, 0), 0, &shop).unwrap();
-        assert_eq!(pool.sources, [(shop, 1)].into());
-    }
-}
+mod tests;

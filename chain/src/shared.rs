@@ -44,7 +44,9 @@ pub(crate) struct Consensus {
     pub(crate) persisted: u64,
     pub(crate) doing: &'static str,
     pub(crate) takes_part: bool,
-    /// Milliseconds by which this validator's clock was ahead of the primary's when a proposal last came:
+    /// Batches of this validator that are in no executed block yet.
+    pub(crate) open_batches: usize,
+    /// Milliseconds by which this validator's clock was ahead of the primary's at the last proposals:
     /// less than 0 if it was behind.
     pub(crate) ahead_ms: i64,
 }
@@ -98,6 +100,8 @@ pub(crate) struct Shared {
     tracker: Mutex<Tracker>,
     /// Told when the pool has something for a batch.
     pub(crate) ready: tokio::sync::Notify,
+    /// Told when transactions of the pool are on disk.
+    pub(crate) stored: tokio::sync::Notify,
     pub(crate) heights: watch::Sender<Heights>,
     pub(crate) consensus: Mutex<Consensus>,
     /// Why the archive is behind; none if it is not, or if there is none.
@@ -148,6 +152,7 @@ impl Shared {
             pool: Mutex::new(pool),
             tracker: Mutex::default(),
             ready: tokio::sync::Notify::new(),
+            stored: tokio::sync::Notify::new(),
             heights: watch::Sender::new(heights),
             consensus: Mutex::default(),
             archive_error: Mutex::default(),

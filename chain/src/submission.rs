@@ -4,7 +4,8 @@ use std::path::Path;
 
 use wmall_chain_api::{Hex, RefusalCode, Stage, Submitted, TransactionView};
 use wmall_chain_runtime::Modules;
-use wmall_ledger::{MAX_VALID_MS, Rejected, Skipped, Transaction, TransactionId, would_skip};
+use wmall_ledger::{AccountId, MAX_VALID_MS, Rejected, Skipped, Transaction, TransactionId, would_skip};
+use wmall_rbft::Time;
 
 use crate::pool::Refused;
 use crate::rpc::Source;
@@ -108,6 +109,20 @@ impl Shared {
         }
         self.ready.notify_one();
         taken(id.into())
+    }
+
+    /// Checks the next transactions of accounts again: a block may have spent their money, or changed their
+    /// keys. Those that a block would pass over now leave the pool.
+    pub(crate) fn check_again(&self, senders: impl Iterator<Item = AccountId>, now: Time) {
+        // No lock is held while another is waited for.
+        let pool = self.pool();
+        let mut void: Vec<Transaction> = senders.flat_map(|sender| pool.firsts_of(sender)).cloned().collect();
+        drop(pool);
+        void.retain(|waiting| matches!(would_skip(&Modules, &*self.state(), waiting, now), Ok(Some(_))));
+        for Transaction { unsigned, .. } in void {
+            self.pool().remove(&(unsigned.sender, unsigned.lane), unsigned.nonce);
+            self.tracker().forget(&unsigned.id());
+        }
     }
 
     /// A transaction as it is known here; none if it is not.

@@ -140,7 +140,10 @@ pub(crate) async fn fetch_from_any(
     for peer in peers.connected() {
         match fetch_next(&peer, peers, (next, fetching), &mut Pace::default()).await {
             Ok(()) => return Ok(()),
-            Err(why) => last = why,
+            Err(why) => {
+                tracing::warn!(peer = %Hex(peer), why, "failed to fetch a file of a snapshot from another validator");
+                last = why;
+            }
         }
     }
     Err(last)

@@ -27,7 +27,7 @@ use crate::start::{open, real_disks};
 use crate::{Config, InitOptions, MovedValidator, RawConfig, RpcConfig, RunError, init, run};
 
 mod crash;
-pub(crate) mod lying;
+mod interface;
 mod snapshots;
 
 const LONG: Duration = Duration::from_secs(60);
@@ -187,7 +187,10 @@ impl Chain {
     }
 
     fn record(&self, nonce: u64) -> Bytes {
-        let body = Record { topic: "t".into(), data: nonce.to_le_bytes().to_vec() }.body();
+        self.act(nonce, Record { topic: "t".into(), data: nonce.to_le_bytes().to_vec() }.body())
+    }
+
+    fn act(&self, nonce: u64, body: wmall_ledger::Body) -> Bytes {
         let until = wmall_runtime::clock::now_ms() + 600_000;
         let unsigned = Unsigned::new(&self.genesis.id(), self.user.account(), nonce, until, body);
         Bytes(encode(&self.user.sign(unsigned)))
@@ -403,22 +406,4 @@ async fn a_new_validator_comes_to_a_chain_of_many_epochs() {
     for i in 0..=added {
         chain.stop(i).await;
     }
-}
-
-/// A WebSocket keeps its place for as long as it lives. Later users wait for one.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn connections_of_users_are_bounded() {
-    let mut chain = Chain::new(4);
-    chain.start(0);
-    let mut all = Vec::new();
-    for _ in 0..crate::rpc::CONNECTIONS {
-        all.push(chain.client(0).await);
-    }
-    let mut late = Box::pin(chain.client(0));
-    let waited = tokio::time::timeout(Duration::from_secs(1), &mut late).await;
-    assert!(waited.is_err(), "there is room for one more than there should be");
-    drop(all.pop());
-    late.await.status().await.unwrap();
-    drop(all);
-    chain.stop(0).await;
 }

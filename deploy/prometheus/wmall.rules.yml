@@ -143,17 +143,17 @@ groups:
     rules:
       - alert: WmallChainAtRisk
         expr: >
-          max by (cluster) (wmall_chain_validators_connected)
-          <= max by (cluster) (wmall_chain_validators - floor((wmall_chain_validators - 1) / 3))
+          max by (cluster) (wmall_chain_validators_connected) - sum by (cluster) (wmall_chain_abstains)
+          <= max by (cluster) (wmall_chain_quorum)
         for: 2m
         labels:
           severity: error
         annotations:
-          summary: '{{ $value }} validators are connected, as many as consensus needs. The next loss stops the chain.'
+          summary: '{{ $value }} validators vote, and consensus has none to spare.'
           runbook: docs/alerts.md#wmallchainatrisk
       - alert: WmallChainStopped
         expr: >
-          max by (cluster) (wmall_chain_pool_transactions) > 0
+          max by (cluster) (wmall_chain_block_wanted) > 0
           and max by (cluster) (delta(wmall_chain_height[5m])) == 0
         for: 1m
         labels:

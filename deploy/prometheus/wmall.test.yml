@@ -187,10 +187,12 @@ tests:
   - name: WmallChainAtRisk
     interval: 1m
     input_series:
-      - series: 'wmall_chain_validators{instance="a",cluster="c"}'
-        values: 4x60
+      - series: 'wmall_chain_quorum{instance="a",cluster="c"}'
+        values: 14x60
+      - series: 'wmall_chain_abstains{instance="a",cluster="c"}'
+        values: 1x60
       - series: 'wmall_chain_validators_connected{instance="a",cluster="c"}'
-        values: 4x9 3x9 4x30
+        values: 16x9 15x9 16x30
     promql_expr_test:
       - expr: count(ALERTS{alertname="WmallChainAtRisk",alertstate="firing"}) or vector(0)
         eval_time: 5m
@@ -204,8 +206,8 @@ tests:
   - name: WmallChainStopped
     interval: 1m
     input_series:
-      - series: 'wmall_chain_pool_transactions{instance="a",cluster="c"}'
-        values: 5x60
+      - series: 'wmall_chain_block_wanted{instance="a",cluster="c"}'
+        values: 1x60
       - series: 'wmall_chain_height{instance="a",cluster="c"}'
         values: 0+9x9 90x19 100+9x30
     promql_expr_test:

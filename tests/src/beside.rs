@@ -32,10 +32,18 @@ impl Beside {
 
     /// Starts the validator of this configuration. Its log is beside that.
     pub fn run(config: &Path) -> Self {
+        Self::spawn(Command::new(binary()).args(["validator", "run", "--config"]).arg(config), config)
+    }
+
+    /// Starts it with a fault. `program` is the test's `CARGO_BIN_EXE_byzantine_node`.
+    pub fn faulty(program: &str, config: &Path, fault: &[&str]) -> Self {
+        Self::spawn(Command::new(program).arg(config).args(fault), config)
+    }
+
+    fn spawn(command: &mut Command, config: &Path) -> Self {
         let log = config.with_extension("log");
         let out = std::fs::File::create(&log).unwrap();
-        let mut command = Command::new(binary());
-        command.args(["validator", "run", "--config"]).arg(config).stdin(Stdio::null());
+        command.stdin(Stdio::null());
         let child = command.stdout(out.try_clone().unwrap()).stderr(out).spawn().unwrap();
         Self { child, log }
     }

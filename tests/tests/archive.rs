@@ -2,6 +2,9 @@
 //! offline, also what the validators have let go of; and a store that is away, or loses a node, while the
 //! chain goes on.
 
+#[path = "archive/recovery.rs"]
+mod recovery;
+
 use std::path::Path;
 use std::time::{Duration, Instant};
 
@@ -128,7 +131,7 @@ fn every_block_is_in_the_store_once_and_proves_itself() {
     // It lacks too little for a snapshot, and has the blocks from the archive, past the junk.
     wait_for(&cluster, &writer, |v| v["height"].as_u64() >= Some(at));
     assert!(said(&cluster, &writer, "blocks came from the archive") > 0);
-    assert_eq!(said(&cluster, &writer, "a segment of the archive is passed over"), 1, "one file, twice");
+    assert_eq!(said(&cluster, &writer, "a segment of the archive is passed over"), 2, "each name once");
 
     // The writer of a segment is killed while it can't bring the file in: another one does.
     let down = ["data-1", "data-2", "data-3", "data-4"];
@@ -206,25 +209,19 @@ fn every_block_is_in_the_store_once_and_proves_itself() {
     // One that is no proof, and too long for one, is found before the checkpoint's proof.
     let proofs = files(&cluster, long.as_str(), Kind::Checkpoint);
     let proof = proofs.iter().find(|proof| proof.last == newest_snapshot.last).unwrap();
-    (0..).any(|seed| {
-        let path = cluster.write("no-proof", &wmall_tests::bytes(seed, 2 << 20));
-        let before = ArchiveName { file: cluster.put(&path, &[]).parse().unwrap(), ..*proof };
-        let is_before = before.to_string() < proof.to_string();
-        if is_before {
-            cluster.put(&path, &[&format!("{long}/{before}")]);
-        }
-        is_before
-    });
+    let path = cluster.write("no-proof", &wmall_tests::bytes(0, 2 << 20));
+    let before = ArchiveName { first: Sequence(0), file: cluster.put(&path, &[]).parse().unwrap(), ..*proof };
+    cluster.put(&path, &[&format!("{long}/{before}")]);
     cluster.devnet("kill", "validator-3", &[]);
     let program = env!("CARGO_BIN_EXE_byzantine_node");
     let liar_name = asked_first(&cluster, &newest_snapshot.file.to_string());
     let liar = ByzantineNode::instead_of(&cluster, &liar_name, program, &["wrong-bytes"]);
     cluster.devnet("start", "validator-3", &["--wipe"]);
-    kill_at_each_step(&cluster, "validator-3", at);
     wait_for(&cluster, "validator-3", |v| v["height"].as_u64() >= Some(at));
-    assert!(said(&cluster, "validator-3", "another validator had it") > 0);
-    let built = ["the state came from the archive", "it is built anew from a snapshot"];
-    assert!(built.iter().any(|what| said(&cluster, "validator-3", what) > 0));
+    // A validator that had not seen the file in the store yet puts it again.
+    let is_back = files(&cluster, short.as_str(), Kind::History).contains(&history);
+    assert!(is_back || said(&cluster, "validator-3", "another validator had it") > 0);
+    assert!(said(&cluster, "validator-3", "the state came from the archive") > 0);
     assert!(said(&cluster, "validator-3", "wrong bytes; asking another node") > 0);
     drop(liar);
     cluster.devnet("start", &liar_name, &[]);
@@ -279,40 +276,6 @@ fn every_block_is_in_the_store_once_and_proves_itself() {
         let verify = ["chain", "verify", "--height", &height, "--from", &folder, "--tx", transaction];
         assert_eq!(cluster.json(&verify)["code"], 0);
         proven += 1;
-    }
-
-    // All validators are gone, and one of them comes back with nothing. It learns all there is from the
-    // store: its state is the last that a chain in its place can take over.
-    let archived = height(&cluster, "persisted_height");
-    (1..=4).for_each(|n| cluster.devnet("kill", &format!("validator-{n}"), &[]));
-    cluster.devnet("start", "validator-4", &["--wipe"]);
-    wait_for(&cluster, "validator-4", |v| v["final_height"].as_u64() >= Some(archived));
-}
-
-/// Kills a validator that comes back by the archive, each time that it has got one step further, and starts
-/// it again. It may have got to the last block on the way.
-fn kill_at_each_step(cluster: &Cluster, validator: &str, at: u64) {
-    let data = cluster.folder().join("nodes").join(validator).join("data");
-    let has = |folder: &str, fits: fn(&str) -> bool| {
-        let entries = std::fs::read_dir(data.join(folder)).into_iter().flatten().flatten();
-        entries.map(|entry| entry.file_name()).any(|name| fits(name.to_str().unwrap()))
-    };
-    let steps: [(&str, &dyn Fn() -> bool); 5] = [
-        ("a file of a snapshot is here", &|| has("snapshots", |name| !name.contains('.'))),
-        ("all its files are here", &|| has("snapshots", |name| name.ends_with(".index"))),
-        ("its state is built", &|| said(cluster, validator, "the state came from") > 0),
-        ("a segment is here", &|| has("archive", |name| name.ends_with(".fetched"))),
-        ("its blocks are executed", &|| said(cluster, validator, "blocks came from the archive") > 0),
-    ];
-    let is_back = || {
-        let all = status(cluster)["validators"].clone();
-        all.as_array()
-            .is_some_and(|all| all.iter().any(|v| v["name"] == validator && v["height"].as_u64() >= Some(at)))
-    };
-    for (step, is_reached) in steps {
-        wait_until(step, LONG, || is_reached() || is_back());
-        cluster.devnet("kill", validator, &[]);
-        cluster.devnet("start", validator, &[]);
     }
 }
 

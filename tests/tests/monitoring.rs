@@ -1,8 +1,12 @@
 //! Prometheus sees of a cluster the numbers that the commands show, each once, and alerts that fire and
 //! clear.
 
+#[path = "monitoring/traces.rs"]
+mod traces;
+
 use std::collections::BTreeSet;
 use std::io::Write;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Duration;
@@ -10,10 +14,8 @@ use std::time::Duration;
 use rustix::process::Signal;
 use serde_json::Value;
 use wmall_tests::byzantine::ByzantineNode;
-use wmall_tests::collector::{Collector, Span};
 use wmall_tests::faketime::{Clocks, RIGHT, is_there};
 use wmall_tests::prometheus::{Prometheus, rules};
-use wmall_tests::reader::Reader;
 use wmall_tests::{Cluster, http_get, status, wait_until};
 
 const LONG: Duration = Duration::from_secs(90);
@@ -81,7 +83,11 @@ fn faults_are_told_until_they_are_over(cluster: &Cluster, prometheus: &Prometheu
     let codes =
         |findings: Value| findings.as_array().unwrap().iter().map(|f| f["code"].clone()).collect::<Vec<_>>();
     assert!(codes(cluster.json_any(&["health"])).contains(&"CHAIN_AT_RISK".into()));
+    cluster.fails(&["node", "ok-to-stop", "validator-1"]).expect(5, "unsafe");
     cluster.devnet("start", "validator-4", &[]);
+    wait_until("a validator may stop again", LONG, || {
+        !cluster.json_any(&["node", "ok-to-stop", "validator-1"]).is_null()
+    });
     prometheus.wait_told("BACKUP_UNVERIFIED", true);
     std::fs::remove_file(&path).unwrap();
     if let Some(clocks) = clocks {
@@ -204,10 +210,13 @@ fn systemd_takes_the_units_and_hears_of_a_node() {
     let socket = std::os::unix::net::UnixDatagram::bind(&path).unwrap();
     socket.set_read_timeout(Some(LONG)).unwrap();
     let config = cluster.folder().join("nodes/data-1/data-node.toml");
+    let log = folder.path().join("journal");
+    let (journal, stream) = (std::fs::File::create(&log).unwrap(), std::fs::metadata(&log).unwrap());
     let mut node = Command::new(&program)
         .args(["--config", &config.display().to_string(), "data-node", "run"])
         .env("NOTIFY_SOCKET", &path)
-        .stderr(Stdio::null())
+        .env("JOURNAL_STREAM", format!("{}:{}", stream.dev(), stream.ino()))
+        .stderr(journal)
         .spawn()
         .unwrap();
     let hear = |word: &str| {
@@ -223,6 +232,8 @@ fn systemd_takes_the_units_and_hears_of_a_node() {
     rustix::process::kill_process(asked, rustix::process::Signal::TERM).unwrap();
     hear("STOPPING=1");
     assert!(node.wait().unwrap().success());
+    let log = std::fs::read_to_string(log).unwrap();
+    assert!(log.lines().any(|line| line.starts_with("<6>")), "journald has no priorities: {log}");
 }
 
 #[test]
@@ -304,6 +315,12 @@ fn prometheus_sees_the_cluster_once_and_alerts_when_a_node_dies() {
     let is_alone = || prometheus.firing().contains("WmallNoLeader");
     wait_until("the loss of a majority is known", LONG, is_alone);
     assert!(http_get(&cluster.ops(&leader), "/readyz").unwrap().contains("no majority"));
+    wait_until("people hear of the cause alone", LONG, || {
+        let told = prometheus.told();
+        prometheus.firing().contains("WmallProcessDown")
+            && told.contains("WmallNoLeader")
+            && !told.contains("WmallProcessDown")
+    });
     others.iter().for_each(|other| cluster.devnet("start", other, &[]));
     wait_until("a majority is back", LONG, || !is_alone());
 
@@ -324,130 +341,8 @@ fn prometheus_sees_the_cluster_once_and_alerts_when_a_node_dies() {
     slow_disks_and_flapping_nodes_are_told(&cluster, &prometheus);
 }
 
-/// Whether there is a trace of a put that leads over the metadata leader and down to the disks of all copies,
-/// with no step missing between.
-fn has_whole_put(all: &[Span]) -> bool {
-    let Some(first) = all.iter().find(|span| span.name == "put" && span.parent.is_empty()) else {
-        return false;
-    };
-    let spans = || all.iter().filter(|span| span.trace == first.trace);
-    let ids: BTreeSet<&str> = spans().map(|span| &span.id[..]).collect();
-    let synced = spans().filter(|span| span.name == "write and sync");
-    let disks: BTreeSet<&str> = synced.map(|span| &span.process[..]).collect();
-    let is_tree = spans().all(|span| span == first || ids.contains(&span.parent[..]));
-    is_tree && disks.len() == 3 && spans().any(|span| span.name == "agree on it and sync")
-}
-
 /// The files below a folder.
 fn files_below(folder: &Path) -> Vec<PathBuf> {
     let entries = std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
     entries.flat_map(|path| if path.is_dir() { files_below(&path) } else { vec![path] }).collect()
-}
-
-/// All that is secret in the files of a cluster: lines of keys, and the keys by which disks sign.
-fn secrets(folder: &Path) -> Vec<String> {
-    let mut all = Vec::new();
-    for path in files_below(folder) {
-        let name = path.file_name().unwrap().to_string_lossy();
-        let is_key = name.ends_with("key.pem") || name.ends_with(".key");
-        if !is_key && name != "disk.json" {
-            continue;
-        }
-        let text = std::fs::read_to_string(&path).unwrap();
-        let found = match serde_json::from_str::<Value>(&text) {
-            Ok(format) => vec![format["signing_key"].as_str().unwrap().to_string()],
-            Err(_) => text.lines().filter(|line| !line.starts_with("---")).map(String::from).collect(),
-        };
-        all.extend(found.into_iter().filter(|secret| secret.len() >= 32));
-    }
-    all
-}
-
-/// Everything that a cluster tells to those who look, by where it stands.
-fn told(cluster: &Cluster, collector: &Collector) -> Vec<(String, String)> {
-    let bundle = cluster.path("bundle.tar");
-    cluster.run(&["support", "bundle", &bundle]);
-    let read = |path: &Path| String::from_utf8_lossy(&std::fs::read(path).unwrap()).into_owned();
-    let link = cluster.json(&["dashboard"])[0].as_str().unwrap().to_string();
-    let mut all = vec![
-        ("the dashboard".to_string(), Reader::sign_in(&link).page("/nodes/data-1")),
-        ("the bundle".to_string(), read(Path::new(&bundle))),
-        ("traces".into(), format!("{:?}", collector.spans())),
-        ("the audit log".into(), cluster.run(&["audit"])),
-        ("the status".into(), cluster.run(&["-o", "json", "status"])),
-        ("tokens".into(), cluster.run(&["-o", "json", "node", "token", "ls"])),
-    ];
-    for node in cluster.nodes() {
-        all.push((format!("metrics of {node}"), http_get(&cluster.ops(&node), "/metrics").unwrap()));
-        let config = cluster.node_config(&node).display().to_string();
-        let shown = Command::new(wmall_tests::binary())
-            .args(["--config", &config, wmall_tests::role_of(&node), "show-config"])
-            .output()
-            .unwrap();
-        all.push((format!("settings of {node}"), String::from_utf8_lossy(&shown.stdout).into_owned()));
-    }
-    for path in files_below(&cluster.folder().join("logs")) {
-        all.push((path.display().to_string(), read(&path)));
-    }
-    let processes = std::fs::read_dir("/proc").unwrap().filter_map(|entry| {
-        let line = std::fs::read(entry.unwrap().path().join("cmdline")).ok()?;
-        Some(String::from_utf8_lossy(&line).into_owned())
-    });
-    all.push(("the list of processes".into(), processes.collect::<Vec<_>>().join("\n")));
-    all
-}
-
-#[test]
-fn a_trace_follows_a_put_down_to_the_disks_and_no_secret_is_told() {
-    let collector = Collector::start();
-    let variables = [
-        ("OTEL_EXPORTER_OTLP_ENDPOINT", collector.address()),
-        ("OTEL_EXPORTER_OTLP_HEADERS", "authorization=planted-in-the-environment"),
-        ("OTEL_BSP_SCHEDULE_DELAY", "200"),
-    ];
-    let cluster = Cluster::up_in(&variables, &["--metadata", "1", "--data", "3", "--validators", "4"]);
-    let (config, file) = (cluster.config(), cluster.write("traced", &wmall_tests::bytes(1, 100_000)));
-    let put = |endpoint: &str| {
-        let mut command = Command::new(wmall_tests::binary());
-        command.args(["--config", &config, "put", "--ack", "all", &file]);
-        command.env("OTEL_EXPORTER_OTLP_ENDPOINT", endpoint).output().unwrap()
-    };
-    assert!(put(collector.address()).status.success());
-    wait_until("the trace is whole", LONG, || has_whole_put(&collector.spans()));
-    let mut secrets = secrets(&cluster.folder());
-    assert!(secrets.len() > 15, "keys of nodes, of disks, of validators and of users: {}", secrets.len());
-    let token = cluster.run(&["node", "token", "create", "--role", "client", "--name", "alice"]);
-    secrets.extend([token.trim().to_string(), "planted-in-the-environment".into()]);
-    for (place, text) in told(&cluster, &collector) {
-        let logs = if place == "the bundle" { text.matches("/log.txt").count() } else { 8 };
-        assert_eq!(logs, 8, "a bundle has the log of each process");
-        assert!(!text.is_empty(), "{place} is empty");
-        for secret in &secrets {
-            assert!(!text.contains(secret.as_str()), "{place} has the secret {secret}");
-        }
-    }
-    // A node sends its spans elsewhere while it runs, also those of what it does by itself.
-    let second = Collector::start();
-    cluster.run(&["node", "set", "metadata-1", &format!("traces.collector={}", second.address())]);
-    let is_there = |name: &str| second.spans().iter().any(|s| s.process == "metadata-1" && s.name == name);
-    wait_until("a challenge is traced", LONG, || is_there("challenge"));
-    cluster.fails(&["node", "set", "metadata-1", "traces.share=2"]).expect(1, "bad_request");
-    // The request that an error names is in the log of the node that refused it, whose lines are as
-    // documented.
-    cluster.reconfigure("metadata-1", |config| {
-        let log = wmall_tests::section(config, "log");
-        log.insert("format".into(), "json".into());
-        log.insert("filter".into(), "info,wmall_transport=debug".into());
-    });
-    let refused = cluster.fails(&["-o", "json", "get", "nowhere/nothing"]);
-    let request = serde_json::from_str::<Value>(&refused.stderr).unwrap()["error"]["request"].clone();
-    let lines = || -> Vec<Value> {
-        let text = std::fs::read_to_string(cluster.folder().join("logs/metadata-1.log")).unwrap();
-        text.lines().filter_map(|line| serde_json::from_str(line).ok()).collect()
-    };
-    let names = |line: &Value| !request.is_null() && line["request"] == request;
-    wait_until("the log has the request", LONG, || lines().iter().any(names));
-    lines().iter().for_each(|line| wmall_tests::schemas::check(&["log"], line));
-    // A collector that is away is in the way of no command.
-    assert!(put(&format!("http://{}", wmall_runtime::ports::free().unwrap())).status.success());
 }

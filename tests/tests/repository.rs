@@ -59,6 +59,7 @@ const EDGES: &[(&str, &[&str])] = &[
             "wmall-kv",
             "wmall-journal",
             "wmall-runtime",
+            "wmall-traces",
             "wmall-transport",
             "wmall-rbft",
             "wmall-ledger",

@@ -132,25 +132,27 @@ fn under_load(replace: impl FnOnce(&Cluster, &dyn Fn())) -> Cluster {
 }
 
 /// The real program of an earlier release takes each node's place, on the node's own folder, until it runs
-/// all of them. Then the cluster is upgraded as operators do it.
+/// all of them. Then the cluster is upgraded as operators do it, put back, upgraded again and finalized.
 #[test]
 #[ignore = "`make soak` runs it"]
 fn a_cluster_of_the_last_release_is_upgraded_under_load() {
     let program = std::env::var("WMALL_OLD_BIN").expect("WMALL_OLD_BIN names the earlier program");
     under_load(|cluster, goes_on| {
         let nodes = cluster.nodes();
-        let mut older = Vec::new();
-        for node in &nodes {
-            cluster.devnet("stop", node, &[]);
-            older.push(OlderNode::of(&program, cluster, node));
-            goes_on();
-            cluster.wait_status("all pieces are back", LONG, is_at_rest);
-        }
-        for (node, older) in nodes.iter().zip(older) {
-            older.stop();
-            cluster.devnet("start", node, &[]);
-            goes_on();
-            cluster.wait_status("all pieces are back", LONG, is_at_rest);
+        for _ in 0..2 {
+            let mut older = Vec::new();
+            for node in &nodes {
+                cluster.devnet("stop", node, &[]);
+                older.push(OlderNode::of(&program, cluster, node));
+                goes_on();
+                cluster.wait_status("all pieces are back", LONG, is_at_rest);
+            }
+            for (node, older) in nodes.iter().zip(older) {
+                older.stop();
+                cluster.devnet("start", node, &[]);
+                goes_on();
+                cluster.wait_status("all pieces are back", LONG, is_at_rest);
+            }
         }
         cluster.run(&["upgrade", "finalize"]);
     });

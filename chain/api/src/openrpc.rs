@@ -87,6 +87,8 @@ pub fn openrpc() -> Value {
     all.method::<ParametersView>("parameters", "The parameters that are in force.", vec![]);
     let report = "Settings, metrics and the end of the log, for operators.";
     all.method::<ReportView>("report", report, vec![]);
+    let setting = vec![all.parameter::<String>("key"), all.parameter::<String>("value")];
+    all.method::<()>("changeSetting", "Changes a setting of the running process, for operators.", setting);
     let part = vec![
         all.parameter::<Subject>("of"),
         all.parameter::<PlaceView>("from"),

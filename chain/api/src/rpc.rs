@@ -100,6 +100,10 @@ pub trait ChainApi {
     #[method(name = "report", with_extensions)]
     async fn report(&self) -> RpcResult<ReportView>;
 
+    /// Changes a setting until the process ends or reads its file again. For operators, as `report` is.
+    #[method(name = "changeSetting", with_extensions)]
+    async fn change_setting(&self, key: String, value: String) -> RpcResult<()>;
+
     /// This interface as an OpenRPC document.
     #[method(name = "discover", aliases = ["rpc.discover"])]
     async fn discover(&self) -> RpcResult<serde_json::Value>;

@@ -122,6 +122,9 @@ pub struct StatusView {
     /// Its release; none from one that did not say it yet.
     #[serde(default)]
     pub release: Option<ReleaseView>,
+    /// Milliseconds by which its clock was ahead of the primary's at the last proposals; negative if behind.
+    #[serde(default)]
+    pub clock_ahead_ms: i64,
 }
 
 /// The release of a validator.
@@ -136,6 +139,22 @@ pub struct ReleaseView {
 }
 
 impl StatusView {
+    /// Validators that have to vote for a block.
+    pub fn quorum(&self) -> u64 {
+        let quorum = u32::try_from(self.validators).ok().and_then(|size| wmall_rbft::Quorum::new(size).ok());
+        quorum.map_or(self.validators, |quorum| quorum.quorum().into())
+    }
+
+    /// Whether the validator has a seat and must not vote with it.
+    pub fn abstains(&self) -> bool {
+        self.seat.is_some() && matches!(&*self.state, "rejoining" | "diverged")
+    }
+
+    /// Whether an operator should look at its clock: it is off by half of what a proposal may be.
+    pub fn is_clock_off(&self) -> bool {
+        self.clock_ahead_ms.unsigned_abs() > 2_500
+    }
+
     /// Whether the validator does not have the chain's present state, so that others know better. One that
     /// is `locating` asks where the others are, as all do now and then.
     pub fn is_behind(&self) -> bool {

@@ -275,20 +275,20 @@ fn names_are_found_by_the_last_height_and_nothing_else_is_one() {
 }
 
 #[test]
-fn an_hour_of_a_transaction_a_second_is_two_segments_at_most() {
+fn an_hour_of_a_transaction_a_second_is_one_segment() {
     let rule = ArchiveRule::default();
-    // A block a second, a checkpoint every 128 blocks.
+    // A block a second, a checkpoint every ten blocks, up to the first one behind the hour.
     let (mut sealed, mut open) = (0, Open { bytes: 0, blocks: 0, since: Time(0) });
-    for second in 0..3600u64 {
+    for second in 0..3610u64 {
         if open.blocks == 0 {
             open.since = Time(second * 1000);
         }
         (open.bytes, open.blocks) = (open.bytes + 600, open.blocks + 1);
-        if second % 128 == 127 && open.is_full(&rule, Time(second * 1000)) {
+        if second % 10 == 9 && open.is_full(&rule, Time(second * 1000)) {
             (sealed, open.blocks, open.bytes) = (sealed + 1, 0, 0);
         }
     }
-    assert!(sealed <= 2, "{sealed}");
+    assert_eq!((sealed, open.blocks), (1, 0));
     let full = |bytes, blocks, age| Open { bytes, blocks, since: Time(0) }.is_full(&rule, Time(age));
     assert!(full(64 << 20, 1, 0) && full(1, 10_000, 0) && full(1, 1, 3_600_000));
     assert!(!full((64 << 20) - 1, 9_999, 3_599_999));

@@ -212,7 +212,9 @@ pub fn would_skip(
     let payer = unsigned.fee_payer.unwrap_or(unsigned.sender);
     let signed = [unsigned.sender, payer].iter().all(|id| account(&state, transaction, id).is_some());
     let rule = Parameters::of(&state).fees;
-    let fee = rule.fee(length(transaction), 0);
+    // The first nonce of an account adds its leaf, whatever the body does.
+    let is_new = unsigned.nonce == 0 && state.read::<Account>(&keys::account(&unsigned.sender)).is_none();
+    let fee = rule.fee(length(transaction), is_new.into());
     let is_free = || runtime.is_duty(unsigned) && free_act(&state, &unsigned.sender, now).is_some();
     let has = || state.read::<Holding>(&keys::holding(&payer, rule.asset)).map_or(0, |held| held.balance);
     let found = if !signed {

@@ -437,3 +437,14 @@ proptest! {
         }
     }
 }
+
+/// A transaction that is taken and then passed over fills a block and pays nothing.
+#[test]
+fn the_check_on_arrival_asks_the_fee_that_a_block_asks() {
+    let mut chain = Chain::new(FeeRule { base: 1, per_leaf: 10, ..FeeRule::FREE });
+    let unsigned = Unsigned { max_fee: 10, fee_payer: Some(account(1)), ..chain.act(11, 0, transfer(2, 5)) };
+    let transaction = signed(unsigned, &[1, 11]);
+    let expected = wmall_ledger::would_skip(&Modules, &chain.state, &transaction, Time(NOW)).unwrap();
+    assert_eq!(expected, Some(Skipped::CannotPay { fee: 11 }));
+    assert_eq!(chain.one(transaction).err(), expected);
+}

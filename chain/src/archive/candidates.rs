@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use wmall_archive::ArchiveName;
 use wmall_client::Client;
-use wmall_proto::{BucketName, FileId, ObjectName};
+use wmall_proto::{BucketName, ObjectName};
 
 use super::calls::within;
 use super::error::ArchiveError;
@@ -27,24 +27,25 @@ const LISTING: Duration = Duration::from_secs(60);
 /// Files that are remembered as junk, so that each is read once. Beyond these the first ones are forgotten.
 const MOST_JUNK: usize = 100_000;
 
-/// Files that are not what their names say.
+/// Names whose files are not what they say. The file alone is never judged: a hostile validator can give a
+/// true one a false name as well.
 #[derive(Default)]
-pub(super) struct Junk(BTreeSet<FileId>);
+pub(super) struct Junk(BTreeSet<ArchiveName>);
 
 impl Junk {
-    pub(super) fn has(&self, file: &FileId) -> bool {
-        self.0.contains(file)
+    pub(super) fn has(&self, name: &ArchiveName) -> bool {
+        self.0.contains(name)
     }
 
     pub(super) fn len(&self) -> usize {
         self.0.len()
     }
 
-    pub(super) fn add(&mut self, file: FileId) {
+    pub(super) fn add(&mut self, name: ArchiveName) {
         if self.0.len() >= MOST_JUNK {
             self.0.pop_first();
         }
-        self.0.insert(file);
+        self.0.insert(name);
     }
 
     /// Passes over a file that will never be what its name says. Gives any other error back.
@@ -53,7 +54,7 @@ impl Junk {
             return Err(error);
         }
         tracing::warn!(%name, %error, "a segment of the archive is passed over");
-        self.add(name.file);
+        self.add(*name);
         Ok(())
     }
 }
@@ -65,12 +66,12 @@ pub(super) struct Placed {
     pub(super) object: ObjectName,
 }
 
-/// Names that lead to other files than they say, so that each is reported once.
+/// Names of junk, so that each is reported once.
 #[derive(Default)]
 pub(super) struct ReportedNames(Mutex<BTreeSet<ObjectName>>);
 
 impl ReportedNames {
-    fn report(&self, name: ObjectName) {
+    pub(super) fn report(&self, name: ObjectName) {
         let mut names = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if names.len() < MOST_JUNK && !names.contains(&name) {
             tracing::warn!(%name, "junk in the archive");

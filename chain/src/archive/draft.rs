@@ -7,7 +7,7 @@ use std::fs::{self, File};
 use std::io::{BufReader, BufWriter, Read, Write};
 use std::path::{Path, PathBuf};
 
-use wmall_archive::{Open, SegmentStart, SegmentWriter};
+use wmall_archive::{Open, SegmentStart, SegmentWriter, StoredBlock};
 use wmall_ledger::{ArchiveRule, decode, encode};
 use wmall_proto::FileId;
 use wmall_rbft::{ChainId, Sequence, Time};
@@ -18,6 +18,17 @@ use crate::block_log::BlockLog;
 use crate::file_id::file_id;
 
 const START: &str = "start";
+
+/// How far a draft has come.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Extent {
+    /// It has all final blocks, and room for more.
+    Open,
+    /// It is to be sealed with this block.
+    Full(Sequence),
+    /// It needs this block next, which is older than the block log.
+    Lacks(Sequence),
+}
 
 /// The draft.
 pub(super) struct Draft {
@@ -53,16 +64,14 @@ impl Draft {
                 );
             }
         }
-        if start.first < blocks.first() {
-            return Err(ArchiveError::Amid);
-        }
         Self::begin(folder, chain, start)
     }
 
-    /// Has the next draft begin there.
-    pub(super) fn begin_at(folder: &Path, start: &SegmentStart) -> Result<(), ArchiveError> {
-        fs::create_dir_all(folder)?;
-        Ok(write_durably(folder, START, &encode(start), 0o644)?)
+    /// Begins anew at a later cut: the archive has all blocks before it for good.
+    pub(super) fn begin_at(&mut self, start: SegmentStart) -> Result<(), ArchiveError> {
+        write_durably(&self.folder, START, &encode(&start), 0o644)?;
+        *self = Self::begin(&self.folder, &self.chain, start)?;
+        Ok(())
     }
 
     fn begin(folder: &Path, chain: &ChainId, start: SegmentStart) -> Result<Self, ArchiveError> {
@@ -88,30 +97,63 @@ impl Draft {
         self.times.get(at as usize).copied()
     }
 
+    fn last(&self) -> Sequence {
+        Sequence(self.writer.end().first.0.saturating_sub(1))
+    }
+
+    /// Whether it ends with a checkpoint at which it is to be sealed.
+    fn is_full(&self, (rule, interval): (&ArchiveRule, u64)) -> bool {
+        let Some(&since) = self.times.first() else { return false };
+        let open = Open { bytes: self.writer.length(), blocks: self.writer.count(), since };
+        self.last().0.is_multiple_of(interval) && open.is_full(rule, self.writer.end().time)
+    }
+
+    fn add(&mut self, block: StoredBlock) -> Result<(), ArchiveError> {
+        self.times.push(block.header.time);
+        Ok(self.file.write_all(&self.writer.add(block)?)?)
+    }
+
     /// Adds final blocks up to this one, which is at a checkpoint. Stops at the first checkpoint at which the
-    /// draft is to be sealed, and returns its block.
+    /// draft is to be sealed.
     pub(super) fn extend(
         &mut self,
         blocks: &BlockLog,
         last: Sequence,
-        (rule, interval): (&ArchiveRule, u64),
-    ) -> Result<Option<Sequence>, ArchiveError> {
-        loop {
-            let end = Sequence(self.writer.end().first.0.saturating_sub(1));
-            if let (Some(&since), true) = (self.times.first(), end.0.is_multiple_of(interval)) {
-                let open = Open { bytes: self.writer.length(), blocks: self.writer.count(), since };
-                if open.is_full(rule, self.writer.end().time) {
-                    return Ok(Some(end));
-                }
+        rule: (&ArchiveRule, u64),
+    ) -> Result<Extent, ArchiveError> {
+        while !self.is_full(rule) {
+            let next = self.last().next();
+            if next < blocks.first() {
+                return Ok(Extent::Lacks(next));
             }
-            if end >= last {
-                return Ok(None);
+            if next > last {
+                return Ok(Extent::Open);
             }
-            let missing = || ArchiveError::Block(end.next());
-            let block = blocks.read(end.next())?.ok_or_else(missing)?;
-            self.times.push(block.header.time);
-            self.file.write_all(&self.writer.add(block)?)?;
+            self.add(blocks.read(next)?.ok_or(ArchiveError::Block(next))?)?;
         }
+        Ok(Extent::Full(self.last()))
+    }
+
+    /// Adds blocks that are older than the block log, as far as they have the hashes that the log remembers.
+    /// Returns false if the next block is not among them.
+    pub(super) fn fill(
+        &mut self,
+        offered: impl Iterator<Item = StoredBlock>,
+        blocks: &BlockLog,
+        rule: (&ArchiveRule, u64),
+    ) -> Result<bool, ArchiveError> {
+        let before = self.last();
+        for block in offered.skip_while(|block| block.header.sequence <= before) {
+            let next = self.last().next();
+            if self.is_full(rule)
+                || next >= blocks.first()
+                || !blocks.is_hash_of(next, &block.header.hash())?
+            {
+                break;
+            }
+            self.add(block)?;
+        }
+        Ok(self.last() > before)
     }
 
     /// Writes the segment of all blocks up to this one to a file of its own. Returns that, and its name in
@@ -132,9 +174,6 @@ impl Draft {
 
     /// Begins anew behind its last block: the archive has all of it for good.
     pub(super) fn seal(&mut self) -> Result<(), ArchiveError> {
-        let start = self.writer.end().clone();
-        Self::begin_at(&self.folder, &start)?;
-        *self = Self::begin(&self.folder, &self.chain, start)?;
-        Ok(())
+        self.begin_at(self.writer.end().clone())
     }
 }

@@ -38,10 +38,6 @@ pub(crate) enum ArchiveError {
     /// A snapshot proves nothing.
     #[error(transparent)]
     Snapshot(#[from] wmall_archive::BadSnapshot),
-    /// This validator took its state amid a segment: it does not have all blocks of that one, and the others
-    /// do not agree yet on where the next one begins.
-    #[error("the present segment began before the blocks that are here")]
-    Amid,
     /// A file of the archive is not what it should be.
     #[error("{0}")]
     NotProven(String),

@@ -1,26 +1,31 @@
 //! Joining the others amid a segment: a validator that took its state there lacks the segment's first blocks.
 //!
-//! Until the next segment begins, the validator takes over the archived height that the others agree on. It
-//! asks them where that segment begins, and accepts F + 1 equal answers: one of them is correct. Where too
-//! few know, since most took their states from snapshots, all go by the newest segment of the archive.
+//! The validator asks the others where the segment begins, and accepts F + 1 equal answers: one of them is
+//! correct. Without these it cuts the chain once more, from the last cut that it knows. Either way the
+//! missing blocks come from the archive, each held against its hash. Meanwhile the validator goes by the
+//! archived height that the others agree on. Deliberately absent: trust in the place where a file of the
+//! archive is cut, since a hostile validator may have written it.
 
-use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::BufReader;
+use std::time::Duration;
 
-use wmall_archive::{ArchiveName, Kind, SegmentReader, SegmentStart};
-use wmall_ledger::encode;
+use tokio::task::JoinSet;
+use tokio::time::timeout;
+use wmall_archive::{ArchiveName, SegmentReader, SegmentStart};
 use wmall_rbft::{Sequence, ValidatorSet};
 
-use super::draft::Draft;
 use super::error::ArchiveError;
-use super::segments::most_bytes;
+use super::segments::{most_bytes, next_file};
 use super::{Archiver, Own};
 use crate::peers::{Answer, Question};
 
+/// How long the others may take to answer. They are asked again before each file.
+const ASKING: Duration = Duration::from_secs(1);
+
 impl Archiver {
-    /// Looks once where the next segment begins. Returns true once that is known.
-    pub(super) async fn join(&mut self) -> Result<bool, ArchiveError> {
+    /// Takes one step for a draft that lacks this block. Returns true if there is more to do at once.
+    pub(super) async fn join(&mut self, lacking: Sequence) -> Result<bool, ArchiveError> {
         let persisted = {
             let consensus = self.shared.consensus.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
             Sequence(consensus.persisted)
@@ -30,79 +35,62 @@ impl Archiver {
             // The engine is gone only when the process stops.
             let _ = self.own.send(Own::Archived(persisted));
         }
-        let Some(start) = self.next_segment().await? else { return Ok(false) };
-        // All of its blocks have to be here, or to come.
-        let before = Sequence(start.first.0.saturating_sub(1));
-        let is_here = start.first >= self.shared.blocks.first();
-        if !is_here || !self.shared.blocks.is_hash_of(before, &start.parent).unwrap_or(false) {
-            return Ok(false);
+        (self.due, self.due_since) = (None, None);
+        if let Some(start) = self.agreed_start().await.filter(|start| start.first > lacking) {
+            // The chain may not have come so far here.
+            let before = Sequence(start.first.0 - 1);
+            let is_known = self.shared.blocks.is_hash_of(before, &start.parent).unwrap_or(false);
+            if is_known {
+                self.with_draft(|draft, _| draft.begin_at(start)).await?;
+            }
+            return Ok(is_known);
         }
-        Draft::begin_at(&self.shared.folder.join("archive"), &start)?;
-        tracing::info!(first = %start.first, "this validator archives again");
+        let stable = Sequence(self.shared.heights.borrow().stable);
+        let found = next_file(&self.shelf, &self.junk, &self.rule, (lacking, stable)).await?;
+        // A snapshot of another validator may be ahead of the archive.
+        let Some(name) = found else { return Ok(false) };
+        if let Err(error) = self.fill_from(&name).await {
+            self.junk.pass_over(&name, error)?;
+        }
         Ok(true)
     }
 
-    async fn next_segment(&mut self) -> Result<Option<SegmentStart>, ArchiveError> {
-        let (mut starts, mut unknowing) = (BTreeMap::<Vec<u8>, (usize, SegmentStart)>::new(), 0);
+    /// The beginning of the present segment, if F + 1 validators name the same.
+    async fn agreed_start(&self) -> Option<SegmentStart> {
+        let faulty = self.shared.sets().iter().last().map(ValidatorSet::faulty)?;
+        let (mut asking, mut starts) = (JoinSet::new(), Vec::new());
         for peer in self.peers.connected() {
-            match self.peers.ask(&peer, &Question::Segment).await {
-                Ok(Answer::Segment(start)) => {
-                    starts.entry(encode(&*start)).or_insert((0, *start)).0 += 1;
+            let peers = self.peers.clone();
+            asking.spawn(timeout(ASKING, async move { peers.ask(&peer, &Question::Segment).await }));
+        }
+        while let Some(answer) = asking.join_next().await {
+            if let Ok(Ok(Ok(Answer::Segment(start)))) = answer {
+                if starts.iter().filter(|other| **other == start).count() >= faulty {
+                    return Some(*start);
                 }
-                Ok(Answer::Nothing) => unknowing += 1,
-                _ => {}
+                starts.push(start);
             }
         }
-        let (faulty, quorum) = {
-            let sets = self.shared.sets();
-            sets.iter()
-                .last()
-                .map_or((usize::MAX, usize::MAX), |set: &ValidatorSet| (set.faulty(), set.quorum()))
-        };
-        if let Some((_, start)) = starts.into_values().find(|(count, _)| *count > faulty) {
-            return Ok(Some(start));
-        }
-        // With this one they are a quorum, so no F + 1 correct ones are left that know.
-        if unknowing + 1 < quorum { Ok(None) } else { self.behind_the_newest().await }
+        None
     }
 
-    /// The place behind the newest segment in the archive that is of this chain, as far as the chain is here.
-    /// Any older one would do as well: all later cuts follow from it.
-    async fn behind_the_newest(&mut self) -> Result<Option<SegmentStart>, ArchiveError> {
-        let (first, head) = (self.shared.blocks.first(), self.shared.state().head().sequence);
-        let from = Sequence(first.0.saturating_sub(1).max(1));
-        let fits = |name: &ArchiveName| !self.junk.has(&name.file);
-        let mut found = self.shelf.between(Kind::Segment, from, head)?.newest(fits).await?;
-        while let Some(name) = found.pop().map(|placed| placed.name) {
-            if let Some((_, end)) = self.joined.as_ref().filter(|(known, _)| *known == name) {
-                return Ok(Some(end.clone()));
-            }
-            let why = match self.read_through(&name).await {
-                Ok(end) if self.shared.blocks.is_hash_of(name.last, &end.parent)? => {
-                    self.joined = Some((name, end.clone()));
-                    return Ok(Some(end));
-                }
-                Ok(_) => ArchiveError::NotProven("it is of another chain".into()),
-                Err(error) => error,
-            };
-            self.junk.pass_over(&name, why)?;
-        }
-        Ok(None)
-    }
-
-    /// Reads a segment. Returns the place behind its last block.
-    async fn read_through(&self, name: &ArchiveName) -> Result<SegmentStart, ArchiveError> {
-        let (folder, chain) = (self.shared.folder.join("archive"), self.shared.chain);
+    /// Adds the blocks of a segment or a tail that the draft lacks.
+    async fn fill_from(&mut self, name: &ArchiveName) -> Result<(), ArchiveError> {
+        let folder = self.shared.folder.join("archive");
         let (path, room) = (folder.join("joined"), wmall_runtime::volume::free_bytes(&folder)? / 2);
-        let most = most_bytes(&self.rule, self.shared.config.checkpoint_interval);
-        self.shelf.fetch(name, &path, (most, room)).await?;
-        let read = tokio::task::spawn_blocking(move || {
+        let (rule, interval) = (self.rule, self.shared.config.checkpoint_interval);
+        self.shelf.fetch(name, &path, (most_bytes(&rule, interval), room)).await?;
+        let filling = self.with_draft(move |draft, shared| {
             let file = File::open(&path)?;
             std::fs::remove_file(&path)?;
-            let mut reader = SegmentReader::open(BufReader::new(file), &chain)?;
-            while reader.next_block()?.is_some() {}
-            Ok::<_, ArchiveError>(reader.end().clone())
+            // A file counts as far as it can be read. An error here would cost the draft.
+            let mut reader = SegmentReader::open(BufReader::new(file), &shared.chain).ok();
+            let offered = std::iter::from_fn(|| reader.as_mut()?.next_block().ok()?);
+            draft.fill(offered, &shared.blocks, (&rule, interval))
         });
-        read.await.map_err(|_| ArchiveError::Ended)?
+        let has_grown = filling.await?;
+        has_grown
+            .then_some(())
+            .ok_or_else(|| ArchiveError::NotProven("its blocks are not the chain's".into()))
     }
 }

@@ -56,7 +56,7 @@ impl Library {
         // A validator that began with a snapshot lacks blocks whose segment is not sealed yet.
         for kind in [Kind::Segment, Kind::Tail] {
             let mut candidates = shelf.between(kind, height, stable)?;
-            let fits = |name: &ArchiveName| name.first <= height && !self.junk().has(&name.file);
+            let fits = |name: &ArchiveName| name.first <= height && !self.junk().has(name);
             while let Some(placed) = candidates.find(fits).await? {
                 let read = shelf.block(&placed.name, height, &self.chain).await;
                 let why = match read {

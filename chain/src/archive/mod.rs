@@ -26,7 +26,8 @@ use std::sync::{Arc, PoisonError};
 use std::time::{Duration, Instant};
 
 use tokio::sync::mpsc::UnboundedSender;
-use wmall_archive::{ArchiveName, Kind, SegmentProof, SegmentStart, turn_delay_ms};
+use tracing::Instrument;
+use wmall_archive::{ArchiveName, Kind, SegmentProof, turn_delay_ms};
 use wmall_client::ClientConfig;
 use wmall_ledger::{ArchiveRule, CertifiedCheckpoint, encode};
 use wmall_rbft::{Epoch, Sequence, Time};
@@ -36,7 +37,7 @@ pub(crate) use self::recovery::{Distance, Recovery};
 pub(crate) use self::snapshots::archive_snapshots;
 
 use self::candidates::{FIRST_ANSWER, Junk, Placed};
-use self::draft::Draft;
+use self::draft::{Draft, Extent};
 use self::error::ArchiveError;
 use self::shelf::Shelf;
 use crate::event::Own;
@@ -81,8 +82,6 @@ pub(crate) struct Archiver {
     outdated: Option<(Sequence, Instant)>,
     /// Tails and segments that are not what their names say.
     junk: Junk,
-    /// The newest segment of this chain that was read through, and what comes behind it.
-    joined: Option<(ArchiveName, SegmentStart)>,
     /// Where the newest two sealed segments begin.
     sealed: VecDeque<Sequence>,
     peers: Arc<Peers>,
@@ -127,7 +126,6 @@ pub(crate) async fn archive(shared: Arc<Shared>, own: UnboundedSender<Own>, sett
         // The writer of the newest tail may have stopped before it removed the others.
         outdated: Some((archived, Instant::now())),
         junk: Junk::default(),
-        joined: None,
         sealed: VecDeque::new(),
         peers,
         epoch,
@@ -140,7 +138,7 @@ impl Archiver {
     async fn run(&mut self) {
         let mut heights = self.shared.heights.subscribe();
         loop {
-            let outcome = self.round().await;
+            let outcome = self.round().instrument(wmall_traces::task("archive", None, None)).await;
             self.shared.record_archive(outcome.as_ref().err().map(ToString::to_string));
             let pause = match outcome {
                 Ok(true) => Duration::ZERO,
@@ -151,7 +149,7 @@ impl Archiver {
             // An idle chain has nothing to archive.
             let is_tidy = self.outdated.is_none_or(|(before, _)| turn(&self.shared, before).is_none());
             let is_done = self.archived.0 >= heights.borrow_and_update().stable && is_tidy;
-            if is_done && outcome.is_ok() && heights.changed().await.is_err() {
+            if is_done && matches!(outcome, Ok(false)) && heights.changed().await.is_err() {
                 return;
             }
         }
@@ -186,15 +184,17 @@ impl Archiver {
         }
         let stable = Sequence(self.shared.heights.borrow().stable);
         let (rule, interval) = (self.rule, self.shared.config.checkpoint_interval);
-        let full = self
+        let extent = self
             .with_draft(move |draft, shared| draft.extend(&shared.blocks, stable, (&rule, interval)))
-            .await;
-        if matches!(full, Err(ArchiveError::Amid)) {
-            return self.join().await;
+            .await?;
+        if let Extent::Lacks(block) = extent {
+            // An old cut of this validator must not outvote the present one of others.
+            self.shared.record_segment(None);
+            return self.join(block).await;
         }
         let start = self.draft.as_ref().map(|draft| draft.start().clone());
         self.shared.record_segment(start.clone());
-        if let Some(last) = full? {
+        if let Extent::Full(last) = extent {
             if !self.keep(Kind::Segment, last).await? {
                 return Ok(false);
             }
@@ -301,7 +301,7 @@ impl Archiver {
         let interval = self.shared.config.checkpoint_interval;
         let fits = |name: &ArchiveName| {
             let is_at_checkpoint = name.last.0.is_multiple_of(interval);
-            Some(name.first) == first && is_at_checkpoint && !self.junk.has(&name.file)
+            Some(name.first) == first && is_at_checkpoint && !self.junk.has(name)
         };
         let found = self.shelf.between(Kind::Tail, self.archived.next(), stable)?.newest(fits);
         // Names that lead nowhere may be without number. They are no reason to wait with an own tail.
@@ -314,7 +314,7 @@ impl Archiver {
             return Ok(self.accept(&theirs).await.is_ok());
         }
         tracing::warn!(name = %theirs.name, "a file in the archive is not what its name says");
-        self.junk.add(theirs.name.file);
+        self.junk.add(theirs.name);
         Ok(false)
     }
 

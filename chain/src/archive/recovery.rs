@@ -171,7 +171,7 @@ impl Recovery {
         for kind in [Kind::Segment, Kind::Tail] {
             let files = shelf.between(kind, next, Sequence(u64::MAX))?;
             let note = |Placed { name, .. }: Placed| {
-                if !junk.has(&name.file) {
+                if !junk.has(&name) {
                     heights.insert(name.last);
                 }
             };
@@ -200,7 +200,7 @@ impl Recovery {
         let least = shared.snapshots.first_of_use(shared.state().head().sequence);
         let until = Instant::now() + CHOOSING;
         loop {
-            let (known_junk, fits) = (known.junk.len(), |name: &ArchiveName| !known.junk.has(&name.file));
+            let (known_junk, fits) = (known.junk.len(), |name: &ArchiveName| !known.junk.has(name));
             let found = shelf.between(Kind::Snapshot, least, wanted)?.newest(fits).await?;
             if self.restore_one_of(&found, until, (shelf, known), (shared, executor)).await {
                 return Ok(true);
@@ -224,10 +224,6 @@ impl Recovery {
     ) -> bool {
         for placed in found.iter().rev() {
             let name = &placed.name;
-            // One junk file may have many names.
-            if known.junk.has(&name.file) {
-                continue;
-            }
             if Instant::now() > until {
                 break;
             }
@@ -241,7 +237,7 @@ impl Recovery {
                 Err(error) => {
                     tracing::warn!(%name, %error, "a snapshot of the archive is passed over");
                     if error.is_for_good() {
-                        known.junk.add(name.file);
+                        known.junk.add(*name);
                     }
                 }
             }
@@ -297,8 +293,9 @@ impl Recovery {
         let mut candidates = shelf.at(Kind::Checkpoint, height)?;
         while let Some(placed) = candidates.next().await? {
             match self.checkpoint_in(&placed.name, shelf).await {
-                Ok(found) => return Ok(found),
-                Err(error) if error.is_for_good() => {}
+                Ok(Some(found)) => return Ok(found),
+                Ok(None) => {}
+                Err(error) if error.is_for_good() => shelf.report(placed),
                 // The store may tell more at the next try.
                 Err(error) => failed = error,
             }
@@ -306,19 +303,20 @@ impl Recovery {
         Err(failed)
     }
 
+    /// The checkpoint of a proof. None if the proof goes by a later checkpoint than its own height.
     async fn checkpoint_in(
         &self,
         name: &ArchiveName,
         shelf: &Shelf,
-    ) -> Result<ProvenCheckpoint, ArchiveError> {
+    ) -> Result<Option<ProvenCheckpoint>, ArchiveError> {
         let (checkpoint, mut client) = (read_proof(name, shelf).await?.checkpoint, self.first.clone());
         if checkpoint.checkpoint.sequence != name.last {
-            return Err(ArchiveError::NotProven("it is of another checkpoint".into()));
+            return Ok(None);
         }
         let ends = self.follow(checkpoint.checkpoint.epoch, shelf, &mut client).await?;
         let checked = client.check(&checkpoint, &Zip215);
         checked.map_err(|why| ArchiveError::NotProven(why.to_string()))?;
-        Ok((checkpoint, ends, client))
+        Ok(Some((checkpoint, ends, client)))
     }
 
     /// Looks for signatures of a quorum by which a block is the chain's.
@@ -369,22 +367,13 @@ impl Recovery {
             let mut failed = ArchiveError::NotProven(why);
             let mut candidates = shelf.at(Kind::Epoch, at)?;
             while let Some(placed) = candidates.next().await? {
-                let bytes = match shelf.read(&placed.name, MAX_PROOF).await {
-                    Ok(bytes) => bytes,
-                    Err(error) if error.is_for_good() => continue,
-                    Err(error) => {
-                        failed = error;
-                        continue;
+                match follow_end(&placed.name, shelf, client).await {
+                    Ok(end) => {
+                        ends.push(end);
+                        break;
                     }
-                };
-                // One that proves nothing is junk, and so is one of amid the epoch.
-                let Ok(end) = decode::<CertifiedCheckpoint>(&bytes) else { continue };
-                if end.is_last_of_its_epoch()
-                    && client.follow(&end, &Zip215).is_ok()
-                    && client.newest() > before
-                {
-                    ends.push(end);
-                    break;
+                    Err(error) if error.is_for_good() => shelf.report(placed),
+                    Err(error) => failed = error,
                 }
             }
             if client.newest() == before {
@@ -393,6 +382,19 @@ impl Recovery {
         }
         Ok(ends)
     }
+}
+
+/// Has a client learn the next validators from the checkpoint that ends its newest epoch.
+async fn follow_end(
+    name: &ArchiveName,
+    shelf: &Shelf,
+    client: &mut LightClient,
+) -> Result<CertifiedCheckpoint, ArchiveError> {
+    let (bytes, before) = (shelf.read(name, MAX_PROOF).await?, client.newest());
+    let end = decode::<CertifiedCheckpoint>(&bytes).ok().filter(|end| {
+        end.is_last_of_its_epoch() && client.follow(end, &Zip215).is_ok() && client.newest() > before
+    });
+    end.ok_or_else(|| ArchiveError::NotProven(format!("it does not end epoch {before}")))
 }
 
 async fn read_proof(name: &ArchiveName, shelf: &Shelf) -> Result<SegmentProof, ArchiveError> {

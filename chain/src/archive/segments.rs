@@ -17,6 +17,7 @@ use super::error::ArchiveError;
 use super::recovery::{ArchiveMemory, Recovery};
 use super::shelf::Shelf;
 use crate::execution::{Task, replay};
+use crate::fault_point::FaultPoint;
 use crate::progress::Progress;
 use crate::shared::Shared;
 
@@ -54,7 +55,7 @@ impl Recovery {
             }
             let (name, fetched) = match ahead.take() {
                 Some(fetched) => (fetched.name, Ok(fetched)),
-                None => match self.find(shelf, junk, (height.next(), wanted)).await? {
+                None => match next_file(shelf, junk, &self.rule, (height.next(), wanted)).await? {
                     Some(name) => (name, self.fetch(&name, shelf, shared).await),
                     None => return Ok(()),
                 },
@@ -97,18 +98,6 @@ impl Recovery {
         }
     }
 
-    async fn find(
-        &self,
-        shelf: &Shelf,
-        junk: &Junk,
-        place: (Sequence, Sequence),
-    ) -> Result<Option<ArchiveName>, ArchiveError> {
-        // The file that has the last block wanted may go on behind it, for as long as a segment is.
-        let (next, wanted) = place;
-        let end = Sequence(wanted.0.saturating_add(self.rule.blocks.saturating_mul(2)));
-        next_file(shelf, junk, (next, end)).await
-    }
-
     /// Fetches what comes next, if all goes well. What does not is tried again in its turn, and judged then.
     async fn fetch_next(
         &self,
@@ -120,7 +109,7 @@ impl Recovery {
         if place.0 > place.1 {
             return None;
         }
-        let name = self.find(shelf, junk, place).await.ok()??;
+        let name = next_file(shelf, junk, &self.rule, place).await.ok()??;
         self.fetch(&name, shelf, shared).await.ok()
     }
 
@@ -179,6 +168,7 @@ impl Recovery {
         client: &mut LightClient,
         (shared, executor): (&Arc<Shared>, &Sender<Task>),
     ) -> Result<(), ArchiveError> {
+        FaultPoint::SegmentFetched.reach();
         self.prove((last.sequence, last.hash()), shelf, client).await?;
         // No further than the segment is: older proofs come next.
         self.follow(last.epoch, shelf, client).await?;
@@ -206,14 +196,16 @@ pub(super) fn most_bytes(rule: &ArchiveRule, checkpoint_interval: u64) -> u64 {
     rule.bytes.saturating_add(checkpoint_interval.saturating_mul(2 * MAX_BLOCK_BYTES as u64))
 }
 
-/// A file with the next block that ends no later than `end`: a sealed segment, or a tail behind the last of
-/// these.
-async fn next_file(
+/// A file with the next block of those up to `wanted`: a sealed segment, or a tail behind the last of these.
+pub(super) async fn next_file(
     shelf: &Shelf,
     junk: &Junk,
-    (next, end): (Sequence, Sequence),
+    rule: &ArchiveRule,
+    (next, wanted): (Sequence, Sequence),
 ) -> Result<Option<ArchiveName>, ArchiveError> {
-    let fits = |name: &ArchiveName| name.first <= next && !junk.has(&name.file);
+    // The file that has the last block wanted may go on behind it, for as long as a segment is.
+    let end = Sequence(wanted.0.saturating_add(rule.blocks.saturating_mul(2)));
+    let fits = |name: &ArchiveName| name.first <= next && !junk.has(name);
     for kind in [Kind::Segment, Kind::Tail] {
         if let Some(placed) = shelf.between(kind, next, end)?.find(fits).await? {
             return Ok(Some(placed.name));

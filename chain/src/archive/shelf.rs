@@ -117,6 +117,11 @@ impl Shelf {
         Ok(self.candidates(buckets, prefix, (None, None)))
     }
 
+    /// Reports a file that proves nothing.
+    pub(super) fn report(&self, placed: Placed) {
+        self.reported.report(placed.object);
+    }
+
     /// Looks for a file under its name.
     pub(super) async fn find(&self, name: &ArchiveName) -> Result<Option<Placed>, ArchiveError> {
         self.find_in(self.bucket_of(name.kind), name).await

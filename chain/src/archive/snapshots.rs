@@ -4,6 +4,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use tracing::Instrument;
 use wmall_archive::{ArchiveName, Kind, SegmentProof};
 use wmall_client::ClientConfig;
 use wmall_ledger::encode;
@@ -35,7 +36,8 @@ pub(crate) async fn archive_snapshots(shared: Arc<Shared>, store: ClientConfig) 
     loop {
         while let Some(newest) = snapshots.newest().filter(|newest| newest.index.sequence > done) {
             let sequence = newest.index.sequence;
-            match keep(&shared, &snapshots, &shelf, &newest).await {
+            let task = wmall_traces::task("snapshot", None, None);
+            match keep(&shared, &snapshots, &shelf, &newest).instrument(task).await {
                 Ok(()) => done = sequence,
                 Err(error) => {
                     tracing::warn!(%error, height = %sequence, "a snapshot is not archived; it is tried again");
@@ -60,49 +62,66 @@ async fn keep(
     let name = |kind, file| ArchiveName { kind, last: sequence, first: sequence, file };
     let parts = snapshot.index.parts.iter().map(|part| name(Kind::Part, part.file));
     let parts: Vec<ArchiveName> = parts.chain([name(Kind::History, snapshot.index.history)]).collect();
-    let (index, mut since, mut there) = (name(Kind::Snapshot, file_id(&bytes[..])?), Instant::now(), 0);
-    while shelf.find(&index).await?.is_none() {
+    let index = name(Kind::Snapshot, file_id(&bytes[..])?);
+    let all = [&parts[..], &[index]].concat();
+    let Some(there) = wait_for_turn(shared, shelf, (sequence, &all)).await? else { return Ok(()) };
+    for part in parts.iter().skip(there) {
+        if shelf.find(part).await?.is_none() {
+            shelf.put(part, &snapshots.path(&part.file)).await?;
+        }
+    }
+    // Proofs come from all validators: a writer that leaves them out does no harm.
+    put_proofs(shared, shelf, snapshot).await?;
+    if there < all.len() {
+        // The index comes last, so that its readers find all the rest.
+        shelf.put_bytes((Kind::Snapshot, sequence), bytes, false).await?;
+        tracing::info!(height = %sequence, "a snapshot of the state is archived");
+    }
+    // By the validator's own: names in the archive may be made up.
+    let Some(oldest) = snapshots.oldest() else { return Ok(()) };
+    // Newer ones may have been taken since, and none of them is there yet.
+    let removing = shelf.remove(&[Kind::Snapshot, Kind::Part, Kind::History], oldest.min(sequence));
+    // The next snapshot goes on with them.
+    tokio::time::timeout(REMOVING, removing).await.unwrap_or(Ok(()))
+}
+
+/// Waits until all files of a snapshot are in the store, or until this validator's turn has come. Returns how
+/// many of the first ones are there; none if this validator is to write nothing for it.
+async fn wait_for_turn(
+    shared: &Shared,
+    shelf: &Shelf,
+    (sequence, files): (Sequence, &[ArchiveName]),
+) -> Result<Option<usize>, ArchiveError> {
+    let (mut since, mut there) = (Instant::now(), 0);
+    // A newer one is of more use.
+    while shared.snapshots.newest().is_some_and(|newest| newest.index.sequence == sequence) {
         // As long as parts come, another validator is at work.
-        while let Some(next) = parts.get(there)
+        while let Some(next) = files.get(there)
             && shelf.find(next).await?.is_some()
         {
             (there, since) = (there + 1, Instant::now());
         }
-        if turn(shared, sequence).is_none_or(|delay| since.elapsed() < delay) {
-            tokio::time::sleep(POLL).await;
-            // A newer one is of more use.
-            if snapshots.newest().is_some_and(|newest| newest.index.sequence > sequence) {
-                return Ok(());
-            }
-            continue;
+        let delay = turn(shared, sequence);
+        if there == files.len() || delay.is_some_and(|delay| since.elapsed() >= delay) {
+            return Ok(delay.map(|_| there));
         }
-        for part in &parts[there..] {
-            if shelf.find(part).await?.is_none() {
-                shelf.put(part, &snapshots.path(&part.file)).await?;
-            }
-        }
-        // Those of the last hour are in no sealed segment's company yet.
-        for end in &snapshot.ends {
-            let (epoch, bytes) = (Sequence(end.checkpoint.epoch.0), encode(end));
-            let known =
-                ArchiveName { kind: Kind::Epoch, last: epoch, first: epoch, file: file_id(&bytes[..])? };
-            if shelf.find(&known).await?.is_none() {
-                shelf.put_bytes((Kind::Epoch, epoch), bytes, true).await?;
-            }
-        }
-        let path = shared.blocks.prove(sequence.0, sequence)?;
-        let proof = SegmentProof { checkpoint: snapshot.checkpoint.clone(), path };
-        shelf.put_bytes((Kind::Checkpoint, sequence), encode(&proof), true).await?;
-        // The index comes last: where it is, all is.
-        shelf.put_bytes((Kind::Snapshot, sequence), bytes.clone(), false).await?;
-        tracing::info!(height = %sequence, "a snapshot of the state is archived");
-        // By the validator's own: names in the archive may be made up.
-        if let Some(oldest) = snapshots.oldest() {
-            // Newer ones may have been taken since, and none of them is there yet.
-            let removing = shelf.remove(&[Kind::Snapshot, Kind::Part, Kind::History], oldest.min(sequence));
-            // The next snapshot goes on with them.
-            tokio::time::timeout(REMOVING, removing).await.unwrap_or(Ok(()))?;
+        tokio::time::sleep(POLL).await;
+    }
+    Ok(None)
+}
+
+/// Puts the signatures that lead from the genesis to a snapshot.
+async fn put_proofs(shared: &Shared, shelf: &Shelf, snapshot: &LocalSnapshot) -> Result<(), ArchiveError> {
+    // Those of the last hour are in no sealed segment's company yet.
+    for end in &snapshot.ends {
+        let (epoch, bytes) = (Sequence(end.checkpoint.epoch.0), encode(end));
+        let known = ArchiveName { kind: Kind::Epoch, last: epoch, first: epoch, file: file_id(&bytes[..])? };
+        if shelf.find(&known).await?.is_none() {
+            shelf.put_bytes((Kind::Epoch, epoch), bytes, true).await?;
         }
     }
-    Ok(())
+    let sequence = snapshot.index.sequence;
+    let path = shared.blocks.prove(sequence.0, sequence)?;
+    let proof = SegmentProof { checkpoint: snapshot.checkpoint.clone(), path };
+    shelf.put_bytes((Kind::Checkpoint, sequence), encode(&proof), true).await
 }

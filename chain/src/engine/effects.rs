@@ -3,9 +3,10 @@
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use tracing::Instrument;
 use wmall_chain_runtime::{Modules, duties};
 use wmall_ledger::{REMEMBERED, Reader, Unsigned, estimate};
-use wmall_rbft::{Batch, Certificate, Committed, Evidence, Message, Outbox, Output, Rbft, To};
+use wmall_rbft::{Batch, Certificate, Committed, Digest, Evidence, Message, Outbox, Output, Rbft, To};
 
 use super::batch_bounds::BatchBounds;
 use super::{BUSY_FOR, Engine, EngineParts};
@@ -14,7 +15,6 @@ use crate::error::RunError;
 use crate::event::Own;
 use crate::execution::{Task, replay};
 use crate::peers::Class;
-use crate::rpc::Source;
 use crate::start::adopt;
 use crate::sync::sync_to;
 
@@ -30,11 +30,7 @@ impl Engine {
         match output {
             Output::Persist(_) => {}
             Output::Send { to, message } => self.send(to, Class::Votes, &message),
-            Output::SendBatch { to, digest } => {
-                if let Some(batch) = self.parts.shared.batches.batch(&digest) {
-                    self.send(to, Class::Batches, &Message::Batch(batch));
-                }
-            }
+            Output::SendBatch { to, digest } => self.send_batch(to, &digest),
             Output::StoreBatch(batch) => self.store(batch),
             Output::Busy(digest) => {
                 self.gather_from = Instant::now() + BUSY_FOR;
@@ -80,6 +76,22 @@ impl Engine {
         }
     }
 
+    fn send_batch(&mut self, to: To, digest: &Digest) {
+        let now = Instant::now();
+        let charged = match to {
+            To::One(key) => Some(self.replica.set().seat_of(&key)),
+            To::All => None,
+        };
+        if charged.is_some_and(|seat| !self.quotas.allows(seat, now)) {
+            return;
+        }
+        let Some(batch) = self.parts.shared.batches.batch(digest) else { return };
+        if let Some(seat) = charged {
+            self.quotas.charge(seat, batch.payload.len(), now);
+        }
+        self.send(to, Class::Batches, &Message::Batch(batch));
+    }
+
     fn store(&mut self, batch: Batch) {
         let (digest, bytes, own) = (batch.digest(), batch.payload.len(), self.parts.own.clone());
         self.storing += bytes;
@@ -115,7 +127,7 @@ impl Engine {
         let EngineParts { shared, peers, executor, own, recovery, .. } = &self.parts;
         let (shared, peers, executor, own) = (shared.clone(), peers.clone(), executor.clone(), own.clone());
         let recovery = recovery.clone();
-        self.tasks.spawn(async move {
+        let fetching = async move {
             if let Some(recovery) = recovery
                 && let Err(error) = recovery.advance((wanted, least), &shared, &executor).await
             {
@@ -128,7 +140,8 @@ impl Engine {
                 failed => failed,
             };
             let _ = own.send(Own::Synced(Box::new(certificate), outcome));
-        });
+        };
+        self.tasks.spawn(fetching.instrument(wmall_traces::task("recovery", None, None)));
     }
 
     /// Has a validator that has nothing yet begin with the newest snapshot of the archive, before it hears of
@@ -217,8 +230,7 @@ impl Engine {
         if !expected.is_ok_and(|receipt| receipt.code == 0) {
             return Ok(());
         }
-        // One that waits already is as good.
-        let _ = shared.pool().add(transaction, next, &Source::default());
+        shared.pool().add_duty(transaction, next);
         shared.ready.notify_one();
         Ok(())
     }
@@ -280,6 +292,7 @@ impl Engine {
             doing => doing,
         };
         shown.takes_part = replica.takes_part();
-        shown.ahead_ms = self.ahead_ms;
+        shown.open_batches = self.under_way.len();
+        shown.ahead_ms = self.drift.ahead_ms();
     }
 }

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use wmall_rbft::{Input, Message, PublicKey};
+use wmall_rbft::{Input, Message, PublicKey, Time};
 
 use super::Engine;
 use crate::error::RunError;
@@ -19,9 +19,12 @@ impl Engine {
     pub(super) fn heard(&mut self, (event, _share): Hearing) -> Result<(), RunError> {
         match event {
             Heard::Message(verified) => {
-                if let Message::PrePrepare { proposal, .. } = verified.message() {
-                    self.ahead_ms =
-                        self.parts.shared.clock.now().0.cast_signed() - proposal.time_ms.cast_signed();
+                // Proposals that waited for a validator while it was away say nothing of its clock.
+                if let Message::PrePrepare { proposal, vote } = verified.message()
+                    && self.replica.doing() == "active"
+                    && (vote.vote.epoch, vote.vote.view) == (self.replica.epoch(), self.replica.view())
+                {
+                    self.drift.hear(Time(proposal.time_ms), self.parts.shared.clock.now());
                 }
                 if let Message::Commit(vote) = verified.message() {
                     self.parts.metrics.hear_commit(vote.seat);
@@ -36,6 +39,11 @@ impl Engine {
                 self.step(Input::Message(*verified));
             }
             Heard::FutureEpoch(from) => self.step(Input::FutureEpoch(from)),
+            Heard::Refused(from) => {
+                if let Some(seat) = self.replica.set().seat_of(&from) {
+                    self.parts.metrics.refuse(seat);
+                }
+            }
             Heard::OwnKey(from) => {
                 let why = format!("another process, at {from}, has this validator's key");
                 return Err(RunError::TwoVoices(why));

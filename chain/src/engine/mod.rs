@@ -6,8 +6,10 @@
 //! (`wmall_rbft::Outbox`). An error of the log stops the process.
 
 mod batch_bounds;
+mod drift;
 mod effects;
 mod heard;
+mod quotas;
 mod state;
 mod transactions;
 
@@ -28,6 +30,8 @@ use wmall_rbft::{
 use wmall_runtime::Shutdown;
 
 use self::batch_bounds::BatchBounds;
+use self::drift::Drift;
+use self::quotas::Quotas;
 use crate::archive::{Distance, Recovery};
 use crate::batch_log::HeldBatch;
 use crate::config::MovedValidator;
@@ -123,8 +127,8 @@ pub(crate) struct Engine {
     storing: usize,
     /// When the pool is next relieved of what is over, and the others' addresses are looked at.
     expire_at: Time,
-    /// Milliseconds by which this clock was ahead of the primary's.
-    ahead_ms: i64,
+    drift: Drift,
+    quotas: Quotas,
     /// Work beside the engine, which ends with it.
     tasks: JoinSet<()>,
 }
@@ -142,7 +146,8 @@ impl Engine {
             early: BTreeMap::new(),
             storing: 0,
             expire_at: Time(0),
-            ahead_ms: 0,
+            drift: Drift::default(),
+            quotas: Quotas::default(),
             tasks: JoinSet::new(),
             parts,
             replica,
@@ -281,7 +286,12 @@ impl Engine {
     }
 
     fn step(&mut self, input: Input) {
+        let before = (self.replica.epoch(), self.replica.view());
         let outputs = self.replica.step(self.parts.shared.clock.now(), input);
+        if before != (self.replica.epoch(), self.replica.view()) {
+            // The next primary has another clock.
+            self.drift = Drift::default();
+        }
         self.records.extend(self.outbox.take(outputs));
         self.parts.metrics.look_at_turns(self.replica.last_turn());
     }
@@ -357,6 +367,8 @@ impl Engine {
         if self.submitted.remove(&digest).is_some() {
             let mut tracker = self.parts.shared.tracker();
             held.transactions.iter().for_each(|t| tracker.record(&t.unsigned, Stage::Stored));
+            drop(tracker);
+            self.parts.shared.stored.notify_waiters();
         }
         let now = self.parts.shared.state().head().time;
         let done = self.enter(digest, &held, now);

@@ -86,6 +86,8 @@ impl Engine {
         if pool.has_ready() {
             self.parts.shared.ready.notify_one();
         }
+        drop(pool);
+        self.parts.shared.check_again(lanes.iter().map(|((sender, _), _)| *sender), time);
         done
     }
 

@@ -37,7 +37,7 @@ impl Peers {
             // Votes and batches overtake blocks and snapshots on the way.
             let _ = send.set_priority(LAST);
             // Anybody may make a key. Those without a seat have a share of the pool and of the processor.
-            let is_stranger = !self.has_seat(from);
+            let is_stranger = !self.is_member(from);
             let _share = match question {
                 Question::Submit(_) if is_stranger => self.strangers.acquire().await.ok(),
                 _ => None,
@@ -46,8 +46,8 @@ impl Peers {
             let shared = self.shared.clone();
             let answered = move || {
                 let answer = answer_to(&shared, question, &source);
-                #[cfg(test)]
-                let answer = crate::tests::lying::twist(&shared.folder, answer);
+                #[cfg(any(test, feature = "testing"))]
+                let answer = super::lying::twist(&shared.folder, answer);
                 encode(&answer)
             };
             let found = tokio::task::spawn_blocking(answered).await;

@@ -9,7 +9,7 @@ use wmall_ledger::split_batch;
 use wmall_rbft::{Message, PublicKey, Rejected, Rules, verify};
 
 use super::hello::Peer;
-use super::link::{Link, TWIN};
+use super::link::{FOLLOWER_QUEUE_BYTES, Link, TWIN};
 use super::wire::{Class, FrameError, read_message};
 use super::{Peers, REFUSED, Reached, lock};
 use crate::event::Heard;
@@ -32,8 +32,11 @@ impl Peers {
     pub(super) async fn read_from(self: &Arc<Self>, connection: &Connection, peer: Peer) {
         let Peer { key, process } = peer;
         if key == self.own.key.public() {
-            let from = connection.remote_address().to_string();
-            let _ = self.heard[0].send((Heard::OwnKey(from), None)).await;
+            // A validator dials itself when another one announces its address, by mistake or to stop it.
+            if process != self.own.process {
+                let from = connection.remote_address().to_string();
+                let _ = self.heard[0].send((Heard::OwnKey(from), None)).await;
+            }
             return;
         }
         let admitted = self.admit(&peer);
@@ -43,7 +46,7 @@ impl Peers {
         // A peer that is not dialled, for want of a seat in this epoch, is answered where it came from.
         let is_member = self.is_member(&key);
         let visitor = (!is_member).then(|| {
-            let link = Arc::new(Link::new(key));
+            let link = Arc::new(Link::new(key, FOLLOWER_QUEUE_BYTES));
             let reached = Reached { link: link.clone(), addresses: None, task: None };
             let mut links = lock(&self.links);
             // An older connection of it may linger, on which nothing arrives any more.
@@ -113,8 +116,8 @@ impl Peers {
                     Err(_) => return,
                 },
                 // A peer that sends what is no good is cut off.
-                Some(Ok(Err(why))) = tasks.join_next(), if !tasks.is_empty() => {
-                    let why: String = why;
+                Some(ended) = tasks.join_next() => {
+                    let Ok(Err::<(), String>(why)) = ended else { continue };
                     tracing::warn!(from = %connection.remote_address(), why, "a validator is cut off");
                     return;
                 }
@@ -135,9 +138,13 @@ impl Peers {
                 Err(FrameError::Ended) => return Ok(()),
                 Err(error) => return Err(error.to_string()),
             };
-            if !self.has_seat(&from) {
+            // Followers wait behind all votes of those with a seat.
+            let class = if self.has_seat(&from) {
+                class
+            } else {
                 tokio::time::sleep(STRANGER_PAUSE).await;
-            }
+                Class::Batches
+            };
             let shared = self.shared.clone();
             let share = u32::try_from(bytes.len().min(WAITING_BYTES)).unwrap_or(u32::MAX);
             let share = room.clone().acquire_many_owned(share).await.map_err(|e| e.to_string())?;
@@ -151,7 +158,7 @@ impl Peers {
                     if rejected > MOST_REJECTED {
                         return Err(why);
                     }
-                    continue;
+                    Heard::Refused(from)
                 }
             };
             if self.heard[class as usize].send((heard, Some(share))).await.is_err() {

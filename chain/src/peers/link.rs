@@ -16,7 +16,9 @@ use super::socket::Socket;
 use super::wire::{Class, write_frame};
 
 /// Bytes that may wait for a peer, in each class. One message may be longer.
-const QUEUE_BYTES: usize = 48 << 20;
+pub(super) const QUEUE_BYTES: usize = 48 << 20;
+/// Bytes that may wait for a peer without a seat: anybody can be one, ask, and never read.
+pub(super) const FOLLOWER_QUEUE_BYTES: usize = 8 << 20;
 /// Between attempts to reach a peer: the first, and the longest.
 const FIRST_PAUSE: Duration = Duration::from_millis(50);
 const LONGEST_PAUSE: Duration = Duration::from_secs(2);
@@ -36,12 +38,12 @@ impl Queue {
         self.messages.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn push(&self, message: Bytes) {
+    fn push(&self, message: Bytes, most_bytes: usize) {
         let mut queue = self.lock();
         let (messages, bytes) = &mut *queue;
         *bytes += message.len();
         messages.push_back(message);
-        while *bytes > QUEUE_BYTES && messages.len() > 1 {
+        while *bytes > most_bytes && messages.len() > 1 {
             *bytes -= messages.pop_front().map_or(0, |oldest| oldest.len());
         }
         drop(queue);
@@ -67,6 +69,8 @@ impl Queue {
 pub(super) struct Link {
     pub(super) key: PublicKey,
     queues: [Queue; Class::ALL.len()],
+    /// Bytes that may wait in each queue.
+    most_bytes: usize,
     /// The present connection, for questions.
     connection: watch::Sender<Option<Connection>>,
     /// The peer has refused this process, since another one with its key is connected.
@@ -74,14 +78,14 @@ pub(super) struct Link {
 }
 
 impl Link {
-    pub(super) fn new(key: PublicKey) -> Self {
+    pub(super) fn new(key: PublicKey, most_bytes: usize) -> Self {
         let connection = watch::Sender::new(None);
-        Self { key, queues: Default::default(), connection, refused_as_twin: Notify::new() }
+        Self { key, queues: Default::default(), most_bytes, connection, refused_as_twin: Notify::new() }
     }
 
     /// Queues a message. It may be lost.
     pub(super) fn push(&self, class: Class, message: Bytes) {
-        self.queues[class as usize].push(message);
+        self.queues[class as usize].push(message, self.most_bytes);
     }
 
     /// The present connection, if there is one.

@@ -12,6 +12,8 @@ mod hello;
 mod hostile;
 mod incoming;
 mod link;
+#[cfg(any(test, feature = "testing"))]
+pub(crate) mod lying;
 mod socket;
 mod tls;
 mod wire;
@@ -32,7 +34,7 @@ use wmall_rbft::{PublicKey, To};
 use wmall_transport::{Room, admit};
 
 use self::hello::Introduction;
-use self::link::Link;
+use self::link::{Link, QUEUE_BYTES};
 use self::socket::Socket;
 use self::wire::ask;
 pub(crate) use self::wire::{Answer, Class, MAX_SUBMITTED, Question};
@@ -117,7 +119,7 @@ impl Peers {
         });
         for (key, addresses) in members.iter().filter(|(key, _)| *key != own) {
             links.entry(*key).or_insert_with(|| {
-                let link = Arc::new(Link::new(*key));
+                let link = Arc::new(Link::new(*key, QUEUE_BYTES));
                 let (dialing, socket) = (link.clone(), self.socket.clone());
                 let (at, own, this) = (addresses.clone(), self.own.clone(), self.clone());
                 let task = tokio::spawn(async move {

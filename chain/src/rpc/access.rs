@@ -3,7 +3,8 @@
 //! The file of tokens has a line for each: a name, the token's hash, and `operator` where it is one's. It is
 //! read for each connection, so that a token counts, or counts no more, from the next connection on. All that
 //! a user's token gives is the way to the pool; what a transaction may do, its signatures say. An operator's
-//! also shows the process: its settings, its metrics and its log.
+//! also shows the process: its settings, its metrics and its log; and it changes those settings that count at
+//! once.
 
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};

@@ -22,6 +22,11 @@ use crate::ledger_state::LedgerState;
 const SLOWEST: Duration = Duration::from_secs(10);
 const LONGEST_WAIT: Duration = Duration::from_secs(60);
 
+fn check_operator(asked: &Extensions) -> RpcResult<()> {
+    let denied = || error(ApiCode::Denied, "an operator's token is needed: `wmall chain token --operator`");
+    asked.get::<Operator>().map(drop).ok_or_else(denied)
+}
+
 #[async_trait]
 impl ChainApiServer for Api {
     async fn status(&self) -> RpcResult<StatusView> {
@@ -47,11 +52,13 @@ impl ChainApiServer for Api {
         let mut heights = self.shared.heights.subscribe();
         let reached = async {
             loop {
+                let stored = self.shared.stored.notified();
                 if let Some((view, _)) = self.shared.find(&id).filter(|(view, _)| view.stage >= until) {
                     return Some(view);
                 }
-                if heights.changed().await.is_err() {
-                    return None;
+                tokio::select! {
+                    changed = heights.changed() => changed.ok()?,
+                    () = stored, if until == Stage::Stored => {}
                 }
             }
         };
@@ -186,12 +193,7 @@ impl ChainApiServer for Api {
     }
 
     async fn report(&self, asked: &Extensions) -> RpcResult<ReportView> {
-        if asked.get::<Operator>().is_none() {
-            return Err(error(
-                ApiCode::Denied,
-                "an operator's token is needed: `wmall chain token --operator`",
-            ));
-        }
+        check_operator(asked)?;
         self.beside(|this| {
             let telemetry = this.telemetry.get().and_then(Weak::upgrade);
             let telemetry =
@@ -200,6 +202,15 @@ impl ChainApiServer for Api {
             Ok(ReportView { settings, metrics, log })
         })
         .await
+    }
+
+    async fn change_setting(&self, asked: &Extensions, key: String, value: String) -> RpcResult<()> {
+        check_operator(asked)?;
+        let by = asked.get::<Source>().and_then(|source| source.0.as_deref()).unwrap_or("this machine");
+        wmall_runtime::live::change(&key, &value, by).map_err(|refused| {
+            let hint = if refused.hint.is_empty() { String::new() } else { format!("; {}", refused.hint) };
+            error(ApiCode::OutOfBounds, refused.reason + &hint)
+        })
     }
 
     async fn discover(&self) -> RpcResult<serde_json::Value> {

@@ -89,8 +89,10 @@ impl Api {
         self.shared.clock.off_by_ms()
     }
 
-    pub(crate) fn clock_ahead_ms(&self) -> i64 {
-        self.shared.consensus.lock().unwrap_or_else(PoisonError::into_inner).ahead_ms
+    /// Whether transactions wait that a block could execute. Those behind a missing nonce wait for their user.
+    pub(crate) fn wants_block(&self) -> bool {
+        let open = self.shared.consensus.lock().unwrap_or_else(PoisonError::into_inner).open_batches;
+        open > 0 || self.shared.pool().has_ready()
     }
 
     /// Bytes that the system grants the socket for other validators, in the smaller of its buffers.
@@ -137,6 +139,7 @@ impl Api {
                 seconds_left: step.left().map(|left| left.as_secs()),
             }),
             release: Some(ReleaseView { version, oldest_level, newest_level }),
+            clock_ahead_ms: consensus.ahead_ms,
         }
     }
 

@@ -2,17 +2,19 @@
 //!
 //! A source is believed in nothing: the checkpoint is signed by validators who are known from the genesis on,
 //! the roots of the parts lead to its state root, and each file is checked when it comes. Files that are here
-//! already, from an earlier attempt too, are not fetched again.
+//! already, from an earlier attempt too, are checked alike and not fetched again: no quorum signs the names
+//! of files in an index.
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 
-use wmall_archive::check_history;
+use wmall_archive::BadSnapshot;
 use wmall_ledger::LightClient;
 use wmall_proto::FileId;
 
-use super::{LocalSnapshot, MAX_PART, Open, Snapshots};
+use super::{LocalSnapshot, MAX_PART, Open, SnapshotError, Snapshots};
+use crate::fault_point::FaultPoint;
 use crate::progress::Progress;
 
 /// A snapshot of which files are still to come.
@@ -47,10 +49,16 @@ impl Fetching {
         offered: LocalSnapshot,
         client: LightClient,
     ) -> Result<Self, String> {
-        let offered = beside(move || offered.check(client).map(|()| Arc::new(offered))).await?;
-        let is_missing = |(_, file): &(usize, FileId)| !snapshots.path(file).exists();
-        let missing = offered.files().enumerate().filter(is_missing).map(|(number, _)| number).collect();
-        Ok(Self { _open: snapshots.begin(), snapshots, snapshot: offered, missing })
+        beside(move || {
+            offered.check(client)?;
+            let _open = snapshots.begin();
+            let is_missing = |(number, file): &(usize, FileId)| {
+                offered.check_file(*number, &snapshots.path(file)).is_err()
+            };
+            let missing = offered.files().enumerate().filter(is_missing).map(|(number, _)| number).collect();
+            Ok(Self { _open, snapshots, snapshot: Arc::new(offered), missing })
+        })
+        .await
     }
 
     /// The next file.
@@ -73,15 +81,12 @@ impl Fetching {
         let (Some(next), Some(number)) = (self.next(), self.missing.last().copied()) else { return Ok(()) };
         let (snapshots, snapshot) = (self.snapshots.clone(), self.snapshot.clone());
         beside(move || {
-            let kept = keep(&snapshots, next.file, &next.path);
+            let kept = keep(&snapshots, (&snapshot, number), &next);
             let _ = fs::remove_file(&next.path);
-            kept?;
-            if number < snapshot.index.parts.len() {
-                snapshots.part(&snapshot, number).map_err(|e| e.to_string())?;
-            }
-            Ok(())
+            kept.map_err(|why| format!("file {}: {why}", next.file))
         })
         .await?;
+        FaultPoint::SnapshotFileKept.reach();
         self.missing.pop();
         Ok(())
     }
@@ -90,12 +95,8 @@ impl Fetching {
     pub(crate) async fn finish(self) -> Result<Arc<LocalSnapshot>, String> {
         let Self { snapshots, snapshot, _open, .. } = self;
         beside(move || {
-            let history = snapshots.history(&snapshot).map_err(|e| e.to_string())?;
-            if let Err(error) = check_history(history, &snapshot.checkpoint.checkpoint) {
-                let _ = fs::remove_file(snapshots.path(&snapshot.index.history));
-                return Err(format!("a snapshot whose history is another: {error}"));
-            }
             snapshots.add((*snapshot).clone()).map_err(|e| e.to_string())?;
+            FaultPoint::SnapshotKept.reach();
             snapshots.at(snapshot.index.sequence).ok_or_else(|| "there are newer ones".into())
         })
         .await
@@ -103,17 +104,15 @@ impl Fetching {
 }
 
 /// Keeps a file if it is the one that was asked for.
-fn keep(snapshots: &Snapshots, file: FileId, path: &Path) -> Result<(), String> {
-    snapshots.check_room().map_err(|e| e.to_string())?;
-    match snapshots.keep(path) {
-        Ok(found) if found == file => Ok(()),
-        Ok(other) => {
-            // It may be a file of another snapshot all the same.
-            if !snapshots.has(&other) {
-                let _ = fs::remove_file(snapshots.path(&other));
-            }
-            Err(format!("file {file} came with other content"))
-        }
-        Err(error) => Err(error.to_string()),
+fn keep(
+    snapshots: &Snapshots,
+    (snapshot, number): (&LocalSnapshot, usize),
+    next: &NextFile,
+) -> Result<(), SnapshotError> {
+    snapshots.check_room()?;
+    snapshot.check_file(number, &next.path)?;
+    if snapshots.keep(&next.path)? != next.file {
+        return Err(BadSnapshot::Index("it names another file for this content".into()).into());
     }
+    Ok(())
 }

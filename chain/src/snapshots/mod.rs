@@ -76,6 +76,30 @@ impl LocalSnapshot {
         client.check(&self.checkpoint, &Zip215).map_err(|e| wrong(&e))?;
         self.index.check(&self.checkpoint.checkpoint).map_err(|e| wrong(&e))
     }
+
+    /// Checks that a file has the content that the checkpoint wants of this one of [`Self::files`].
+    fn check_file(&self, number: usize, path: &Path) -> Result<(), SnapshotError> {
+        if number < self.index.parts.len() {
+            return self.read_part(number, path).map(drop);
+        }
+        Ok(check_history(read_history(path)?, &self.checkpoint.checkpoint)?)
+    }
+
+    fn read_part(&self, number: usize, path: &Path) -> Result<Vec<Leaf>, SnapshotError> {
+        if fs::metadata(path)?.len() > MAX_PART {
+            return Err(BadSnapshot::Part(number).into());
+        }
+        Ok(self.index.read_part(number, &fs::read(path)?)?)
+    }
+}
+
+/// The leaves in a file of the history.
+fn read_history(path: &Path) -> std::io::Result<impl Iterator<Item = Digest> + use<>> {
+    let mut file = BufReader::with_capacity(32 * LEAVES, File::open(path)?);
+    Ok(std::iter::from_fn(move || {
+        let mut leaf = [0; 32];
+        file.read_exact(&mut leaf).ok().map(|()| Digest(leaf))
+    }))
 }
 
 /// Why there is no snapshot, or why it can't be used.
@@ -328,11 +352,11 @@ impl Snapshots {
     fn part(&self, snapshot: &LocalSnapshot, number: usize) -> Result<Vec<Leaf>, SnapshotError> {
         let part = snapshot.index.parts.get(number).ok_or(BadSnapshot::Part(number))?;
         let path = self.path(&part.file);
-        if fs::metadata(&path)?.len() > MAX_PART {
-            return Err(BadSnapshot::Part(number).into());
+        let leaves = snapshot.read_part(number, &path);
+        if matches!(leaves, Err(SnapshotError::Bad(_))) {
+            let _ = fs::remove_file(&path);
         }
-        let leaves = snapshot.index.read_part(number, &fs::read(&path)?);
-        Ok(leaves.inspect_err(|_| drop(fs::remove_file(&path)))?)
+        leaves
     }
 
     /// Builds the state of a snapshot from its parts, each of which has to prove itself.
@@ -361,11 +385,7 @@ impl Snapshots {
         &self,
         snapshot: &LocalSnapshot,
     ) -> Result<impl Iterator<Item = Digest> + use<>, SnapshotError> {
-        let mut file = BufReader::with_capacity(32 * LEAVES, File::open(self.path(&snapshot.index.history))?);
-        Ok(std::iter::from_fn(move || {
-            let mut leaf = [0; 32];
-            file.read_exact(&mut leaf).ok().map(|()| Digest(leaf))
-        }))
+        Ok(read_history(&self.path(&snapshot.index.history))?)
     }
 
     /// The leaves of the history up to the newest snapshot that has them all.

@@ -9,6 +9,7 @@ use wmall_journal::sim::{Crash, Fault};
 use wmall_journal::{Disk, DiskFile};
 
 use super::*;
+use crate::peers::lying;
 use crate::start::Disks;
 
 /// A log's folder on the disk that all logs share, so that they fail together.
@@ -131,7 +132,7 @@ async fn a_recovery_goes_on_wherever_the_power_failed() {
     let height = chain.wait(0, "some blocks", |_| true).await.final_height;
     std::fs::remove_dir_all(chain.data(3)).unwrap();
     init(&chain.configs[3], InitOptions::default()).unwrap();
-    (0..3).for_each(|i| lying::begin(&chain.data(i)));
+    (0..3).for_each(|i| lying::begin_lying(&chain.data(i)));
     let (mut disk, mut round) = (SimDisk::new(), 0);
     loop {
         disk.fail_at(disk.operations() + 1 + round * (round + 1) / 2, Fault::PowerCut);

@@ -126,6 +126,13 @@ async fn a_state_comes_back_from_its_snapshot_and_proves_old_blocks() {
         fetching.written().await.unwrap();
     }
     let snapshot = fetching.finish().await.unwrap();
+    // An index with true roots names files that are here for other content. It costs none of them.
+    let mut forged = (*snapshot).clone();
+    std::mem::swap(&mut forged.index.history, &mut forged.index.parts[0].file);
+    let mut fetching = Fetching::begin(theirs.clone(), forged, shared.client.clone()).await.unwrap();
+    let next = fetching.next().expect("its files do not count as fetched");
+    std::fs::copy(snapshots.path(&next.file), next.path).unwrap();
+    assert!(fetching.written().await.is_err());
     let mut state = LedgerState::open(Box::new(MemoryStore::default()), &chain.genesis, |_| Ok(())).unwrap();
     theirs.load(&snapshot, &mut state).unwrap();
     assert_eq!((state.head(), state.is_certified()), (shared.state().head(), true));

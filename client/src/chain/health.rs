@@ -24,7 +24,7 @@ pub struct ChainPromise {
 }
 
 /// All promises of a chain, with the findings that tell of their being broken.
-pub const CHAIN_PROMISES: [ChainPromise; 7] = [
+pub const CHAIN_PROMISES: [ChainPromise; 8] = [
     ChainPromise {
         code: "CHAIN_UNREACHABLE",
         severity: Severity::Error,
@@ -41,10 +41,8 @@ pub const CHAIN_PROMISES: [ChainPromise; 7] = [
         promise: "Enough validators agree on blocks",
         advice: "start the validators that are down; `wmall chain validators`",
         broken: |answers| {
-            let (connected, size) = standing(answers)?;
-            let told =
-                || format!("{connected} of {size} validators are connected, and it takes {}", quorum(size));
-            (connected < quorum(size)).then(told)
+            let Voters { count, size, quorum } = voters(answers)?;
+            (count < quorum).then(|| format!("{count} of {size} validators vote, and it takes {quorum}"))
         },
     },
     ChainPromise {
@@ -53,10 +51,9 @@ pub const CHAIN_PROMISES: [ChainPromise; 7] = [
         promise: "The next loss of a validator does not stop the chain",
         advice: "start the validators that are down; `wmall chain validators`",
         broken: |answers| {
-            let (connected, size) = standing(answers)?;
-            // One that tolerates no loss is as it was made.
-            let is_last = connected == quorum(size) && quorum(size) < size;
-            is_last.then(|| format!("{connected} of {size} validators are connected: the next loss stops it"))
+            let Voters { count, size, quorum } = voters(answers)?;
+            (count == quorum)
+                .then(|| format!("{count} of {size} validators vote: the next loss stops the chain"))
         },
     },
     ChainPromise {
@@ -96,6 +93,13 @@ pub const CHAIN_PROMISES: [ChainPromise; 7] = [
         advice: "see whether the store takes writes, and whether the validators' certificates may",
         broken: |answers| named("failing to archive", answers, |s| s.archive_error.is_some()),
     },
+    ChainPromise {
+        code: "VALIDATOR_CLOCK_SKEW",
+        severity: Severity::Warning,
+        promise: "Each validator's clock is within 2.5 s of the primary's",
+        advice: "set the clock by NTP, and start the validator again; if all others are named, that of the primary",
+        broken: |answers| named("with another time than the primary", answers, StatusView::is_clock_off),
+    },
 ];
 
 /// Everything about the chain that needs attention.
@@ -106,20 +110,34 @@ pub fn chain_health(answers: &Answers) -> Vec<Finding> {
     CHAIN_PROMISES.iter().filter_map(finding).collect()
 }
 
-/// How many of so many validators consensus takes: all but F of 3F + 1.
-fn quorum(size: u64) -> u64 {
-    size - size.saturating_sub(1) / 3
+/// Says what a stop of these validators would take away; none if a quorum goes on without them.
+pub fn harm_of_stop(answers: &Answers, names: &[&str]) -> Option<String> {
+    let Voters { count, size, quorum } = voters(answers)?;
+    let seated = || heard(answers).filter(|status| status.seat.is_some() && !status.abstains());
+    let is_named = |status: &StatusView| names.contains(&status.name.as_str());
+    // One that was just started again is connected, and can't stand in yet.
+    let left = count.saturating_sub(seated().filter(|s| is_named(s) || s.is_behind()).count() as u64);
+    let is_needed = left < quorum && seated().any(|s| is_named(s) && !s.is_behind());
+    is_needed.then(|| format!("{left} of {size} validators would vote, and it takes {quorum}"))
 }
 
 fn heard(answers: &Answers) -> impl Iterator<Item = &StatusView> {
     answers.iter().filter_map(|(_, answer)| answer.as_ref().ok())
 }
 
-/// The most validators that any of them is connected with, itself included, and how many there are. None
-/// where no validator answers.
-fn standing(answers: &Answers) -> Option<(u64, u64)> {
+/// Validators that vote, of how many seats, and how many have to.
+struct Voters {
+    count: u64,
+    size: u64,
+    quorum: u64,
+}
+
+/// Counts the most validators that any of them is connected with, less those known to abstain. None where no
+/// validator answers.
+fn voters(answers: &Answers) -> Option<Voters> {
     let newest = heard(answers).max_by_key(|status| (status.epoch, status.connected))?;
-    Some((newest.connected, newest.validators))
+    let count = newest.connected.saturating_sub(heard(answers).filter(|s| s.abstains()).count() as u64);
+    Some(Voters { count, size: newest.validators, quorum: newest.quorum() })
 }
 
 fn named(what: &str, answers: &Answers, is: impl Fn(&StatusView) -> bool) -> Option<String> {
@@ -159,9 +177,31 @@ mod tests {
         assert_eq!(codes(&[silent(1), silent(2)]), ["CHAIN_UNREACHABLE"]);
         let mut odd = all(4);
         (odd[0], odd[1]) = (answer(1, "diverged", 4), answer(2, "waiting", 4));
-        assert_eq!(codes(&odd), ["CHAIN_WAITS", "VALIDATOR_DIVERGED"]);
+        assert_eq!(codes(&odd), ["CHAIN_AT_RISK", "CHAIN_WAITS", "VALIDATOR_DIVERGED"]);
         assert_eq!(codes(&[]), [""; 0], "no chain");
-        assert_eq!([1, 3, 4, 6, 7, 21].map(quorum), [1, 3, 3, 5, 5, 15]);
+        let changed = |connected, change: fn(&mut StatusView)| {
+            let mut one = answer(1, "active", connected);
+            change(one.1.as_mut().unwrap());
+            codes(&[one]).concat()
+        };
+        let of_21 = [15, 14, 13].map(|connected| changed(connected, |s| s.validators = 21));
+        assert_eq!(of_21, ["", "CHAIN_AT_RISK", "CHAIN_STOPPED"], "their quorum is 14");
+        assert_eq!(changed(4, |s| s.clock_ahead_ms = -3000), "VALIDATOR_CLOCK_SKEW");
+    }
+
+    #[test]
+    fn a_validator_may_stop_if_a_quorum_votes_without_it() {
+        let harm = |fourth, names: &[&str]| {
+            let all: Vec<_> = (1..=4).map(|n| answer(n, if n == 4 { fourth } else { "active" }, 4)).collect();
+            harm_of_stop(&all, names)
+        };
+        let too_few = Some("2 of 4 validators would vote, and it takes 3".into());
+        assert_eq!(harm("active", &["validator-1"]), None);
+        assert_eq!(harm("active", &["validator-1", "validator-2"]), too_few);
+        for state in ["rejoining", "updating"] {
+            assert_eq!(harm(state, &["validator-1"]), too_few);
+            assert_eq!(harm(state, &["validator-4"]), None);
+        }
     }
 
     #[test]

@@ -37,7 +37,7 @@ pub use self::config::{ChainAccess, ChainConfig};
 use self::dial::Dialer;
 pub use self::error::ChainError;
 use self::error::failed;
-pub use self::health::{CHAIN_PROMISES, ChainPromise, chain_health};
+pub use self::health::{CHAIN_PROMISES, ChainPromise, chain_health, harm_of_stop};
 pub use self::ingest::IngestedFile;
 pub use self::send::Acknowledged;
 
@@ -145,6 +145,17 @@ impl ChainClient {
     /// The state of each validator, or why it does not answer.
     pub async fn statuses(&self) -> Vec<(Address, Result<StatusView, ChainError>)> {
         self.ask_each(|client| async move { client.status().await.map_err(failed) }).await
+    }
+
+    /// Changes a setting of one validator, until its process ends or reads its file again. From another
+    /// machine this takes an operator's token.
+    pub async fn change_setting(
+        &self,
+        validator: &Address,
+        key: &str,
+        value: &str,
+    ) -> Result<(), ChainError> {
+        self.dialer.dial(validator).await?.change_setting(key.into(), value.into()).await.map_err(failed)
     }
 
     /// Settings, metrics and the end of the log of each validator, or the reason why they can't be had.

@@ -1,5 +1,6 @@
 //! A data node that lies: `byzantine_node CONFIG FAULT…`, where a fault is `wrong-bytes`, `false-receipts`,
-//! `withhold`, `full` or `slow`.
+//! `withhold`, `full` or `slow`. Or a validator: `byzantine_node CONFIG lies`, which forges its first answer of
+//! each kind, and `byzantine_node CONFIG abort-at POINT`, which ends at a step of its recovery.
 
 use std::path::Path;
 
@@ -9,6 +10,27 @@ use wmall_runtime::Shutdown;
 fn main() {
     let mut args = std::env::args().skip(1);
     let config = args.next().expect("a configuration");
+    let (config, faults) = (Path::new(&config), args.collect::<Vec<_>>());
+    let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().unwrap();
+    if config.ends_with("validator.toml") {
+        runtime.block_on(validator(config, &faults));
+    } else {
+        runtime.block_on(data_node(config, &faults));
+    }
+}
+
+async fn validator(path: &Path, args: &[String]) {
+    let config = wmall_chain::Config::load(path).expect("a configuration that is one");
+    match args {
+        [fault] if fault == "lies" => wmall_chain::begin_lying(&config.raw.data_dir),
+        [fault, point] if fault == "abort-at" => wmall_chain::abort_at(point),
+        other => panic!("{other:?} is no fault"),
+    }
+    wmall_runtime::logging::init(&config.raw.log);
+    wmall_chain::run(config, Shutdown::new()).await.unwrap();
+}
+
+async fn data_node(path: &Path, args: &[String]) {
     let mut faults = InjectedFaults::default();
     for fault in args {
         match fault.as_str() {
@@ -21,7 +43,6 @@ fn main() {
         }
     }
     wmall_data_node::inject(faults);
-    let config = Config::load(Path::new(&config)).expect("a configuration that is one");
-    let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().unwrap();
-    runtime.block_on(wmall_data_node::run(config, Shutdown::new())).unwrap();
+    let config = Config::load(path).expect("a configuration that is one");
+    wmall_data_node::run(config, Shutdown::new()).await.unwrap();
 }

@@ -39,8 +39,8 @@ pub(crate) enum NodeCommand {
         /// Its name.
         name: NodeName,
     },
-    /// Whether data nodes and metadata nodes may be stopped, all at once: exit code 5 if something could not
-    /// be read or written without them, and those that are down already.
+    /// Whether nodes and validators may be stopped, all at once: exit code 5 if something could not be
+    /// read or written without them, and those that are down already.
     OkToStop {
         /// Their names.
         #[arg(required = true)]

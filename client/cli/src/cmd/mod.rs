@@ -24,6 +24,7 @@ mod manual;
 mod meta;
 mod namespace;
 mod place;
+mod process;
 mod proof;
 mod recover;
 mod render;

@@ -9,7 +9,7 @@ use wmall_proto::status::DiskStatus;
 use wmall_proto::{DiskId, PgId, PgRow, PoolId, RpcError};
 
 use super::render::{disks, fetch_status, grades, nodes, now_and_without};
-use super::{Context, consent, drain, identity};
+use super::{Context, consent, drain, identity, process};
 use crate::args::{Consent, DiskCommand, NodeCommand, PgCommand};
 use crate::exit::Failure;
 use crate::output::table;
@@ -42,28 +42,10 @@ pub(super) async fn node(context: &Context, command: NodeCommand) -> Result<(), 
             operate(context, Operation::Maintenance { node: name, for_ms, force }, Some((consent, what)))
                 .await
         }
-        NodeCommand::Set { name, settings } => {
-            let store = context.connect().await?;
-            for (key, value) in settings {
-                store.change_setting(&name, &key, &value).await?;
-            }
-            store.close().await;
-            Ok(())
-        }
+        NodeCommand::Set { name, settings } => process::set(context, name, settings).await,
         NodeCommand::Revoke { name, role } => identity::revoke(context, name, role.map(Into::into)).await,
         NodeCommand::Ls => context.format.print(&fetch_status(context).await?.nodes, |all| nodes(all)),
-        NodeCommand::OkToStop { names } => {
-            let store = context.connect().await?;
-            let view = store.stop_view(names).await;
-            store.close().await;
-            let view = view?;
-            context.format.print(&view, |view| {
-                let (now, without) = (grades(&view.now), grades(&view.without));
-                format!("chunks now:       {now}\nduring the stop:  {without}")
-            })?;
-            let hint = "wait until repairs have ended (`wmall status`), or stop fewer at a time";
-            view.harm().map_or(Ok(()), |harm| Err(Failure::refused(harm).hint(hint)))
-        }
+        NodeCommand::OkToStop { names } => process::ok_to_stop(context, names).await,
         NodeCommand::Show { name } => {
             let store = context.connect().await?;
             let status = store.status().await?;

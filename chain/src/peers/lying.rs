@@ -1,28 +1,30 @@
 //! Validators that answer another one with made-up checkpoints, blocks and snapshots, once each; then with
-//! the truth.
+//! the truth. Only tests have them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 
-use crate::peers::Answer;
+use super::lock;
+use super::wire::Answer;
 
 /// The kinds of answers that a validator has lied in, by its folder.
 static LIARS: Mutex<BTreeMap<PathBuf, BTreeSet<&str>>> = Mutex::new(BTreeMap::new());
 
-/// Has a validator lie.
-pub(super) fn begin(folder: &Path) {
-    LIARS.lock().unwrap().insert(folder.to_path_buf(), BTreeSet::new());
+/// Has the validator with this folder lie.
+pub fn begin_lying(folder: &Path) {
+    lock(&LIARS).insert(folder.to_path_buf(), BTreeSet::new());
 }
 
 /// Has it tell the truth again. Returns the kinds of answers that it has lied in.
-pub(super) fn end(folder: &Path) -> BTreeSet<&'static str> {
-    LIARS.lock().unwrap().remove(folder).unwrap()
+#[cfg(test)]
+pub(crate) fn end(folder: &Path) -> BTreeSet<&'static str> {
+    lock(&LIARS).remove(folder).unwrap()
 }
 
 /// Changes an answer, if it comes from a liar who has not lied in such a one yet.
-pub(crate) fn twist(folder: &Path, mut answer: Answer) -> Answer {
-    let mut liars = LIARS.lock().unwrap();
+pub(super) fn twist(folder: &Path, mut answer: Answer) -> Answer {
+    let mut liars = lock(&LIARS);
     let Some(told) = liars.get_mut(folder) else { return answer };
     match &mut answer {
         Answer::Checkpoint(checkpoint) if told.insert("checkpoint") => checkpoint.leaves += 1,

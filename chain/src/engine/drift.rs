@@ -1,0 +1,47 @@
+//! The distance between this validator's clock and the primary's, from the times in proposals.
+//!
+//! A proposal that is late makes the clock seem ahead. So the quickest of the last few counts, as in the
+//! clock filter of NTP (RFC 5905, section 10).
+
+use std::collections::VecDeque;
+
+use wmall_rbft::Time;
+
+/// Proposals that count.
+const SAMPLES: usize = 8;
+
+/// The last distances, in milliseconds.
+#[derive(Default)]
+pub(super) struct Drift(VecDeque<i64>);
+
+impl Drift {
+    /// Notes the time of a proposal that has come now.
+    pub(super) fn hear(&mut self, proposed: Time, now: Time) {
+        if self.0.len() == SAMPLES {
+            self.0.pop_front();
+        }
+        self.0.push_back(now.0.cast_signed().saturating_sub_unsigned(proposed.0));
+    }
+
+    /// Milliseconds by which this clock is ahead: less than 0 if it is behind.
+    pub(super) fn ahead_ms(&self) -> i64 {
+        self.0.iter().copied().min().unwrap_or(0)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn late_proposals_are_no_drift_until_all_are_late() {
+        let mut drift = Drift::default();
+        drift.hear(Time(1000), Time(1002));
+        (1..SAMPLES).for_each(|_| drift.hear(Time(1000), Time(9000)));
+        assert_eq!(drift.ahead_ms(), 2);
+        drift.hear(Time(1000), Time(9000));
+        assert_eq!(drift.ahead_ms(), 8000);
+        drift.hear(Time(u64::MAX), Time(9000));
+        assert_eq!(drift.ahead_ms(), i64::MIN, "a primary may claim any time");
+    }
+}

@@ -1,0 +1,51 @@
+//! Bytes of batches that single peers may be sent. A short question can ask for many megabytes, and the
+//! engine would read them while votes wait. Consensus asks again for a batch that has not come.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use wmall_rbft::Seat;
+
+/// Bytes a second for each seat, and for all peers without one together: anybody can make more keys.
+const OF_A_SEAT: f64 = (32 << 20) as f64;
+const OF_FOLLOWERS: f64 = (8 << 20) as f64;
+/// A peer may have the bytes of this time at once.
+const BURST: Duration = Duration::from_secs(1);
+
+/// Until when each seat has used its quota.
+#[derive(Default)]
+pub(super) struct Quotas(BTreeMap<Option<Seat>, Instant>);
+
+impl Quotas {
+    /// Whether a peer may be sent another batch, of any length.
+    pub(super) fn allows(&self, seat: Option<Seat>, now: Instant) -> bool {
+        self.0.get(&seat).is_none_or(|used| *used < now + BURST)
+    }
+
+    /// Counts bytes that a peer was sent.
+    pub(super) fn charge(&mut self, seat: Option<Seat>, bytes: usize, now: Instant) {
+        let rate = if seat.is_some() { OF_A_SEAT } else { OF_FOLLOWERS };
+        let used = self.0.entry(seat).or_insert(now);
+        *used = now.max(*used) + Duration::from_secs_f64(bytes as f64 / rate);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_peer_that_asks_without_end_has_its_quota_and_takes_none_of_others() {
+        let (mut quotas, start) = (Quotas::default(), Instant::now());
+        let mut mebibytes = |seat, after_ms| {
+            let (now, mut sent) = (start + Duration::from_millis(after_ms), 0);
+            while quotas.allows(seat, now) {
+                quotas.charge(seat, 1 << 20, now);
+                sent += 1;
+            }
+            sent
+        };
+        assert_eq!([None, Some(Seat(0)), Some(Seat(1))].map(|seat| mebibytes(seat, 0)), [8, 32, 32]);
+        assert_eq!([0, 500, 60_000].map(|after_ms| mebibytes(Some(Seat(0)), after_ms)), [0, 16, 32]);
+    }
+}

@@ -1,0 +1,53 @@
+//! The answers to users at the bounds of a validator, and while its chain stands.
+
+use wmall_chain_api::RefusalCode;
+use wmall_chain_runtime::keys::SetKeys;
+
+use super::*;
+
+/// A WebSocket keeps its place for as long as it lives. Later users wait for one.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn connections_of_users_are_bounded() {
+    let mut chain = Chain::new(4);
+    chain.start(0);
+    let mut all = Vec::new();
+    for _ in 0..crate::rpc::CONNECTIONS {
+        all.push(chain.client(0).await);
+    }
+    let mut late = Box::pin(chain.client(0));
+    let waited = tokio::time::timeout(Duration::from_secs(1), &mut late).await;
+    assert!(waited.is_err(), "there is room for one more than there should be");
+    drop(all.pop());
+    late.await.status().await.unwrap();
+    drop(all);
+    chain.stop(0).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_validator_without_a_quorum_stores_transactions_until_its_pool_is_full() {
+    let mut chain = Chain::new(4);
+    chain.configs[0].raw.pool_transactions = 2;
+    chain.start(0);
+    let client = chain.client(0).await;
+    let id = client.submit(vec![chain.record(0)]).await.unwrap()[0].id.unwrap();
+    assert_eq!(client.wait(id, Stage::Stored, 60_000).await.unwrap().stage, Stage::Stored);
+    let answers = client.submit((5..8).map(|nonce| chain.record(nonce)).collect()).await.unwrap();
+    let answers: Vec<_> = answers.iter().map(|answer| (answer.code, answer.retry_after_ms)).collect();
+    assert_eq!(answers, [(None, None), (None, None), (Some(RefusalCode::PoolFull), Some(500))]);
+    chain.stop(0).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_transaction_leaves_the_pool_once_its_key_is_replaced() {
+    let mut chain = Chain::new(4);
+    (0..4).for_each(|i| chain.start(i));
+    let client = chain.client(0).await;
+    client.submit(vec![chain.record(5)]).await.unwrap();
+    assert_eq!(client.status().await.unwrap().pool, 1);
+    let keys = SetKeys { keys: vec![KeyFile::generate().unwrap().public()], threshold: 1 };
+    client.submit(vec![chain.act(0, keys.body())]).await.unwrap();
+    chain.wait(0, "the pool is empty", |s| s.pool == 0).await;
+    for i in 0..4 {
+        chain.stop(i).await;
+    }
+}

@@ -1,0 +1,125 @@
+//! All validators are gone, and one comes back with nothing: by the store alone, through many epochs, past
+//! false names, and although its process ends at each step. Then beside a validator that lies.
+
+use super::*;
+
+/// More than consensus remembers the validators of.
+const EPOCHS: u64 = 12;
+const LONE: &str = "validator-4";
+const FAULTY: &str = env!("CARGO_BIN_EXE_byzantine_node");
+
+/// Has the council end one epoch after the other.
+fn pass_epochs(cluster: &Cluster) {
+    let council = cluster.folder().join("accounts/operator.key").display().to_string();
+    let (users, file) = (ChainUsers::of(cluster), cluster.path("decision"));
+    for epoch in 1..=EPOCHS {
+        cluster.run(&["chain", "council", "seats", "--out", &file]);
+        cluster.run(&["chain", "council", "sign", "--key", &council, &file]);
+        std::thread::scope(|scope| {
+            scope.spawn(|| cluster.run(&["--timeout", "120s", "chain", "submit", &file]));
+            wait_until("all are in the next epoch", LONG, || {
+                // Blocks with transactions come faster than empty ones.
+                (0..8).for_each(|_| users.submit());
+                status(cluster)["validators"]
+                    .as_array()
+                    .is_some_and(|all| all.iter().all(|v| v["epoch"] == epoch))
+            });
+        });
+    }
+    users.act();
+}
+
+fn wipe(cluster: &Cluster) {
+    let config = cluster.node_config(LONE);
+    std::fs::remove_dir_all(config.with_file_name("data")).unwrap();
+    let made = wmall_tests::wmall(&["validator", "init", "--config", &config.display().to_string()]);
+    assert!(made.status.success(), "{made:?}");
+}
+
+/// Gives a file of the archive a second name.
+fn alias(cluster: &Cluster, bucket: &str, name: ArchiveName) {
+    let path = cluster.path("alias");
+    cluster.run(&["get", &name.file.to_string(), "-O", &path]);
+    let size = wmall_archive::CHUNK_SIZE.to_string();
+    assert_eq!(
+        cluster.put(&path, &[&format!("{bucket}/{name}"), "--chunk-size", &size]),
+        name.file.to_string()
+    );
+}
+
+/// Starts a validator that lies. It has no way to the store, where it would put lost files again.
+fn liar(cluster: &Cluster, name: &str) -> Beside {
+    let path = cluster.node_config(name);
+    let mut config: toml::Table = std::fs::read_to_string(&path).unwrap().parse().unwrap();
+    config.insert("archive".into(), cluster.config_for("no-identity").into());
+    std::fs::write(&path, config.to_string()).unwrap();
+    Beside::faulty(FAULTY, &path, &["lies"])
+}
+
+#[test]
+fn a_validator_comes_back_by_the_store_alone_however_often_it_ends() {
+    let cluster = up("1000", SNAPSHOT);
+    let id = GenesisFiles::new(&cluster.folder().join("genesis")).load().unwrap().id();
+    let [long, short] = [wmall_archive::long_bucket(&id), wmall_archive::short_bucket(&id)]
+        .map(|name| name.unwrap().to_string());
+    pass_epochs(&cluster);
+    // The chain ends with a snapshot, a segment and a tail.
+    let base = (height(&cluster, "height") + 1).next_multiple_of(SNAPSHOT);
+    let (_, end) = grow_to(&cluster, base + SEGMENT + 1);
+    let newest = |bucket: &str, kind| files(&cluster, bucket, kind).pop();
+    wait_until("all is archived", LONG, || {
+        height(&cluster, "persisted_height") >= end
+            && newest(&short, Kind::Snapshot).is_some_and(|name| name.last.0 >= base)
+    });
+    (1..=4).for_each(|n| cluster.devnet("kill", &format!("validator-{n}"), &[]));
+
+    // True files get false names that are tried first. A tail passes for a segment that is cut elsewhere.
+    let (snapshot, segments) =
+        (newest(&short, Kind::Snapshot).unwrap(), files(&cluster, &long, Kind::Segment));
+    let (last, later) = (*segments.last().unwrap(), Sequence(base + SNAPSHOT));
+    alias(&cluster, &short, ArchiveName { first: later, last: later, ..snapshot });
+    alias(&cluster, &long, ArchiveName { last: Sequence(last.last.0 - 1), ..last });
+    alias(&cluster, &long, ArchiveName { first: Sequence(1), last: Sequence(10), ..segments[1] });
+    alias(&cluster, &long, ArchiveName { kind: Kind::Segment, ..newest(&short, Kind::Tail).unwrap() });
+
+    // A start finishes a snapshot that is kept, so each later step of it takes an empty folder.
+    let ways: [(&[&str], u64); 4] = [
+        (&["SnapshotFileKept", "SnapshotKept"], base),
+        (&["StateBuilt"], base),
+        (&["StateReplaced"], base),
+        (&["LogBegun", "SegmentFetched", "BlockReplayed"], end),
+    ];
+    for (points, reached) in ways {
+        wipe(&cluster);
+        for point in points {
+            let mut ending = Beside::faulty(FAULTY, &cluster.node_config(LONE), &["abort-at", point]);
+            ending.code();
+            assert!(ending.log().contains(&format!("aborted at {point}")), "{}", ending.log());
+        }
+        let seen = said(&cluster, LONE, &last.to_string());
+        cluster.devnet("start", LONE, &[]);
+        wait_for(&cluster, LONE, |v| v["final_height"].as_u64() >= Some(reached) && v["epoch"] == EPOCHS);
+        if reached == end {
+            // No other validator tells it where segments end.
+            wait_until("it derives the true segments", LONG, || {
+                said(&cluster, LONE, &last.to_string()) > seen
+            });
+        }
+        cluster.devnet("kill", LONE, &[]);
+    }
+    assert_eq!(files(&cluster, &long, Kind::Segment).len(), segments.len() + 3, "it has cut none elsewhere");
+
+    // The store has lost a file of the snapshot, and the only other validator forges it.
+    cluster.run(&["rm", "--purge", &format!("{short}/{}", newest(&short, Kind::History).unwrap())]);
+    let _liar = liar(&cluster, "validator-1");
+    wait_for(&cluster, "validator-1", |v| v["height"].is_u64());
+    cluster.devnet("start", LONE, &["--wipe"]);
+    wait_until("the lie is reported", LONG, || {
+        said(&cluster, LONE, "the history of the snapshot is not that of the chain") > 0
+    });
+    // Its second answer is true.
+    cluster.devnet("stop", LONE, &[]);
+    cluster.devnet("start", LONE, &["--wipe"]);
+    wait_for(&cluster, LONE, |v| v["final_height"].as_u64() >= Some(end));
+    assert!(said(&cluster, LONE, "another validator had it") > 0);
+}

@@ -1,0 +1,171 @@
+//! Traces of all roles, settings that change while they run, and secrets that stay so.
+
+use wmall_tests::collector::{Collector, Span};
+use wmall_tests::reader::Reader;
+
+use super::*;
+
+/// Whether there is a trace of a put that leads over the metadata leader and down to the disks of all copies,
+/// with no step missing between.
+fn has_whole_put(all: &[Span]) -> bool {
+    let Some(first) = all.iter().find(|span| span.name == "put" && span.parent.is_empty()) else {
+        return false;
+    };
+    let spans = || all.iter().filter(|span| span.trace == first.trace);
+    let ids: BTreeSet<&str> = spans().map(|span| &span.id[..]).collect();
+    let synced = spans().filter(|span| span.name == "write and sync");
+    let disks: BTreeSet<&str> = synced.map(|span| &span.process[..]).collect();
+    let is_tree = spans().all(|span| span == first || ids.contains(&span.parent[..]));
+    is_tree && disks.len() == 3 && spans().any(|span| span.name == "agree on it and sync")
+}
+
+/// All that is secret in the files of a cluster: lines of keys, and the keys by which disks sign.
+fn secrets(folder: &Path) -> Vec<String> {
+    let mut all = Vec::new();
+    for path in files_below(folder) {
+        let name = path.file_name().unwrap().to_string_lossy();
+        let is_key = name.ends_with("key.pem") || name.ends_with(".key");
+        if !is_key && name != "disk.json" {
+            continue;
+        }
+        let text = std::fs::read_to_string(&path).unwrap();
+        let found = match serde_json::from_str::<Value>(&text) {
+            Ok(format) => vec![format["signing_key"].as_str().unwrap().to_string()],
+            Err(_) => text.lines().filter(|line| !line.starts_with("---")).map(String::from).collect(),
+        };
+        all.extend(found.into_iter().filter(|secret| secret.len() >= 32));
+    }
+    all
+}
+
+/// Everything that a cluster tells to those who look, by where it stands.
+fn told(cluster: &Cluster, collector: &Collector) -> Vec<(String, String)> {
+    let bundle = cluster.path("bundle.tar");
+    cluster.run(&["support", "bundle", &bundle]);
+    let read = |path: &Path| String::from_utf8_lossy(&std::fs::read(path).unwrap()).into_owned();
+    let link = cluster.json(&["dashboard"])[0].as_str().unwrap().to_string();
+    let mut all = vec![
+        ("the dashboard".to_string(), Reader::sign_in(&link).page("/nodes/data-1")),
+        ("the bundle".to_string(), read(Path::new(&bundle))),
+        ("traces".into(), format!("{:?}", collector.spans())),
+        ("the audit log".into(), cluster.run(&["audit"])),
+        ("the status".into(), cluster.run(&["-o", "json", "status"])),
+        ("tokens".into(), cluster.run(&["-o", "json", "node", "token", "ls"])),
+    ];
+    for node in cluster.nodes() {
+        all.push((format!("metrics of {node}"), http_get(&cluster.ops(&node), "/metrics").unwrap()));
+        let config = cluster.node_config(&node).display().to_string();
+        let shown = Command::new(wmall_tests::binary())
+            .args(["--config", &config, wmall_tests::role_of(&node), "show-config"])
+            .output()
+            .unwrap();
+        all.push((format!("settings of {node}"), String::from_utf8_lossy(&shown.stdout).into_owned()));
+    }
+    for path in files_below(&cluster.folder().join("logs")) {
+        all.push((path.display().to_string(), read(&path)));
+    }
+    let processes = std::fs::read_dir("/proc").unwrap().filter_map(|entry| {
+        let line = std::fs::read(entry.unwrap().path().join("cmdline")).ok()?;
+        Some(String::from_utf8_lossy(&line).into_owned())
+    });
+    all.push(("the list of processes".into(), processes.collect::<Vec<_>>().join("\n")));
+    all
+}
+
+#[test]
+fn a_trace_follows_a_put_down_to_the_disks_and_no_secret_is_told() {
+    let collector = Collector::start();
+    let variables = [
+        ("OTEL_EXPORTER_OTLP_ENDPOINT", collector.address()),
+        ("OTEL_EXPORTER_OTLP_HEADERS", "authorization=planted-in-the-environment"),
+        ("OTEL_BSP_SCHEDULE_DELAY", "200"),
+    ];
+    let cluster = Cluster::up_in(&variables, &["--metadata", "1", "--data", "3", "--validators", "4"]);
+    let (config, file) = (cluster.config(), cluster.write("traced", &wmall_tests::bytes(1, 100_000)));
+    let put = |endpoint: &str| {
+        let mut command = Command::new(wmall_tests::binary());
+        command.args(["--config", &config, "put", "--ack", "all", &file]);
+        command.env("OTEL_EXPORTER_OTLP_ENDPOINT", endpoint).output().unwrap()
+    };
+    assert!(put(collector.address()).status.success());
+    wait_until("the trace is whole", LONG, || has_whole_put(&collector.spans()));
+    let mut secrets = secrets(&cluster.folder());
+    assert!(secrets.len() > 15, "keys of nodes, of disks, of validators and of users: {}", secrets.len());
+    let token = cluster.run(&["node", "token", "create", "--role", "client", "--name", "alice"]);
+    secrets.extend([token.trim().to_string(), "planted-in-the-environment".into()]);
+    for (place, text) in told(&cluster, &collector) {
+        let logs = if place == "the bundle" { text.matches("/log.txt").count() } else { 8 };
+        assert_eq!(logs, 8, "a bundle has the log of each process");
+        assert!(!text.is_empty(), "{place} is empty");
+        for secret in &secrets {
+            assert!(!text.contains(secret.as_str()), "{place} has the secret {secret}");
+        }
+    }
+    // A node sends its spans elsewhere while it runs, also those of what it does by itself.
+    let second = Collector::start();
+    cluster.run(&["node", "set", "metadata-1", &format!("traces.collector={}", second.address())]);
+    let is_there = |name: &str| second.spans().iter().any(|s| s.process == "metadata-1" && s.name == name);
+    wait_until("a challenge is traced", LONG, || is_there("challenge"));
+    cluster.fails(&["node", "set", "metadata-1", "traces.share=2"]).expect(1, "bad_request");
+    cluster.run(&[
+        "node",
+        "set",
+        "validator-1",
+        "log=info",
+        &format!("traces.collector={}", second.address()),
+    ]);
+    wmall_tests::chain::ChainUsers::of(&cluster).act();
+    let is_archiving = |span: &Span| span.process == "validator-1" && span.name == "archive";
+    wait_until("archiving is traced", LONG, || second.spans().iter().any(is_archiving));
+    assert!(cluster.fails(&["node", "set", "validator-1", "listen=x"]).stderr.contains("start it again"));
+    cluster.fails(&["node", "set", "validator-9", "log=info"]).expect(1, "not_found");
+    // The request that an error names is in the log of the node that refused it, whose lines are as
+    // documented.
+    cluster.reconfigure("metadata-1", |config| {
+        let log = wmall_tests::section(config, "log");
+        log.insert("format".into(), "json".into());
+        log.insert("filter".into(), "info,wmall_transport=debug".into());
+    });
+    let refused = cluster.fails(&["-o", "json", "get", "nowhere/nothing"]);
+    let request = serde_json::from_str::<Value>(&refused.stderr).unwrap()["error"]["request"].clone();
+    let lines = || -> Vec<Value> {
+        let text = std::fs::read_to_string(cluster.folder().join("logs/metadata-1.log")).unwrap();
+        text.lines().filter_map(|line| serde_json::from_str(line).ok()).collect()
+    };
+    let names = |line: &Value| !request.is_null() && line["request"] == request;
+    wait_until("the log has the request", LONG, || lines().iter().any(names));
+    lines().iter().for_each(|line| wmall_tests::schemas::check(&["log"], line));
+    // A collector that is away is in the way of no command.
+    assert!(put(&format!("http://{}", wmall_runtime::ports::free().unwrap())).status.success());
+    // Nor is one that takes connections of the nodes and never answers.
+    let mute = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let setting = format!("traces.collector=http://{}", mute.local_addr().unwrap());
+    cluster.nodes().iter().for_each(|node| drop(cluster.run(&["node", "set", node, &setting])));
+    assert!((0..5).all(|_| put(collector.address()).status.success()));
+    metrics_can_be_closed_by_tls_and_a_token(&cluster);
+}
+
+fn metrics_can_be_closed_by_tls_and_a_token(cluster: &Cluster) {
+    const TOKEN: &str = "planted-in-a-file";
+    let address: std::net::SocketAddr = cluster.ops("data-1").parse().unwrap();
+    let certified = rcgen::generate_simple_self_signed(vec![address.ip().to_string()]).unwrap();
+    let certificate = cluster.write("ops.pem", certified.cert.pem().as_bytes());
+    cluster.reconfigure("data-1", |config| {
+        let ops = wmall_tests::section(config, "ops");
+        ops.insert("token".into(), cluster.write("ops.token", TOKEN.as_bytes()).into());
+        let (tls, key) = (wmall_tests::section(ops, "tls"), certified.signing_key.serialize_pem());
+        tls.insert("certificate".into(), certificate.as_str().into());
+        tls.insert("key".into(), cluster.write("ops.key", key.as_bytes()).into());
+    });
+    let code = |path: &str, token: &str| {
+        let mut curl = Command::new("curl");
+        curl.args(["-sg", "--noproxy", "*", "-m", "20", "-o", "/dev/null", "-w", "%{http_code}"]);
+        curl.args(["--cacert", &certificate, "--oauth2-bearer", token, &format!("https://{address}{path}")]);
+        String::from_utf8(curl.output().unwrap().stdout).unwrap()
+    };
+    wait_until("the token opens the metrics", LONG, || code("/metrics", TOKEN) == "200");
+    assert_eq!(["/metrics", "/healthz", "/livez"].map(|path| code(path, "another")), ["401", "401", "200"]);
+    let bundle = cluster.path("second.tar");
+    cluster.run(&["support", "bundle", &bundle]);
+    assert!(!String::from_utf8_lossy(&std::fs::read(bundle).unwrap()).contains(TOKEN));
+}
