@@ -169,7 +169,7 @@ pub(crate) enum ChainCommand {
         file: PathBuf,
         /// Whose token it is.
         name: String,
-        /// It also shows the validator's settings, metrics and log, for `wmall support bundle`.
+        /// It also shows the validator's settings, metrics and log, and allows `wmall node set`.
         #[arg(long)]
         operator: bool,
     },
