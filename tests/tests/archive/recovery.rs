@@ -47,6 +47,15 @@ fn alias(cluster: &Cluster, bucket: &str, name: ArchiveName) {
     );
 }
 
+/// Starts a validator that lies. It has no way to the store, where it would put lost files again.
+fn liar(cluster: &Cluster, name: &str) -> Beside {
+    let path = cluster.node_config(name);
+    let mut config: toml::Table = std::fs::read_to_string(&path).unwrap().parse().unwrap();
+    config.insert("archive".into(), cluster.config_for("no-identity").into());
+    std::fs::write(&path, config.to_string()).unwrap();
+    Beside::faulty(FAULTY, &path, &["lies"])
+}
+
 #[test]
 fn a_validator_comes_back_by_the_store_alone_however_often_it_ends() {
     let cluster = up("1000", SNAPSHOT);
@@ -102,11 +111,7 @@ fn a_validator_comes_back_by_the_store_alone_however_often_it_ends() {
 
     // The store has lost a file of the snapshot, and the only other validator forges it.
     cluster.run(&["rm", "--purge", &format!("{short}/{}", newest(&short, Kind::History).unwrap())]);
-    // Either of them would put a snapshot again, if it could.
-    for name in ["validator-1", LONE] {
-        cluster.run(&["user", "set", name, &format!("{long}:read"), &format!("{short}:read")]);
-    }
-    let _liar = Beside::faulty(FAULTY, &cluster.node_config("validator-1"), &["lies"]);
+    let _liar = liar(&cluster, "validator-1");
     wait_for(&cluster, "validator-1", |v| v["height"].is_u64());
     cluster.devnet("start", LONE, &["--wipe"]);
     wait_until("the lie is reported", LONG, || {
