@@ -62,7 +62,7 @@ impl ClientInner {
         match self.promises(pool, chunk, length, ack).await {
             // The chunk may have moved since the map was read.
             Err(_) => {
-                self.refresh().await?;
+                self.refresh_from_leader().await?;
                 self.promises(pool, chunk, length, ack).await
             }
             Ok(()) => Ok(()),

@@ -19,6 +19,9 @@ use crate::running::Running;
 /// Buckets whose pool is remembered.
 const MAX_BUCKETS: usize = 4096;
 
+/// Tries to have the map from the leader.
+const MAP_TRIES: usize = 5;
+
 /// How long a command may be held up by the renewal of its certificate.
 const RENEWAL: Duration = Duration::from_secs(2);
 
@@ -129,6 +132,12 @@ impl Client {
     pub fn topology(&self) -> Arc<Topology> {
         self.inner.map.topology()
     }
+
+    /// The map with every change that was acknowledged before this call. It takes a leader.
+    pub async fn current_topology(&self) -> Result<Arc<Topology>, ClientError> {
+        self.inner.refresh_from_leader().await?;
+        Ok(self.topology())
+    }
 }
 
 impl Drop for ClientInner {
@@ -237,17 +246,45 @@ impl ClientInner {
         if self.map.topology().version == 0 { self.refresh().await } else { Ok(()) }
     }
 
-    /// Reads the map again, if it has changed. Asks the leader, who also knows which nodes are silent,
-    /// and any member when there is none.
+    /// Reads a map that has every change acknowledged before. Only such a map proves that a pool is missing.
+    pub(crate) async fn refresh_from_leader(&self) -> Result<(), RpcError> {
+        // The leader alone tells the status, once it has applied all that is committed. The next call goes to
+        // the member that answered last: that one, unless another call or an election comes between.
+        for _ in 0..MAP_TRIES {
+            self.ask(MetadataRequest::Status).await?;
+            if self.read_map().await? {
+                return Ok(());
+            }
+        }
+        Err(RpcError::new(ErrorCode::Busy, "the leader keeps changing").hint("try again"))
+    }
+
+    /// Has a pool in the map that a bucket or a file names: the map may be older than the pool.
+    pub(crate) async fn need_pool(&self, pool: PoolId) -> Result<(), RpcError> {
+        let is_missing = || !self.map.topology().pools.contains_key(&pool);
+        if is_missing() {
+            self.refresh().await?;
+        }
+        if is_missing() { self.refresh_from_leader().await } else { Ok(()) }
+    }
+
+    /// Reads the map again, if it has changed. Any member answers, also one that is behind. The leader also
+    /// says which nodes are silent.
     pub(crate) async fn refresh(&self) -> Result<(), RpcError> {
+        self.read_map().await.map(drop)
+    }
+
+    /// Returns true if the leader has answered.
+    async fn read_map(&self) -> Result<bool, RpcError> {
         let known = self.map.topology().version;
         match self.ask(MetadataRequest::GetTopology { known }).await? {
             Response::Topology(reply) => {
+                let is_of_leader = reply.suspects.is_some();
                 self.map.update(reply)?;
                 let topology = self.map.topology();
                 self.endpoint.set_revoked(&topology.revoked);
                 self.members.learn(&topology.members);
-                Ok(())
+                Ok(is_of_leader)
             }
             _ => Err(unexpected()),
         }
@@ -262,7 +299,7 @@ impl ClientInner {
         if let Ok(Some(pool)) = choose_pool(&self.map.topology(), name, scheme) {
             return Ok(pool);
         }
-        self.refresh().await?;
+        self.refresh_from_leader().await?;
         choose_pool(&self.map.topology(), name, scheme)?.ok_or_else(|| match (name, scheme) {
             (Some(name), _) => RpcError::not_found(format!("pool named {name}")).hint("`wmall pool ls`"),
             (None, Some(scheme)) => {
@@ -285,6 +322,7 @@ impl ClientInner {
         let QueryReply::Bucket(Bucket { pool, .. }) = self.read(Query::Bucket(name.clone())).await? else {
             return Err(unexpected());
         };
+        self.need_pool(pool).await?;
         let mut buckets = self.buckets.lock().unwrap_or_else(PoisonError::into_inner);
         if buckets.len() >= MAX_BUCKETS {
             buckets.clear();

@@ -239,6 +239,14 @@ impl Cluster {
         stdout.into_owned()
     }
 
+    /// Waits until a file can't be had by its id. Any member answers that, also one that is a moment behind.
+    pub fn wait_gone(&self, cid: &str) {
+        wait_until("the file is gone", Duration::from_secs(60), || {
+            let got = wmall(&self.args(&self.config(), &["get", cid, "-O", "-"]));
+            String::from_utf8_lossy(&got.stderr).contains("error[not_found]")
+        });
+    }
+
     /// Runs a command and parses the JSON on its stdout.
     pub fn json(&self, args: &[&str]) -> Value {
         let text = self.run(&[&["-o", "json"], args].concat());

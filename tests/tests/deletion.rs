@@ -62,7 +62,7 @@ fn what_is_removed_comes_back_within_the_grace_and_leaves_the_disks_after_it() {
     cluster.run(&["undelete", &pinned]);
     cluster.run(&["verify", &pinned, "--deep"]);
     cluster.run(&["rm", &pinned, "--purge"]);
-    cluster.fails(&["get", &pinned, "-O", "-"]).expect(1, "not_found");
+    cluster.wait_gone(&pinned);
     cluster.run(&["rm", "b/two", "--purge"]);
     cluster.run(&["bucket", "rm", "b"]);
     cluster.wait_status("nothing is left", Duration::from_secs(30), |s| pieces(s) == [0, 0, 0]);
@@ -103,7 +103,8 @@ fn a_bucket_s_rules_hold() {
 
 #[test]
 fn chunks_that_the_cluster_has_are_not_sent_again() {
-    let cluster = quick();
+    // A member that is behind would have some of them sent again.
+    let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3"]);
     let content = bytes(1, 8 << 20);
     let file = cluster.write("in", &content);
     cluster.put(&file, &["--chunk-size", "1M", "--ack", "all"]);

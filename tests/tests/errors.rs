@@ -164,3 +164,18 @@ fn unreachable_within_the_deadline() {
     }
     cluster.run(&["verify", &cid]);
 }
+
+#[test]
+fn a_member_that_is_behind_proves_no_pool_to_be_missing() {
+    let cluster = Cluster::up_with(&["--data", "1", "--scheme", "1x"]);
+    cluster.devnet("stop", "metadata-1", &[]);
+    cluster.run(&["pool", "create", "new", "--scheme", "1x"]);
+    ["metadata-2", "metadata-3"].iter().for_each(|member| cluster.devnet("stop", member, &[]));
+    cluster.devnet("start", "metadata-1", &[]);
+    let file = cluster.write("in", b"x");
+    let failed = cluster.fails(&["--timeout", "5s", "put", &file, "--pool", "new"]);
+    assert_eq!(failed.exit, 69, "{failed:?}");
+    cluster.devnet("start", "metadata-2", &[]);
+    cluster.put(&file, &["--pool", "new"]);
+    cluster.fails(&["put", &file, "--pool", "none"]).expect(1, "not_found");
+}

@@ -122,7 +122,7 @@ fn every_committed_file_comes_back_from_data_nodes_alone() {
     // A file that goes takes its chunks along; what is a file of its own stays.
     assert!(listed.contains(&files[1].0) && listed.contains(&files[6].0), "{listed}");
     cluster.run(&["rm", &files[7].0, "--purge"]);
-    cluster.fails(&["get", &files[7].0, "-O", "-"]).expect(1, "not_found");
+    cluster.wait_gone(&files[7].0);
     cluster.assert_content(&files[1].0, files[1].1);
     // And it is a cluster like any other.
     cluster.run(&["meta", "allow-deletion"]);

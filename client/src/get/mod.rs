@@ -106,10 +106,7 @@ impl Client {
         let manifest = Manifest::verified(id, size, chunk_size, chunks)?;
         let pool = pool.or(pools.first().copied());
         let pool = pool.ok_or_else(|| RpcError::internal("a file that is in no pool"))?;
-        // The map may be older than the pool.
-        if !self.inner.map.topology().pools.contains_key(&pool) {
-            self.inner.refresh().await?;
-        }
+        self.inner.need_pool(pool).await?;
         Ok((manifest, pool))
     }
 }

@@ -91,7 +91,7 @@ impl ChainGrowth {
             (u128::from(bytes) * DAY / span) as u64
         };
         let pool = store.bucket(name).await?.pool;
-        let scheme = store.topology().pools.get(&pool).map(|table| table.pool.scheme);
+        let scheme = store.current_topology().await?.pools.get(&pool).map(|table| table.pool.scheme);
         let bytes_per_day = day(total);
         let stored_per_day = scheme.map_or(bytes_per_day, |scheme| scheme.stored_bytes(bytes_per_day));
         let alone = [CapacityLevel::WARNING_PPM, CapacityLevel::DANGER_PPM, 1_000_000]

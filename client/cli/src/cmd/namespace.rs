@@ -158,7 +158,7 @@ pub(crate) async fn bucket(context: &Context, command: BucketCommand) -> Result<
         }
         BucketCommand::Show { name } => vec![store.bucket(name).await?],
     };
-    let topology = store.topology();
+    let topology = store.current_topology().await?;
     store.close().await;
     let pool = |b: &Bucket| {
         topology.pools.get(&b.pool).map_or_else(|| b.pool.0.to_string(), |t| t.pool.name.to_string())

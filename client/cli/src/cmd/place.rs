@@ -127,7 +127,7 @@ pub(super) async fn pg(context: &Context, command: PgCommand) -> Result<(), Fail
         PgCommand::Ls { pool, all } => (pool, None, all),
         PgCommand::Show { pool, number } => (pool, Some(number), true),
     };
-    let topology = store.topology();
+    let topology = store.current_topology().await?;
     let missing = || RpcError::not_found(format!("pool named {name}")).hint("`wmall pool ls`");
     let table_of = topology.pools.values().find(|t| t.pool.name == name).ok_or_else(missing)?;
     let pool = table_of.pool.id;

@@ -3,6 +3,8 @@
 //! The cluster's map has metadata and data nodes. Any other name is looked for among the validators of the
 //! client's configuration.
 
+use std::time::Duration;
+
 use wmall_chain_api::StatusView;
 use wmall_client::{ChainClient, ChainError, Client, harm_of_stop};
 use wmall_proto::{Address, NodeName, RpcError};
@@ -10,6 +12,9 @@ use wmall_proto::{Address, NodeName, RpcError};
 use super::Context;
 use super::render::grades;
 use crate::exit::Failure;
+
+/// How long the leader is asked for a name that the map does not have.
+const LEADER_LIMIT: Duration = Duration::from_secs(2);
 
 /// The validators of the configuration, as they have answered.
 struct Validators {
@@ -48,6 +53,10 @@ pub(super) async fn set(
     settings: Vec<(String, String)>,
 ) -> Result<(), Failure> {
     let store = context.connect().await?;
+    if !is_in_map(&store, &name) {
+        // The node may have just joined. Settings of a validator must not depend on a leader.
+        let _ = tokio::time::timeout(LEADER_LIMIT, store.current_topology()).await;
+    }
     let validators =
         if is_in_map(&store, &name) { None } else { Some(Validators::ask(context, &name).await?) };
     for (key, value) in &settings {
@@ -63,6 +72,8 @@ pub(super) async fn set(
 
 pub(super) async fn ok_to_stop(context: &Context, names: Vec<NodeName>) -> Result<(), Failure> {
     let store = context.connect().await?;
+    // A member that is behind would not know a node that has just joined.
+    store.current_topology().await?;
     let (nodes, others): (Vec<_>, Vec<_>) = names.into_iter().partition(|name| is_in_map(&store, name));
     let view = store.stop_view(nodes).await;
     store.close().await;
