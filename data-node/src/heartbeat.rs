@@ -19,6 +19,7 @@ use wmall_proto::status::ProcessFacts;
 use wmall_proto::{DiskId, ErrorCode, Release, RpcError};
 use wmall_runtime::clock::now_ms;
 use wmall_runtime::{Shutdown, live, supervisor};
+use wmall_traces::Frame;
 use wmall_transport::{Endpoint, Members};
 
 use crate::capacity;
@@ -152,6 +153,7 @@ impl HeartbeatLoop {
     /// Runs until a stop is asked for. Returns the reason if another process goes by this node's name
     /// now, or if the cluster is at another feature level than this release runs at.
     pub(crate) async fn run(mut self, shutdown: Shutdown) -> Option<RpcError> {
+        let _frame = Frame::enter("heartbeats");
         let (mut registered, mut waits) = (false, false);
         let (begun, mut started) = (Instant::now(), false);
         while !shutdown.is_requested() {

@@ -16,6 +16,7 @@ use wmall_proto::clock::UPLOAD_SKEW_MS;
 use wmall_proto::receipt::SignedReceipt;
 use wmall_proto::rpc::{Ack, MetadataRequest, PutOutcome, PutRequest, Response};
 use wmall_proto::{ErrorCode, PgRow, Role, RpcError, Scheme};
+use wmall_traces::Frame;
 use wmall_transport::{Body, Endpoint, Holder, Members, check_length};
 
 use crate::disk::{DiskStore, Look, PieceHeader, PieceState};
@@ -169,6 +170,7 @@ async fn receive(
     relays: &Relays,
     berth: &Berth,
 ) -> Result<Received, RpcError> {
+    let _frame = Frame::enter("receiving");
     let mut hasher = blake3::Hasher::new();
     let (mut crc, mut held) = (0, None::<Bytes>);
     let receiving = take_in(body, request.length as usize, berth, |part: &Bytes| {

@@ -21,6 +21,7 @@ use std::time::{Duration, Instant};
 
 use wmall_proto::share::Bounds;
 use wmall_proto::{ErrorCode, RpcError};
+use wmall_traces::Frame;
 use wmall_transport::{Holder, Reservation, Room};
 
 const MIB: u64 = 1 << 20;
@@ -138,6 +139,7 @@ impl Berth {
     }
 
     async fn wait_for(&self, more: u64) {
+        let _frame = Frame::enter("waiting for room");
         loop {
             let given = self.room.arrived.given();
             if self.arrived.grow(more).is_ok() {

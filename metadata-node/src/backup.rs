@@ -20,6 +20,7 @@ use tracing::Instrument;
 use wmall_proto::ids::ClusterId;
 use wmall_proto::rpc::{Response, SnapshotInfo};
 use wmall_proto::{ErrorCode, Incarnation, RpcError};
+use wmall_traces::Frame;
 use wmall_transport::{Identity, IdentityError, Replier};
 
 use crate::config::BackupConfig;
@@ -73,6 +74,7 @@ impl Exported {
 impl Backups {
     /// Writes the state as it is now to a file of its own.
     pub(crate) async fn export(&self, state: Arc<State>) -> Result<Exported, RpcError> {
+        let _frame = Frame::enter("writing a snapshot");
         let snapshots = self.snapshots.clone();
         let exported = tokio::task::spawn_blocking(move || {
             let path = snapshots.exporting(wmall_runtime::random::bytes());
@@ -135,6 +137,7 @@ pub(crate) async fn run(
     clock: Arc<ClusterClock>,
     watch: Arc<BackupWatch>,
 ) {
+    let _frame = Frame::enter("backups");
     let every = Duration::from_millis(config.every_ms.max(1000));
     let every_ms = every.as_millis() as u64;
     watch.begin(every_ms);
@@ -160,7 +163,8 @@ pub(crate) async fn run(
         }
         let (config, member) = (config.clone(), member.clone());
         let (state, snapshots, now_ms) = (state.clone(), snapshots.clone(), clock.now_ms());
-        let writing = move || backup_once(&config, &member, (&state, &snapshots), now_ms);
+        let task = wmall_traces::task("backup", None, None);
+        let writing = move || task.in_scope(|| backup_once(&config, &member, (&state, &snapshots), now_ms));
         let written = tokio::task::spawn_blocking(writing).await;
         let written = written.map_err(|e| e.to_string()).and_then(|w| w.map_err(|e| shown(&e)));
         (tried, failed) = (Instant::now(), written.is_err());

@@ -11,6 +11,7 @@ use wmall_proto::chunk::{MissingPiece, PieceDigest, Shard, UNKNOWN_DIGEST};
 use wmall_proto::receipt::SignedReceipt;
 use wmall_proto::rpc::{DataRequest, ReadRequest};
 use wmall_proto::{ChunkId, DiskId, ErrorCode, RpcError, Scheme, UploadId};
+use wmall_traces::Frame;
 use wmall_transport::{Target, collect};
 
 use crate::backfill::Backfiller;
@@ -30,6 +31,7 @@ impl Backfiller {
         disk: &Arc<DiskStore>,
         piece: &MissingPiece,
     ) -> Result<(SignedReceipt, bool), RpcError> {
+        let _frame = Frame::enter("fetching a piece");
         let (digest, begun) = (piece.digests.get(usize::from(piece.slot)).copied(), Instant::now());
         let header = |digest: Option<PieceDigest>| PieceHeader {
             pool: piece.pool,
@@ -68,6 +70,7 @@ impl Backfiller {
 
     /// Rests from a step that began then, if clients are served.
     async fn throttle(&self, begun: Instant) {
+        let _frame = Frame::enter("throttling");
         let now = Instant::now();
         tokio::time::sleep(self.load.rest(now - begun, now)).await;
     }

@@ -24,6 +24,7 @@ use wmall_proto::receipt::SignedReceipt;
 use wmall_proto::rpc::{MetadataRequest, Response};
 use wmall_proto::{ChunkId, DiskId, ErrorCode, PoolId, RpcError};
 use wmall_runtime::Shutdown;
+use wmall_traces::Frame;
 use wmall_transport::{Endpoint, Members};
 
 use self::backoff::Backoff;
@@ -92,6 +93,7 @@ impl Backfiller {
         mut work: watch::Receiver<Vec<DiskId>>,
         shutdown: Shutdown,
     ) {
+        let _frame = Frame::enter("backfill");
         let (mut pause, mut backoff) = (FIRST_PAUSE, Backoff::default());
         while !shutdown.is_requested() {
             let is_due = disk.id().is_some_and(|id| work.borrow_and_update().contains(&id));
@@ -116,6 +118,7 @@ impl Backfiller {
 
     /// One pass over what a disk misses, the most urgent groups first.
     async fn fill(&self, disk: &Arc<DiskStore>, backoff: &mut Backoff) -> Result<(), RpcError> {
+        let _frame = Frame::enter("filling a disk");
         let Some(id) = disk.id() else { return Ok(()) };
         let mut seen = BTreeSet::new();
         loop {
@@ -262,6 +265,7 @@ impl Backfiller {
 
     /// Waits until the disk has heard of all that the metadata nodes knew at this index.
     async fn wait_caught_up(&self, disk: &DiskStore, index: u64) -> bool {
+        let _frame = Frame::enter("waiting for the feed");
         let deadline = tokio::time::Instant::now() + ABREAST;
         while !disk.is_abreast(index) {
             if tokio::time::Instant::now() >= deadline {

@@ -14,11 +14,13 @@ use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use tracing::Instrument;
 use wmall_proto::feed::PoolChunk;
 use wmall_proto::range::{Range, RangeClaim, RangeSum, RangeVerdict};
 use wmall_proto::rpc::{MetadataRequest, Response};
 use wmall_proto::{DiskId, PgId, RpcError, Topology};
 use wmall_runtime::Shutdown;
+use wmall_traces::Frame;
 use wmall_transport::Members;
 
 use crate::disk::DiskStore;
@@ -104,7 +106,7 @@ impl Ranges {
     }
 
     async fn keep_compared(&self, disk: &Arc<DiskStore>) {
-        self.compare_all(disk).await;
+        self.compare_all(disk).instrument(wmall_traces::task("comparison", Some(&disk.name), None)).await;
         let mut at: Option<Range> = None;
         loop {
             tokio::time::sleep(self.every).await;
@@ -120,6 +122,7 @@ impl Ranges {
 
     /// The pass after a start.
     async fn compare_all(&self, disk: &Arc<DiskStore>) {
+        let _frame = Frame::enter("comparing groups");
         let id = loop {
             // A map from before the start may be long past.
             match disk.id().filter(|_| self.map.version() > 0 && disk.feed_position().is_some()) {

@@ -19,6 +19,7 @@ use wmall_proto::feed::PoolChunk;
 use wmall_proto::{ChunkId, PoolId};
 use wmall_runtime::Shutdown;
 use wmall_runtime::clock::now_ms;
+use wmall_traces::Frame;
 
 use crate::disk::{DiskStore, Look};
 use crate::foreground::ForegroundLoad;
@@ -65,6 +66,7 @@ impl Scrubber {
     }
 
     async fn scrub(&self, disk: &Arc<DiskStore>, shutdown: &Shutdown) {
+        let _frame = Frame::enter("scrub");
         let path = place_file(&disk.config.path);
         let mut place = load(&path);
         while !shutdown.is_requested() {
@@ -111,6 +113,7 @@ impl Scrubber {
         place: &mut ScrubCursor,
         shutdown: &Shutdown,
     ) -> Option<bool> {
+        let _frame = Frame::enter("reading pieces");
         let after = place.after.map(|(pool, chunk)| PoolChunk { pool: PoolId(pool), chunk });
         let keys = disk.pieces(after.as_ref(), PAGE).ok()?;
         // The time for each piece, so that the pass ends when it should.

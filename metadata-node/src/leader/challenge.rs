@@ -29,6 +29,7 @@ use wmall_proto::{DiskId, ErrorCode, Incarnation, RpcError};
 use wmall_runtime::metrics::{Metrics, MetricsError};
 use wmall_state::command::Command;
 use wmall_state::{Expected, State};
+use wmall_traces::Frame;
 use wmall_transport::{Endpoint, Target};
 
 use super::{Liveness, Proposer};
@@ -136,6 +137,7 @@ impl Memory {
 impl Challenger {
     /// Runs as long as it is not aborted.
     pub(crate) async fn run(self) {
+        let _frame = Frame::enter("challenges");
         let (this, room) = (Arc::new(self), Arc::new(Semaphore::new(AT_ONCE)));
         let mut memory = Memory::default();
         loop {

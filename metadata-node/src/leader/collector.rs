@@ -6,9 +6,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use tracing::Instrument;
 use wmall_proto::{ErrorCode, Release, RpcError};
 use wmall_state::command::{Command, Due, Operate};
 use wmall_state::{NO_EPOCH, State};
+use wmall_traces::Frame;
 
 use super::ClusterClock;
 use super::propose::Proposer;
@@ -58,8 +60,10 @@ pub struct Collector {
 impl Collector {
     /// Runs as long as it is not aborted.
     pub async fn run(self) {
+        let _frame = Frame::enter("garbage collection");
         loop {
-            let more = if self.leads() { self.round().await } else { Ok(false) };
+            let task = || wmall_traces::task("garbage collection", None, None);
+            let more = if self.leads() { self.round().instrument(task()).await } else { Ok(false) };
             match more {
                 Ok(true) => {}
                 Ok(false) => tokio::time::sleep(ROUND).await,
@@ -77,6 +81,7 @@ impl Collector {
 
     /// One round. True if there is more of something.
     async fn round(&self) -> Result<bool, RpcError> {
+        let _frame = Frame::enter("round");
         let now = self.clock.now_ms();
         if self.clock.is_pending() {
             return Ok(false);

@@ -18,6 +18,7 @@ use wmall_proto::share::{Bounds, Refusal};
 use wmall_proto::{ErrorCode, NodeName, RequestId, Role, RpcError, codec};
 use wmall_state::State;
 use wmall_state::command::{Batch, Command, Envelope};
+use wmall_traces::Frame;
 use wmall_transport::{Holder, Reservation, Room};
 
 use super::{ClusterClock, Volumes};
@@ -131,6 +132,7 @@ impl Proposer {
     }
 
     async fn agree(&self, holder: Holder, envelope: Envelope) -> Result<Response, RpcError> {
+        let _frame = Frame::enter("waiting for a quorum");
         // A retry whose first try took effect is to hear of it: its answer makes nothing grow.
         let answered = envelope.request.as_ref().is_some_and(|request| self.state.has_answer(request));
         if envelope.command.grows() && !answered {

@@ -6,6 +6,7 @@ use std::time::Duration;
 use openraft::error::{CheckIsLeaderError, RaftError};
 use tokio::sync::{mpsc, oneshot};
 use wmall_proto::{ErrorCode, RpcError};
+use wmall_traces::Frame;
 
 use super::propose::not_leader;
 use crate::types::Raft;
@@ -33,6 +34,7 @@ impl ReadIndex {
 
     /// Returns once this member's state includes every write that was acknowledged before the call.
     pub async fn wait(&self) -> Result<(), RpcError> {
+        let _frame = Frame::enter("waiting for the read index");
         let (sender, receiver) = oneshot::channel();
         let full = |_| RpcError::new(ErrorCode::Busy, "the metadata leader has too many reads waiting");
         self.queue.try_send(sender).map_err(full)?;

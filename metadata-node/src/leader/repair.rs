@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use tracing::Instrument;
 use wmall_placement::{Budget, Candidate, DiskFact, DiskState, Policy, RepairPlan, Snapshot, plan_repairs};
 use wmall_proto::capacity::{CapacityLevel, CapacityReport, UsageSample};
 use wmall_proto::status::NodeState;
@@ -16,6 +17,7 @@ use wmall_proto::topology::{DiskInfo, Topology};
 use wmall_proto::{DiskId, RpcError};
 use wmall_state::command::{Command, Operate, SlotMove};
 use wmall_state::{PendingMoveEvents, State, clean_groups, slots_and_sources};
+use wmall_traces::Frame;
 
 use super::{ClusterClock, Liveness, Proposer, Space};
 use crate::types::Raft;
@@ -94,6 +96,7 @@ impl Repairer {
 
     /// Runs as long as it is not aborted.
     pub(crate) async fn run(self, proposer: Proposer) {
+        let _frame = Frame::enter("repair");
         loop {
             let begun = Instant::now();
             let mut goes_on = false;
@@ -101,7 +104,7 @@ impl Repairer {
                 // Observations of an earlier term say nothing about the next one.
                 *self.known() = RepairMemory::default();
             } else {
-                match self.round(&proposer).await {
+                match self.round(&proposer).instrument(wmall_traces::task("repair", None, None)).await {
                     Ok(so) => goes_on = so,
                     Err(error) => tracing::info!(%error, "failed to plan repairs, retrying"),
                 }
@@ -113,6 +116,7 @@ impl Repairer {
 
     /// Whether it goes on: slots move, or some wait, and since the last round others have moved or arrived.
     async fn round(&self, proposer: &Proposer) -> Result<bool, RpcError> {
+        let _frame = Frame::enter("round");
         let this = self.clone();
         let planning = move || {
             let topology = this.state.topology();

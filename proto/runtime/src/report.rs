@@ -1,4 +1,5 @@
-//! Diagnostics of a process, for support bundles: its settings, its metrics and the end of its log.
+//! Diagnostics of a process, for support bundles: its settings, its metrics, the end of its log, and where
+//! its tasks and threads wait.
 
 use std::collections::VecDeque;
 use std::fs::File;
@@ -40,7 +41,7 @@ pub fn report(telemetry: &Telemetry) -> ProcessReport {
         settings: SETTINGS.get().cloned().unwrap_or_default() + &live::later_lines(),
         // A bundle without them is better than none.
         metrics: telemetry.metrics_text().unwrap_or_else(|error| format!("# {error}\n")),
-        log: log() + &threads(),
+        log: log() + &wmall_traces::stacks() + &threads(),
     }
 }
 

@@ -5,8 +5,8 @@ use opentelemetry::trace::{SpanContext, SpanId, TraceContextExt, TraceFlags, Tra
 use tracing::Span;
 use tracing_opentelemetry::OpenTelemetrySpanExt;
 
-use crate::export;
 use crate::request::RequestTag;
+use crate::{TARGET, export};
 
 /// The request that a call belongs to, and the span of its trace that the call is made in: zeros where the
 /// trace is not sampled.
@@ -64,7 +64,7 @@ impl Carried {
 
 /// The place of a span in its trace, if that is sampled.
 fn sampled(span: &Span) -> Option<SpanContext> {
-    if !export::is_collected() || span.is_disabled() {
+    if !export::is_collected() || span.metadata().is_none_or(|of| of.target() != TARGET) {
         return None;
     }
     let context = span.context();

@@ -1,58 +1,53 @@
 //! The way of spans to a collector: which are collected, and how many traces begin here.
 
-use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{LazyLock, OnceLock};
 use std::time::Duration;
 
-use opentelemetry::trace::{Link, SpanKind, TraceId, TracerProvider};
-use opentelemetry::{Context, KeyValue};
+use opentelemetry::KeyValue;
+use opentelemetry::trace::{SpanKind, TraceId, TracerProvider};
 use opentelemetry_otlp::SpanExporter;
 use opentelemetry_sdk::Resource;
-use opentelemetry_sdk::trace::{Config, Sampler, SamplingResult, SdkTracerProvider, ShouldSample};
+use opentelemetry_sdk::trace::{Config, Sampler, SamplingDecision, SdkTracerProvider, ShouldSample};
 use tracing::Subscriber;
+use tracing_subscriber::Layer;
 use tracing_subscriber::filter::Targets;
 use tracing_subscriber::registry::LookupSpan;
-use tracing_subscriber::{Layer, reload};
 
 use crate::collector::{PROCESS, ToPresent, collector, send_to};
+use crate::request::RequestTag;
 use crate::{TARGET, TracesConfig};
 
 /// Any of these names a collector. What the environment says lies over the settings.
 const ENDPOINTS: [&str; 2] = ["OTEL_EXPORTER_OTLP_TRACES_ENDPOINT", "OTEL_EXPORTER_OTLP_ENDPOINT"];
 /// Says how traces are sampled.
 const SAMPLER: &str = "OTEL_TRACES_SAMPLER";
+/// With `true`, a process runs without the layer of traces, and can be given no collector later.
+const DISABLED: &str = "OTEL_SDK_DISABLED";
 /// How long a process waits for the collector when it ends.
 const LAST: Duration = Duration::from_secs(1);
 
-type SetFilter = Box<dyn Fn(Targets) -> Result<(), reload::Error> + Send + Sync>;
-
 static PROVIDER: OnceLock<SdkTracerProvider> = OnceLock::new();
-/// The filter of spans: none passes while there is no collector, so that they cost nothing.
-static FILTER: OnceLock<SetFilter> = OnceLock::new();
+/// The sampler that the environment names. It lies over the share of the settings.
+static NAMED_SAMPLER: LazyLock<Option<Box<dyn ShouldSample>>> =
+    LazyLock::new(|| is_set(SAMPLER).then(|| Config::default().sampler));
 /// The collector of the settings at the start. That of the environment lies over it.
 static FIRST_COLLECTOR: OnceLock<String> = OnceLock::new();
 static COLLECTED: AtomicBool = AtomicBool::new(false);
 /// The bits of the share of traces that are collected.
 static SHARE: AtomicU64 = AtomicU64::new(0);
 
-/// Draws the traces to be collected of those that begin here.
-#[derive(Debug, Clone)]
-struct Draw;
-
-impl ShouldSample for Draw {
-    fn should_sample(
-        &self,
-        parent: Option<&Context>,
-        trace: TraceId,
-        name: &str,
-        kind: &SpanKind,
-        attributes: &[KeyValue],
-        links: &[Link],
-    ) -> SamplingResult {
-        let share = f64::from_bits(SHARE.load(Ordering::Relaxed));
-        let sampler = Sampler::ParentBased(Box::new(Sampler::TraceIdRatioBased(share)));
-        sampler.should_sample(parent, trace, name, kind, attributes, links)
+/// Draws whether a request that begins here is traced. The draw comes before its first span, so the others
+/// cost no span at all.
+pub(crate) fn is_drawn(name: &str, request: RequestTag) -> bool {
+    if !is_collected() {
+        return false;
     }
+    let by_share = Sampler::TraceIdRatioBased(f64::from_bits(SHARE.load(Ordering::Relaxed)));
+    let sampler = NAMED_SAMPLER.as_deref().unwrap_or(&by_share);
+    let drawn =
+        sampler.should_sample(None, TraceId::from_bytes(request.0), name, &SpanKind::Internal, &[], &[]);
+    drawn.decision == SamplingDecision::RecordAndSample
 }
 
 fn is_set(name: &str) -> bool {
@@ -74,7 +69,8 @@ pub fn layer<S>(name: &str, config: Option<&TracesConfig>) -> Option<impl Layer<
 where
     S: Subscriber + for<'span> LookupSpan<'span>,
 {
-    if !is_set_by_environment() && config.is_none() {
+    let is_disabled = std::env::var(DISABLED).is_ok_and(|value| value.eq_ignore_ascii_case("true"));
+    if is_disabled || (!is_set_by_environment() && config.is_none()) {
         return None;
     }
     let instance = KeyValue::new("service.instance.id", name.to_string());
@@ -82,14 +78,9 @@ where
     // A process has one name.
     let _ = PROCESS.set(resource.clone());
     let provider = SdkTracerProvider::builder().with_batch_exporter(ToPresent).with_resource(resource);
-    let provider = match is_set(SAMPLER) {
-        true => provider.with_sampler(Config::default().sampler),
-        false => provider.with_sampler(Draw),
-    };
+    // Only requests that were drawn have spans.
+    let provider = provider.with_sampler(Sampler::AlwaysOn);
     let tracer = PROVIDER.get_or_init(|| provider.build()).tracer("wmall");
-    let (filter, handle) = reload::Layer::new(Targets::new());
-    // It is set once, as is all that a process logs by.
-    let _ = FILTER.set(Box::new(move |filter| handle.reload(filter)));
     let config = config.cloned().unwrap_or_default();
     let _ = FIRST_COLLECTOR.set(config.collector.clone());
     if let Err(error) = collect(&config) {
@@ -97,7 +88,7 @@ where
         eprintln!("no traces are collected: {error}");
     }
     let layer = tracing_opentelemetry::layer().with_tracer(tracer).with_location(false).with_threads(false);
-    Some(layer.with_filter(filter))
+    Some(layer.with_filter(Targets::new().with_target(TARGET, tracing::Level::DEBUG)))
 }
 
 fn reason(error: impl std::fmt::Display) -> String {
@@ -106,15 +97,11 @@ fn reason(error: impl std::fmt::Display) -> String {
 
 /// Has spans go to this collector from now on, or to none.
 fn take(to: Option<SpanExporter>, share: f64) -> Result<(), String> {
-    let filter = match to {
-        Some(_) => Targets::new().with_target(TARGET, tracing::Level::DEBUG),
-        None => Targets::new(),
-    };
-    let set_filter = FILTER.get().ok_or("this process collects no traces")?;
+    PROVIDER.get().ok_or("this process collects no traces")?;
     SHARE.store(share.to_bits(), Ordering::Relaxed);
     COLLECTED.store(to.is_some(), Ordering::Relaxed);
     send_to(to);
-    set_filter(filter).map_err(reason)
+    Ok(())
 }
 
 /// Has these settings count from now on. The environment's collector stays, unless they name a new one. The

@@ -16,6 +16,7 @@ mod carried;
 mod collector;
 mod config;
 mod export;
+mod frame;
 mod request;
 mod task;
 
@@ -26,6 +27,7 @@ use tracing::Span;
 pub use carried::Carried;
 pub use config::TracesConfig;
 pub use export::{collect, finish, layer};
+pub use frame::{Frame, stacks};
 pub use request::RequestTag;
 pub use task::Task;
 
@@ -37,11 +39,22 @@ const REQUESTS: &str = "wmall::requests";
 /// The beginning of the one request that this process makes, and of its trace.
 pub fn begin(name: &str) -> Span {
     let request = tracing::error_span!(target: REQUESTS, "command", name);
-    let span = tracing::debug_span!(target: TARGET, parent: &request, "request", otel.name = name);
-    let id = carried::trace_of(&span).unwrap_or_else(RequestTag::new);
+    let traced = || tracing::debug_span!(target: TARGET, parent: &request, "request", otel.name = name);
+    let (id, span) = draw(name, traced);
     id.set_own();
     id.mark(&request);
-    if span.is_disabled() { request } else { span }
+    span.unwrap_or(request)
+}
+
+/// The id of a new request, and the first span of its trace if it is drawn for one.
+fn draw(name: &str, traced: impl FnOnce() -> Span) -> (RequestTag, Option<Span>) {
+    let id = RequestTag::new();
+    let span = export::is_drawn(name, id).then(traced);
+    (span.as_ref().and_then(carried::trace_of).unwrap_or(id), span)
+}
+
+fn is_in_trace() -> bool {
+    export::is_collected() && carried::trace_of(&Span::current()).is_some()
 }
 
 /// Something that a process does by itself, as `backfill`, at a disk or for a group. What the log says
@@ -49,15 +62,16 @@ pub fn begin(name: &str) -> Span {
 pub fn task(name: &'static str, disk: Option<&dyn Display>, group: Option<&dyn Display>) -> Span {
     let task = Task::new(name, disk, group);
     let request = tracing::error_span!(target: REQUESTS, parent: None, "task", %task);
-    let span = tracing::debug_span!(target: TARGET, parent: &request, "task", otel.name = name, %task);
-    carried::trace_of(&span).unwrap_or_else(RequestTag::new).mark(&request);
+    let traced = || tracing::debug_span!(target: TARGET, parent: &request, "task", otel.name = name, %task);
+    let (id, span) = draw(name, traced);
+    id.mark(&request);
     request::mark(&request, task);
-    if span.is_disabled() { request } else { span }
+    span.unwrap_or(request)
 }
 
 /// A step of the present trace; none outside of one.
 pub fn step(name: &str) -> Span {
-    if carried::trace_of(&Span::current()).is_none() {
+    if !is_in_trace() {
         return Span::none();
     }
     tracing::debug_span!(target: TARGET, "step", otel.name = name)
@@ -65,7 +79,7 @@ pub fn step(name: &str) -> Span {
 
 /// A call to another process, as a step of the present trace; none outside of one.
 pub fn call(name: &str, peer: &dyn Display) -> Span {
-    if carried::trace_of(&Span::current()).is_none() {
+    if !is_in_trace() {
         return Span::none();
     }
     tracing::debug_span!(target: TARGET, "call", otel.name = name, otel.kind = "client", %peer)
@@ -78,7 +92,7 @@ pub fn answer(name: &str, peer: &dyn Display, carried: Option<Carried>) -> (Span
     let id = carried.request();
     let request = tracing::error_span!(target: REQUESTS, "call", call = name, %peer, request = %id);
     id.mark(&request);
-    if !carried.is_traced() {
+    if !(carried.is_traced() && export::is_collected()) {
         return (request, Span::none());
     }
     let span = tracing::debug_span!(

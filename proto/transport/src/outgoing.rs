@@ -8,7 +8,7 @@ use quinn::{ReadError, ReadExactError, RecvStream, SendStream, WriteError};
 use tracing::Span;
 use wmall_proto::rpc::{Request, Response};
 use wmall_proto::{ErrorCode, RpcError, TRACED_ALPN, codec};
-use wmall_traces::Carried;
+use wmall_traces::{Carried, Frame};
 
 use crate::body::Body;
 use crate::endpoint::Endpoint;
@@ -24,6 +24,7 @@ pub struct Call {
     round_trip: Duration,
     /// Its part of a trace ends with the call.
     _span: Span,
+    _frame: Frame,
 }
 
 /// The answer to a call, with the bytes behind it.
@@ -70,6 +71,7 @@ impl Endpoint {
     ) -> Result<Call, RpcError> {
         let deadline = Instant::now() + timeout;
         let span = wmall_traces::call(request.kind().as_str(), &target.node);
+        let _frame = Frame::with_peer(request.kind().as_str(), target.node.as_str());
         let opening = async {
             let connection = self.pool.get(target).await?;
             let (mut send, receive) = connection.open_bi().await.map_err(|e| connection_error(target, &e))?;
@@ -82,7 +84,7 @@ impl Endpoint {
             let frame = Bytes::from(codec::encode_frame(request));
             send.write_chunk(frame).await.map_err(|e| not_written(target, e))?;
             let round_trip = connection.rtt();
-            Ok(Call { target: target.clone(), send, receive, deadline, round_trip, _span: span })
+            Ok(Call { target: target.clone(), send, receive, deadline, round_trip, _span: span, _frame })
         };
         within(target, deadline, opening).await
     }
@@ -111,7 +113,7 @@ impl Call {
     pub async fn finish(mut self) -> Result<Reply, RpcError> {
         // A stream that the peer has stopped already still carries its answer.
         let _ = self.send.finish();
-        let Self { target, mut receive, deadline, _span, .. } = self;
+        let Self { target, mut receive, deadline, _span, _frame, .. } = self;
         let reading = async {
             let mut prefix = [0u8; 4];
             receive.read_exact(&mut prefix).await.map_err(|e| not_read(&target, e))?;

@@ -19,7 +19,7 @@ use wmall_proto::identity::Revocation;
 use wmall_proto::ids::ClusterId;
 use wmall_proto::rpc::{CallKind, Request, Response};
 use wmall_proto::{ErrorCode, RpcError, codec};
-use wmall_traces::Carried;
+use wmall_traces::{Carried, Frame};
 
 use crate::body::Body;
 use crate::clock::now_ms;
@@ -59,7 +59,8 @@ pub trait Handler: Send + Sync + 'static {
     fn handle(&self, call: Incoming) -> impl Future<Output = ()> + Send;
 
     /// Hears of a call that the table of roles refuses, and returns the answer.
-    fn refuse(&self, _peer: &Peer, _kind: CallKind, error: RpcError) -> RpcError {
+    fn refuse(&self, peer: &Peer, kind: CallKind, error: RpcError) -> RpcError {
+        tracing::warn!(by = %peer.actor(), call = kind.as_str(), "a call is refused for its caller's role");
         error
     }
 }
@@ -350,6 +351,7 @@ async fn serve_call<H: Handler>(replier: Replier, mut receive: RecvStream, calle
         let error = handler.refuse(&peer, kind, RpcError::new(ErrorCode::Denied, reason));
         return replier.send(Err(error)).await;
     }
+    let _frame = Frame::with_peer(kind.as_str(), peer.node.as_str());
     let (about, span) = wmall_traces::answer(kind.as_str(), &peer.actor(), trace);
     let handling = handler.handle(Incoming { peer, request, body: Body::new(receive), replier });
     handling.instrument(span).instrument(about).await;

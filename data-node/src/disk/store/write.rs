@@ -9,6 +9,7 @@ use wmall_journal::{AppendError, Position, Record};
 use wmall_proto::health::SLOW_DISK_MS;
 use wmall_proto::receipt::SignedReceipt;
 use wmall_proto::{ErrorCode, RpcError};
+use wmall_traces::Frame;
 
 use super::{DiskStore, Look};
 use crate::disk::error::{append_failed, fenced, full, stalled};
@@ -80,6 +81,7 @@ impl DiskStore {
         record: Record,
         entered: impl FnOnce(Position, ReceiptSender) -> IndexOp + Send + 'static,
     ) -> Result<Option<SignedReceipt>, RpcError> {
+        let _frame = Frame::enter("write and sync");
         let (sender, receiver) = oneshot::channel();
         let (work, name, stats) = (self.work.clone(), self.name.clone(), self.stats.clone());
         self.journal.append(vec![record], move |outcome| match outcome {

@@ -1,0 +1,104 @@
+//! Stacks of tasks, for support bundles: the steps that each task of this process is in, and for how long.
+//!
+//! A task that waits is on no thread, so the stacks of threads do not show it. Calls, loops and the steps in
+//! which they wait each hold a [`Frame`] instead. The table of frames belongs to the process, and is bounded
+//! as calls and tasks are. Deliberately absent: tokio's own dumps. They need its unstable interface, and hang
+//! where a worker is blocked, which is when a bundle is wanted.
+
+use std::collections::BTreeMap;
+use std::panic::Location;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Instant;
+
+/// Parts of the table, so that threads seldom wait for each other.
+const SHARDS: usize = 16;
+/// Frames that are listed.
+const MOST_LISTED: usize = 1000;
+
+static NEXT: AtomicU64 = AtomicU64::new(0);
+static OPEN: [Mutex<BTreeMap<u64, Step>>; SHARDS] = [const { Mutex::new(BTreeMap::new()) }; SHARDS];
+
+#[derive(Clone)]
+struct Step {
+    /// None for the main future of a process.
+    task: Option<tokio::task::Id>,
+    name: &'static str,
+    peer: String,
+    place: &'static Location<'static>,
+    since: Instant,
+}
+
+fn shard(number: u64) -> MutexGuard<'static, BTreeMap<u64, Step>> {
+    OPEN[number as usize % SHARDS].lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// A step of the present task, from now until this is dropped.
+#[must_use]
+pub struct Frame(u64);
+
+impl Frame {
+    /// Begins a step.
+    #[track_caller]
+    pub fn enter(name: &'static str) -> Self {
+        Self::with_peer(name, "")
+    }
+
+    /// Begins a call to a peer, or the answer to one.
+    #[track_caller]
+    pub fn with_peer(name: &'static str, peer: &str) -> Self {
+        let (task, place) = (tokio::task::try_id(), Location::caller());
+        let step = Step { task, name, peer: peer.into(), place, since: Instant::now() };
+        let number = NEXT.fetch_add(1, Ordering::Relaxed);
+        shard(number).insert(number, step);
+        Self(number)
+    }
+}
+
+impl Drop for Frame {
+    fn drop(&mut self) {
+        shard(self.0).remove(&self.0);
+    }
+}
+
+/// Lists the oldest steps under way by their tasks, the outermost step of each first.
+pub fn stacks() -> String {
+    let open: BTreeMap<u64, Step> = (0..SHARDS as u64).flat_map(|number| shard(number).clone()).collect();
+    let mut listed: Vec<&Step> = open.values().take(MOST_LISTED).collect();
+    listed.sort_by_key(|step| step.task);
+    let mut lines = format!("--- tasks: {} of {} steps under way\n", listed.len(), open.len());
+    for steps in listed.chunk_by(|one, next| one.task == next.task) {
+        lines += &steps[0].task.map_or_else(|| "main\n".into(), |task| format!("task {task}\n"));
+        for Step { name, peer, place, since, .. } in steps {
+            let with = if peer.is_empty() { "" } else { " with " };
+            let seconds = since.elapsed().as_secs_f64();
+            lines +=
+                &format!("  {name}{with}{peer}, for {seconds:.3} s, at {}:{}\n", place.file(), place.line());
+        }
+    }
+    lines
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_task_that_waits_is_listed_with_its_steps_until_it_ends() {
+        let (begun, has_begun) = tokio::sync::oneshot::channel();
+        let task = tokio::spawn(async {
+            let _outer = Frame::enter("backfill");
+            drop(Frame::enter("listing"));
+            let _inner = Frame::with_peer("read_piece", "data-2");
+            begun.send(()).unwrap();
+            std::future::pending::<()>().await;
+        });
+        has_begun.await.unwrap();
+        let text = stacks();
+        let lines: Vec<&str> = text.lines().skip(1).filter_map(|line| line.split(',').next()).collect();
+        assert_eq!(lines, [&format!("task {}", task.id()), "  backfill", "  read_piece with data-2"]);
+        task.abort();
+        task.await.unwrap_err();
+        assert_eq!(stacks(), "--- tasks: 0 of 0 steps under way\n");
+    }
+}
