@@ -3,6 +3,7 @@
 //!
 //! `WMALL_TRANSACTIONS=n` and `WMALL_VALIDATORS=n` ask for other numbers.
 
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -25,13 +26,16 @@ use crate::{asked, median, memory};
 pub(crate) const ACCOUNTS: usize = 10_000;
 pub(crate) const RECORD: usize = 512;
 /// Bytes of a transaction in which a user has put many records together.
-const PACKED: usize = 63 << 10;
+pub(crate) const PACKED: usize = 63 << 10;
 /// Transactions of one call.
 const AT_ONCE: usize = 100;
 /// Calls that are under way at each validator.
 const CALLS: usize = 8;
 /// Transactions on an idle chain, one after another.
 const ALONE: usize = 20;
+/// Parts of the work: four of the validators, and their client.
+const PARTS: [&str; 5] =
+    ["signatures, RPC and consensus", "execution", "logs and views", "kernel", "the client"];
 
 /// Transactions to send.
 #[derive(Clone, Copy)]
@@ -46,8 +50,8 @@ pub(crate) struct Load {
 pub(crate) struct Loaded {
     /// Transactions in a second, from the first call until the last one is executed.
     pub(crate) rate: f64,
-    /// Cores that the validators have used.
-    busy: f64,
+    /// Cores that each of [`PARTS`] has used.
+    busy: [f64; PARTS.len()],
     /// Milliseconds until a transaction is ordered meanwhile (p50).
     ordered: f64,
 }
@@ -69,13 +73,30 @@ fn checks_per_second() -> Result<f64> {
     Ok(messages.len() as f64 / started.elapsed().as_secs_f64())
 }
 
-/// Processor time that a process has used.
-fn used(pid: u32) -> Result<Duration> {
-    let stat = std::fs::read_to_string(format!("/proc/{pid}/stat"))?;
-    let behind = stat.rsplit_once(')').context("no stat")?.1;
-    let ticks = |at: usize| behind.split_whitespace().nth(at).and_then(|n| n.parse::<u64>().ok());
-    let ticks = ticks(11).zip(ticks(12)).map(|(user, system)| user + system).context("no times")?;
-    Ok(Duration::from_millis(ticks * 10))
+/// Seconds of a processor in user mode and in the kernel, by the folder of a process or a thread in `/proc`.
+fn seconds_of(folder: &Path) -> Option<[f64; 2]> {
+    let stat = std::fs::read_to_string(folder.join("stat")).ok()?;
+    let mut ticks = stat.rsplit_once(')')?.1.split_whitespace().skip(11).flat_map(str::parse::<f64>);
+    Some([ticks.next()? / 100.0, ticks.next()? / 100.0])
+}
+
+/// Seconds of a processor that have gone into each of [`PARTS`].
+fn used(validators: impl Iterator<Item = u32>) -> Result<[f64; PARTS.len()]> {
+    let [mut rest, mut execution, mut logs, mut kernel] = [0.0; 4];
+    for process in validators.map(|pid| Path::new("/proc").join(pid.to_string())) {
+        let [user, system] = seconds_of(&process).context("a validator has ended")?;
+        (rest, kernel) = (rest + user, kernel + system);
+        for thread in std::fs::read_dir(process.join("task"))?.flatten().map(|entry| entry.path()) {
+            let [user, _] = seconds_of(&thread).unwrap_or_default();
+            match std::fs::read_to_string(thread.join("comm")).unwrap_or_default().trim() {
+                "executor" => execution += user,
+                name if name.ends_with("-log") || name.starts_with("view") => logs += user,
+                _ => {}
+            }
+        }
+    }
+    let client = seconds_of(Path::new("/proc/self")).context("no times")?.iter().sum();
+    Ok([rest - execution - logs, execution, logs, kernel, client])
 }
 
 pub(crate) fn genesis_of(devnet: &Devnet) -> Result<Genesis> {
@@ -202,7 +223,7 @@ pub(crate) async fn load(
     let sent = calls.iter().flatten().map(Vec::len).sum::<usize>();
     let reader = connect(all[0].1).await?;
     let first = reader.status().await?.height + 1;
-    let before: Vec<Duration> = all.iter().map(|(pid, _)| used(*pid)).collect::<Result<_>>()?;
+    let before = used(all.iter().map(|(pid, _)| *pid))?;
     let (started, mut writers) = (Instant::now(), JoinSet::new());
     let stop = Arc::new(AtomicBool::new(false));
     let beside = tokio::spawn(meanwhile(all[0].1, *chain, stop.clone()));
@@ -224,11 +245,11 @@ pub(crate) async fn load(
     while let Some(done) = writers.join_next().await {
         done??;
     }
-    let after: Vec<Duration> = all.iter().map(|(pid, _)| used(*pid)).collect::<Result<_>>()?;
-    let busy: f64 = after.iter().zip(before).map(|(after, before)| (*after - before).as_secs_f64()).sum();
+    let after = used(all.iter().map(|(pid, _)| *pid))?;
+    let busy = std::array::from_fn(|part| (after[part] - before[part]) / elapsed);
     stop.store(true, Ordering::Relaxed);
     let ordered = median(beside.await??);
-    Ok(Loaded { rate: sent as f64 / elapsed, busy: busy / elapsed, ordered })
+    Ok(Loaded { rate: sent as f64 / elapsed, busy, ordered })
 }
 
 /// Milliseconds until a transaction on an idle chain is ordered, and until it is final.
@@ -261,15 +282,18 @@ pub(crate) async fn run(devnet: &mut Devnet, report: &mut Report) -> Result<()> 
     let cores = std::thread::available_parallelism()?.get() as f64;
     // Each validator on this machine checks every signature.
     let most = checks * cores / count as f64;
-    let figure = format!("{rate:.0}/s, validators on {busy:.1} of {cores} cores");
+    let figure = format!("{rate:.0}/s");
     let what = format!("signed records of 512 B, {count} validators");
     report.share(&what, figure, format!("{most:.0}/s"), rate / most, 0.35);
+    let split: Vec<String> = PARTS.iter().zip(busy).map(|(part, busy)| format!("{part} {busy:.2}")).collect();
+    let beside = format!("signatures alone would take {:.2}", rate / most * cores);
+    report.plain(&format!("likewise, of {cores} cores"), &split.join("; "), &beside);
     report.plain("likewise, ordered (p50)", &format!("{ordered:.0} ms"), "");
     report.at_most("memory of a validator, likewise", highest_memory(devnet)?, 512.0, "MiB");
     let packed = Load { accounts: 100, count: transactions / 20, bytes: PACKED };
     let Loaded { rate, ordered, .. } = load(devnet, &chain, packed).await?;
     let records = rate * (PACKED / RECORD) as f64;
-    let figure = format!("{records:.0}/s, ordered in {ordered:.0} ms (p50)");
-    report.share("records of 512 B, 126 in a transaction", figure, "60000/s".into(), records / 60_000.0, 1.0);
+    let beside = format!("ordered in {ordered:.0} ms (p50)");
+    report.plain("records of 512 B, 126 in a transaction", &format!("{records:.0}/s"), &beside);
     attacked(devnet, report, transactions / 3).await
 }

@@ -5,6 +5,7 @@
 
 mod archive;
 mod backfill;
+mod child;
 mod consensus;
 mod disk;
 mod flood;
@@ -13,11 +14,13 @@ mod ledger;
 mod memory;
 mod million;
 mod network;
+mod opaque;
 mod operators;
 #[cfg(feature = "peers")]
 mod peers;
 mod planner;
 mod records;
+mod recovery;
 mod report;
 mod simulated;
 mod small;
@@ -59,7 +62,7 @@ impl Selection {
         match self.0.as_deref() {
             Some("records") => options.settings.max_bytes = records::DISK_BYTES,
             Some("striped") => options.data = 6,
-            Some("ledger") => {
+            Some("ledger" | "opaque") => {
                 options.validators = asked("WMALL_VALIDATORS", 4) as u32;
                 options.settings.segment_blocks = 0;
                 // As `wmall chain init` makes validators.
@@ -69,7 +72,7 @@ impl Selection {
                 options.validators = 4;
                 (options.settings.segment_blocks, options.settings.snapshot_blocks) = (50, 50);
             }
-            Some("snapshots") => options.validators = 4,
+            Some("snapshots" | "recovery") => options.validators = 4,
             Some("backfill") => options.settings.down_grace = backfill::DOWN_GRACE,
             // Each of three nodes has a copy of everything.
             Some("million") => options.data = 3,
@@ -83,9 +86,12 @@ fn main() -> Result<()> {
     let which = Selection(std::env::args().nth(1));
     // Collects traces where the environment names a collector.
     wmall_runtime::logging::init(&LogConfig { filter: "off".into(), ..LogConfig::default() });
+    let runtime = Runtime::new()?;
+    if which.is(opaque::ROLE) {
+        return opaque::validate(&runtime, Path::new(&std::env::args().nth(2).context("no configuration")?));
+    }
     let binary = std::env::var_os("WMALL_BIN").context("WMALL_BIN is not set; run `make bench`")?;
     let folder = tempfile::tempdir_in(std::env::var_os("WMALL_BENCH_DIR").unwrap_or(".".into()))?;
-    let runtime = Runtime::new()?;
     let mut report = Report::new();
     if which.wants("planner") {
         planning(&mut report)?;
@@ -150,6 +156,9 @@ fn measure(
     }
     if which.is("archive") {
         runtime.block_on(archive::run(devnet, folder, binary, report))?;
+    }
+    if which.is("recovery") {
+        runtime.block_on(recovery::run(devnet, folder, report))?;
     }
     if which.is("snapshots") {
         runtime.block_on(snapshots::run(devnet, folder, report))?;
@@ -219,6 +228,12 @@ fn measure_long(
     }
     if which.is("ledger") {
         runtime.block_on(ledger::run(devnet, report))?;
+    }
+    if which.is("opaque") {
+        opaque::run(devnet, report)?;
+    }
+    if which.is(traced::ROLE) {
+        small::in_turns(runtime, devnet)?;
     }
     if which.is("million") {
         let m = runtime.block_on(million::run(devnet))?;

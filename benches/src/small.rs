@@ -4,12 +4,14 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
+use tokio::runtime::Runtime;
 use tokio::task::JoinSet;
 use tracing::Instrument;
 use wmall_client::{Client, PutOptions, Source};
 use wmall_devnet::Devnet;
 use wmall_proto::{BucketName, ObjectName};
 
+use crate::child::answer;
 use crate::report::Calls;
 
 const FILES: usize = 2000;
@@ -26,6 +28,23 @@ pub(crate) struct Small {
 
 /// Puts all files, then gets them by name.
 pub(crate) async fn run(devnet: &Devnet, bucket: &str) -> Result<Small> {
+    measure(&clients(devnet, bucket).await?, put, get).await
+}
+
+/// Answers each question with the rates of a few puts and gets.
+pub(crate) fn in_turns(runtime: &Runtime, devnet: &Devnet) -> Result<()> {
+    let (clients, mut turn) = (runtime.block_on(clients(devnet, "turns"))?, 0);
+    runtime.block_on(each(&clients, "file", FILES, put))?;
+    answer(|| {
+        turn += 1;
+        let put_new = move |client, name| put(client, format!("{name}-{turn}"));
+        let puts = runtime.block_on(each(&clients, "new", FILES / GETS, put_new))?;
+        Ok(vec![puts.per_second, runtime.block_on(each(&clients, "file", FILES, get))?.per_second])
+    })
+}
+
+/// Clients of a new bucket.
+async fn clients(devnet: &Devnet, bucket: &str) -> Result<Vec<(Client, Arc<BucketName>)>> {
     let bucket = BucketName::new(bucket)?;
     devnet
         .connect()
@@ -37,8 +56,7 @@ pub(crate) async fn run(devnet: &Devnet, bucket: &str) -> Result<Small> {
         clients.push(devnet.connect().await?);
     }
     let bucket = Arc::new(bucket);
-    let clients: Vec<_> = clients.into_iter().map(|client| (client, bucket.clone())).collect();
-    measure(&clients, put, get).await
+    Ok(clients.into_iter().map(|client| (client, bucket.clone())).collect())
 }
 
 /// Has 32 clients put all files and get them again.

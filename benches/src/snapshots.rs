@@ -81,7 +81,7 @@ pub(crate) async fn run(devnet: &Devnet, folder: &Path, report: &mut Report) -> 
     let new = bytes(files.iter().filter(|(file, _)| !known.contains(file)))?;
     let share = 100.0 * new as f64 / size as f64;
     report.at_most(
-        "of a second snapshot, 1% of it changed in a tenth of the keys, is sent",
+        "of a second snapshot, 1% of it changed in a tenth of the keys, is in new files",
         share,
         15.0,
         "%",

@@ -1,58 +1,75 @@
 //! Small files while a collector gathers traces: what that costs, and in which step the time goes.
 //!
-//! Each run is a process of its own, since traces are turned on by the environment at the start.
+//! A shared machine changes its speed from second to second by more than traces cost. So three clusters, each
+//! with a client's process, take short turns: one without the layer of traces, one with traces off, and one
+//! that traces one request in a hundred.
 
 use std::collections::BTreeMap;
-use std::process::{Command, Stdio};
 
-use anyhow::{Context, Result};
+use anyhow::Result;
 use wmall_tests::collector::{Collector, Span};
 
+use crate::child::Child;
 use crate::report::Report;
 use crate::{asked, median};
 
-/// Pairs of runs. Single runs differ by more than a few traces cost.
-const PAIRS: u64 = 9;
-/// Beginnings of the lines of the report that are compared.
+/// The argument with which this program is such a client, with its cluster.
+pub(crate) const ROLE: &str = "small-in-turns";
+/// Turns of each cluster.
+const TURNS: u64 = 72;
 const CALLS: [&str; 2] = ["put of 16 KiB", "get of 16 KiB"];
 
-/// Runs the benchmark of small files without traces and with few, in turns; then once with all.
+fn traced(share: &str, collector: &Collector) -> Result<Child> {
+    let environment = [
+        ("OTEL_EXPORTER_OTLP_ENDPOINT", collector.address()),
+        ("OTEL_TRACES_SAMPLER", "parentbased_traceidratio"),
+        ("OTEL_TRACES_SAMPLER_ARG", share),
+        // A turn takes about a second. With the usual 5 s, spans would be sent at the cost of other clusters.
+        ("OTEL_BSP_SCHEDULE_DELAY", "250"),
+    ];
+    warm(&environment)
+}
+
+fn warm(environment: &[(&str, &str)]) -> Result<Child> {
+    let mut cluster = Child::start(&[ROLE], environment)?;
+    cluster.ask()?;
+    Ok(cluster)
+}
+
+/// Compares the three, then runs one cluster with all requests traced.
 pub(crate) fn run(report: &mut Report) -> Result<()> {
-    let (collector, mut pairs) = (Collector::start(), Vec::new());
-    for _ in 0..asked("WMALL_RUNS", PAIRS) {
-        pairs.push([small("0", collector.address())?, small("0.01", collector.address())?]);
-    }
     let collector = Collector::start();
-    let all = small("1", collector.address())?;
+    let mut clusters = [warm(&[("OTEL_SDK_DISABLED", "true")])?, warm(&[])?, traced("0.01", &collector)?];
+    let mut rates: [Vec<Vec<f64>>; 3] = Default::default();
+    for turn in 0..asked("WMALL_RUNS", TURNS) {
+        // Each follows each other one as often.
+        for which in if turn.is_multiple_of(2) { [0, 1, 2] } else { [0, 2, 1] } {
+            rates[which].push(clusters[which].ask()?);
+        }
+    }
+    drop(clusters);
+    let collector = Collector::start();
+    let all = traced("1", &collector)?.ask()?;
     for (i, call) in CALLS.iter().enumerate() {
-        let [without, with] = [0, 1].map(|run| median(pairs.iter().map(|pair| pair[run][i]).collect()));
-        let ratio = median(pairs.iter().map(|[without, with]| with[i] / without[i]).collect());
-        let (what, reference) = (format!("{call}, 1% traced"), format!("without traces: {without:.0}/s"));
-        report.share(&what, format!("{with:.0}/s"), reference, ratio, 0.97);
+        let [without, off, few] =
+            rates.each_ref().map(|turns| turns.iter().map(|rates| rates[i]).collect::<Vec<_>>());
+        compare(&format!("{call}, traces off"), (&off, &without), 0.99, report);
+        compare(&format!("{call}, 1% traced"), (&few, &without), 0.97, report);
         report.plain(&format!("{call}, all traced"), &format!("{:.0}/s", all[i]), "");
     }
     steps(&collector.spans(), report);
     Ok(())
 }
 
-/// Puts and gets a second.
-fn small(share: &str, collector: &str) -> Result<[f64; 2]> {
-    let mut command = Command::new(std::env::current_exe()?);
-    command.arg("small").stderr(Stdio::inherit());
-    if share != "0" {
-        command.env("OTEL_EXPORTER_OTLP_ENDPOINT", collector);
-        command
-            .envs([("OTEL_TRACES_SAMPLER", "parentbased_traceidratio"), ("OTEL_TRACES_SAMPLER_ARG", share)]);
-    }
-    let output = command.output()?;
-    anyhow::ensure!(output.status.success(), "the run with a share of {share} failed");
-    let text = String::from_utf8(output.stdout)?;
-    let rate = |call: &str| -> Result<f64> {
-        let line = text.lines().find(|line| line.starts_with(&format!("| {call}")));
-        let figure = line.and_then(|line| line.split(" | ").nth(1)).context("no figure")?;
-        Ok(figure.trim_end_matches("/s").parse()?)
-    };
-    Ok([rate(CALLS[0])?, rate(CALLS[1])?])
+/// Reports the median of the turns' ratios. Its 95% interval reaches √n ranks to either side.
+fn compare(what: &str, (with, without): (&[f64], &[f64]), wanted: f64, report: &mut Report) {
+    let mut ratios: Vec<f64> = with.iter().zip(without).map(|(with, without)| with / without).collect();
+    ratios.sort_by(f64::total_cmp);
+    let outside = (ratios.len() / 2).saturating_sub(ratios.len().isqrt() + 1);
+    let (low, high) = (ratios[outside], ratios[ratios.len() - 1 - outside]);
+    let figure = format!("{:.0}/s; the ratio is within {low:.3} and {high:.3}", median(with.to_vec()));
+    let reference = format!("without the layer: {:.0}/s", median(without.to_vec()));
+    report.share(what, figure, reference, median(ratios), wanted);
 }
 
 /// The time of each step of a put and of a get, by the kind of process.

@@ -94,6 +94,9 @@ pub enum RunError {
     /// Another process signs with this key, or this one has forgotten a vote: two voices are worse than none.
     #[error("{0}")]
     TwoVoices(String),
+    /// The store of the archive is at a feature level at which this release does not run.
+    #[error("{}; {}", .0.reason, .0.hint)]
+    OtherRelease(wmall_proto::RpcError),
     /// A part of the process has ended.
     #[error("{0} has ended early")]
     Ended(&'static str),

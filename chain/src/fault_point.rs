@@ -1,6 +1,6 @@
-//! Places on a validator's way back at which tests end its process. They cost nothing in a build for users.
+//! Places in a validator's work at which tests end its process. They cost nothing in a build for users.
 
-/// A step of recovery that has just changed the validator's folder.
+/// A step that has just changed the validator's folder, or the store.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum FaultPoint {
     /// A file of a snapshot is durable.
@@ -17,6 +17,8 @@ pub(crate) enum FaultPoint {
     SegmentFetched,
     /// A fetched block is executed, and on its way to the disk.
     BlockReplayed,
+    /// A chunk of a segment or a tail is on data nodes, and its file is not committed.
+    ChunkPut,
 }
 
 #[cfg(feature = "testing")]

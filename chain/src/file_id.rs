@@ -1,4 +1,4 @@
-//! The name that the store gives to a file of the archive: validators compute it themselves.
+//! The bytes and the name that a file of the archive has in the store: validators compute both themselves.
 
 use std::io::{Error, Read, Result};
 
@@ -7,8 +7,15 @@ use wmall_archive::CHUNK_SIZE;
 use wmall_manifest::{Chunker, Manifest};
 use wmall_proto::{ChunkId, FileId};
 
+/// Turns the bytes of a file into those that the store keeps: the same, until channels are encrypted. All
+/// validators have to come to one result, since they know a file by its id (docs/adr/0036).
+pub(crate) fn seal<B>(bytes: B) -> B {
+    bytes
+}
+
 /// The id of a file with this content.
-pub(crate) fn file_id(mut from: impl Read) -> Result<FileId> {
+pub(crate) fn file_id(content: impl Read) -> Result<FileId> {
+    let mut from = seal(content);
     let (mut chunker, mut chunks) = (Chunker::new(CHUNK_SIZE), Vec::new());
     loop {
         let room = chunker.room();

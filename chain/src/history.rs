@@ -6,6 +6,7 @@ use std::time::Duration;
 use wmall_chain_api::{Bytes, EntryView, HistoryView, PlaceView, Subject};
 use wmall_ledger::{StateError, encode};
 use wmall_rbft::Sequence;
+use wmall_traces::Frame;
 
 use crate::index::{Index, transactions};
 use crate::shared::Shared;
@@ -15,6 +16,7 @@ const PAUSE: Duration = Duration::from_secs(10);
 
 /// Has an index follow the chain until the process stops.
 pub(crate) async fn keep_index(index: Arc<Index>, shared: Arc<Shared>) {
+    let _frame = Frame::enter("index");
     let mut heights = shared.heights.subscribe();
     loop {
         // Read anew each time: a state that is fetched leaves blocks out.

@@ -177,6 +177,13 @@ impl LedgerState {
         self.stable.as_ref().is_some_and(|stable| stable.checkpoint.sequence == self.head.sequence)
     }
 
+    /// The epoch of the next block.
+    pub(crate) fn next_block_epoch(&self) -> Epoch {
+        let has_ended =
+            self.is_certified() && self.stable().is_some_and(CertifiedCheckpoint::is_last_of_its_epoch);
+        Epoch(self.head.epoch.0 + u64::from(has_ended))
+    }
+
     /// The newest checkpoint of an epoch that names the validators of the next one.
     pub(crate) fn end_of(&self, epoch: Epoch) -> Result<Option<Vec<u8>>, StateError> {
         self.store.get(&epoch_key(epoch)).map_err(unreadable)
@@ -334,6 +341,12 @@ impl LedgerState {
     /// Proves one entry of the stable checkpoint's state.
     pub(crate) fn prove_key(&self, key: &Key) -> Result<KeyProof, StateError> {
         PagedState(&StablePages(&*self.store)).prove_key(key)
+    }
+
+    /// Adds a leaf that no block has written, as a fault of memory would.
+    #[cfg(test)]
+    pub(crate) fn spoil(&mut self) {
+        self.recent.insert([7; 32], Some(vec![7]));
     }
 
     /// Writes the view out, so that the next start has less to replay.

@@ -59,4 +59,7 @@ pub use run::run;
 pub use snapshot_command::take_snapshot;
 pub use snapshots::{SuccessionError, check_succession, succeed};
 #[cfg(feature = "testing")]
-pub use testing::{Interface, SnapshotTrial, execute_blocks, read_any_frame};
+pub use testing::{
+    EmptyValidator, Interface, OPAQUE_AT_ONCE, SnapshotTrial, execute_blocks, read_any_frame,
+    run_with_opaque_load,
+};

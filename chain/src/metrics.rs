@@ -20,6 +20,7 @@ pub(crate) struct EngineMetrics {
     views: IntCounterVec,
     commits: IntCounterVec,
     refused: IntCounterVec,
+    skipped: IntCounterVec,
     phases: HistogramVec,
     last_turn: Option<(u64, ViewCause)>,
     /// Blocks that are not executed, and not final. Bounded by the window of consensus.
@@ -49,6 +50,12 @@ impl EngineMetrics {
                 "seat",
                 &[],
             )?,
+            skipped: metrics.counters(
+                "wmall_chain_skipped_transactions_total",
+                "Transactions in the batches of each seat that blocks have passed over for good.",
+                "seat",
+                &[],
+            )?,
             phases: metrics.times(
                 "wmall_chain_phase_seconds",
                 "Time of a block's phases: to order it, to execute it, to make it final.",
@@ -71,7 +78,7 @@ impl EngineMetrics {
 
     /// An epoch has so many seats.
     pub(crate) fn seats(&self, size: usize) {
-        for counters in [&self.commits, &self.refused] {
+        for counters in [&self.commits, &self.refused, &self.skipped] {
             (0..size).for_each(|seat| drop(counters.with_label_values(&[&seat.to_string()])));
         }
     }
@@ -79,6 +86,11 @@ impl EngineMetrics {
     /// A seat has sent a message that is no good.
     pub(crate) fn refuse(&self, seat: Seat) {
         self.refused.with_label_values(&[&seat.0.to_string()]).inc();
+    }
+
+    /// A block has passed over a transaction in a batch of this seat.
+    pub(crate) fn skip(&self, seat: Seat) {
+        self.skipped.with_label_values(&[&seat.0.to_string()]).inc();
     }
 
     /// A seat has voted for a block.

@@ -19,6 +19,9 @@ pub(crate) async fn relay(peers: Arc<Peers>, transactions: Vec<Transaction>) -> 
     let asked = async {
         for peer in peers.connected() {
             match peers.ask(&peer, &question).await {
+                Ok(Answer::Submitted(again)) if again.iter().all(|waits| *waits) => {
+                    tracing::debug!("a validator has no room for transactions")
+                }
                 Ok(Answer::Submitted(again)) if again.len() == transactions.len() => return Some(again),
                 Ok(_) => tracing::debug!("a validator has not said which transactions it takes"),
                 Err(why) => tracing::debug!(why, "a validator does not take transactions"),

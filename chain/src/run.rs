@@ -1,8 +1,8 @@
 //! Running a validator: its parts, connected, until it is to stop.
 
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, oneshot};
 use wmall_chain_api::{GenesisFiles, KeyFile};
 use wmall_client::ClientConfig;
 use wmall_rbft::Rbft;
@@ -11,7 +11,7 @@ use wmall_runtime::metrics::Metrics;
 use wmall_runtime::ops::Telemetry;
 use wmall_runtime::{FolderLock, Running, Shutdown, supervisor};
 
-use crate::archive::{ArchiveSettings, Library, Recovery, archive, archive_snapshots};
+use crate::archive::{ArchiveSettings, Library, Recovery, archive, archive_snapshots, outgrown};
 use crate::config::Config;
 use crate::engine::{Engine, EngineParts, Events};
 use crate::error::RunError;
@@ -22,6 +22,7 @@ use crate::metrics::EngineMetrics;
 use crate::ops::{ROLE, ValidatorOps};
 use crate::peers::Peers;
 use crate::rpc;
+use crate::shared::Shared;
 use crate::snapshot_command::answers;
 use crate::start::{Disks, Opened, open, real_disks};
 
@@ -34,11 +35,17 @@ const WAITING_BATCHES: usize = 64;
 /// Its future is boxed, so that it is compiled here and not again in each program that runs one.
 pub fn run(config: Config, shutdown: Shutdown) -> Running<RunError> {
     let disks = real_disks(&config.raw.data_dir);
-    Box::pin(run_on(config, disks, shutdown))
+    Box::pin(run_on(config, disks, shutdown, oneshot::channel().0))
 }
 
-/// Runs a validator whose logs are on other disks than its folder's.
-pub(crate) async fn run_on(config: Config, disks: Disks, shutdown: Shutdown) -> Result<(), RunError> {
+/// Runs a validator whose logs are on other disks than its folder's. Tests and benchmarks get its parts
+/// through `inside`.
+pub(crate) async fn run_on(
+    config: Config,
+    disks: Disks,
+    shutdown: Shutdown,
+    inside: oneshot::Sender<Weak<Shared>>,
+) -> Result<(), RunError> {
     let key = KeyFile::load(&config.raw.key)?;
     let genesis = GenesisFiles::new(&config.raw.genesis).load()?;
     let (rule, time) = (genesis.archive, genesis.time);
@@ -54,6 +61,7 @@ pub(crate) async fn run_on(config: Config, disks: Disks, shutdown: Shutdown) -> 
     let opened = tokio::task::spawn_blocking(move || open(&settings, &disks, &own_key, &genesis)).await;
     let Opened { shared, votes, config: parameters } =
         opened.map_err(|_| RunError::Ended("opening the folder"))??;
+    let _ = inside.send(Arc::downgrade(&shared));
 
     let (own, own_events) = mpsc::unbounded_channel();
     let (vote, votes_heard) = mpsc::channel(WAITING_VOTES);
@@ -88,6 +96,7 @@ pub(crate) async fn run_on(config: Config, disks: Disks, shutdown: Shutdown) -> 
     let serving = tokio::spawn(peers.clone().serve());
     let mut tasks = tokio::task::JoinSet::new();
     tasks.spawn(control.serve(answers(executor.clone())));
+    let outgrown = outgrown(store.clone(), &name);
     let recovery = rule.zip(store).map(|(rule, store)| {
         // It is set once.
         let _ = shared.library.set(Library::new(store.clone(), shared.chain));
@@ -113,17 +122,25 @@ pub(crate) async fn run_on(config: Config, disks: Disks, shutdown: Shutdown) -> 
     };
     let events = Events { own: own_events, votes: votes_heard, bulk: bulk_heard };
     shared.index.clone().map(|index| tasks.spawn(keep_index(index, shared.clone())));
-    let outcome = Engine::new(parts, replica).run(events, shutdown.clone()).await;
+    let outcome = tokio::select! {
+        outcome = Engine::new(parts, replica).run(events, shutdown.clone()) => outcome,
+        refused = outgrown => Err(RunError::OtherRelease(refused)),
+    };
     // Answers to users and operators end with the engine.
     shutdown.request();
     serving.abort();
     tasks.abort_all();
     peers.close().await;
+    flush(&shared).await;
+    outcome
+}
+
+/// Writes the views out, so that the next start has less to replay.
+async fn flush(shared: &Shared) {
     // A thread that reads the state is in the way of the next start.
     let snapshots = shared.snapshots.clone();
     let _ = tokio::task::spawn_blocking(move || snapshots.interrupt()).await;
     shared.state().flush();
     shared.blocks.flush();
     shared.index.iter().for_each(|index| index.flush());
-    outcome
 }

@@ -1,5 +1,6 @@
 //! Taking transactions in, from users and from validators without a seat, and finding them again.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use wmall_chain_api::{Hex, RefusalCode, Stage, Submitted, TransactionView};
@@ -40,9 +41,12 @@ impl Shared {
     /// Checks transactions, and takes those that may have an effect. It takes long enough to be in the way of
     /// other tasks.
     pub(crate) fn submit<B: AsRef<[u8]>>(&self, transactions: &[B], source: &Source) -> Vec<Submitted> {
+        let unavailable = |why| vec![refused(None, RefusalCode::Unavailable, why); transactions.len()];
+        if self.is_diverged() {
+            return unavailable("this validator's state is not that of the others");
+        }
         if !has_room(&self.folder) {
-            let full = refused(None, RefusalCode::Unavailable, "the validator's disk is nearly full");
-            return vec![full; transactions.len()];
+            return unavailable("the validator's disk is nearly full");
         }
         check_each(&self.chain, transactions).into_iter().map(|checked| self.take(checked, source)).collect()
     }
@@ -64,15 +68,14 @@ impl Shared {
             }
             return taken(id.into());
         }
-        let answer = self.take_new(transaction, source);
+        let answer = self.take_new(transaction, id, source);
         // A block with it may be on its way to the disk, or has got there meanwhile.
         let may_be_used = matches!(answer.code, Some(RefusalCode::NonceUsed | RefusalCode::CannotPay));
         if may_be_used && self.tracker().is_used(&id) { taken(id.into()) } else { answer }
     }
 
     /// Takes a transaction that is in no durable block.
-    fn take_new(&self, transaction: Transaction, source: &Source) -> Submitted {
-        let id = transaction.unsigned.id();
+    fn take_new(&self, transaction: Transaction, id: TransactionId, source: &Source) -> Submitted {
         let shown = Some(Hex::from(id));
         let lane = (transaction.unsigned.sender, transaction.unsigned.lane);
         let now = self.state().head().time;
@@ -116,9 +119,14 @@ impl Shared {
     pub(crate) fn check_again(&self, senders: impl Iterator<Item = AccountId>, now: Time) {
         // No lock is held while another is waited for.
         let pool = self.pool();
-        let mut void: Vec<Transaction> = senders.flat_map(|sender| pool.firsts_of(sender)).cloned().collect();
+        let waiting: BTreeSet<AccountId> =
+            senders.filter(|sender| pool.firsts_of(*sender).next().is_some()).collect();
+        let mut void: Vec<Transaction> =
+            waiting.into_iter().flat_map(|sender| pool.firsts_of(sender)).cloned().collect();
         drop(pool);
-        void.retain(|waiting| matches!(would_skip(&Modules, &*self.state(), waiting, now), Ok(Some(_))));
+        let state = self.state();
+        void.retain(|waiting| matches!(would_skip(&Modules, &*state, waiting, now), Ok(Some(_))));
+        drop(state);
         for Transaction { unsigned, .. } in void {
             self.pool().remove(&(unsigned.sender, unsigned.lane), unsigned.nonce);
             self.tracker().forget(&unsigned.id());

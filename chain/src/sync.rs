@@ -14,6 +14,7 @@ use wmall_archive::StoredBlock;
 use wmall_chain_api::Hex;
 use wmall_ledger::{Checkpoint, verify_inclusion};
 use wmall_rbft::{Certificate, Digest, PublicKey};
+use wmall_traces::Frame;
 
 use crate::execution::{Task, replay, restore};
 use crate::peers::{Answer, Peers, Question};
@@ -55,6 +56,7 @@ pub(crate) async fn sync_to(
     peers: &Arc<Peers>,
     executor: &Sender<Task>,
 ) -> Result<(), String> {
+    let _frame = Frame::enter("fetching from peers");
     let wanted = certificate.vote.sequence;
     let mut last = String::from("no validator is connected");
     let mut failures: BTreeMap<PublicKey, u32> = BTreeMap::new();
@@ -77,7 +79,7 @@ pub(crate) async fn sync_to(
                 Ok(()) if shared.state().head().sequence >= wanted => return Ok(()),
                 Ok(()) => {}
                 Err(why) => {
-                    tracing::info!(peer = %Hex(peer), why, "failed to fetch blocks from another validator");
+                    tracing::warn!(peer = %Hex(peer), why, "failed to fetch blocks from another validator");
                     last = why;
                     *failures.entry(peer).or_default() += 1;
                 }
@@ -137,11 +139,14 @@ pub(crate) async fn fetch_from_any(
         tokio::time::sleep(PAUSE).await;
     }
     let mut last = String::from("no validator is connected");
-    for peer in peers.connected() {
+    let mut connected = peers.connected();
+    connected.sort_by_key(|peer| fetching.set_aside.contains(peer));
+    for peer in connected {
         match fetch_next(&peer, peers, (next, fetching), &mut Pace::default()).await {
             Ok(()) => return Ok(()),
             Err(why) => {
                 tracing::warn!(peer = %Hex(peer), why, "failed to fetch a file of a snapshot from another validator");
+                fetching.set_aside.insert(peer);
                 last = why;
             }
         }

@@ -1,7 +1,9 @@
 //! Bytes of any content for the parts that read what others send, for fuzzing: frames of other validators,
 //! and calls of users.
 
+mod empty;
 mod execution;
+mod opaque;
 mod trial;
 
 use std::path::Path;
@@ -9,16 +11,14 @@ use std::time::Duration;
 
 use bincode::{Decode, Encode};
 use jsonrpsee::Methods;
-use tokio::sync::mpsc;
 use wmall_archive::StoredBlock;
-use wmall_chain_api::{ChainApiServer, KeyFile};
+use wmall_chain_api::ChainApiServer;
 use wmall_ledger::{Genesis, decode, encode};
 
-use crate::peers::{Answer, Peers, Question};
-use crate::rpc::Api;
-use crate::start::{open, real_disks};
-use crate::{InitOptions, RawConfig, init};
+use crate::peers::{Answer, Question};
+pub use empty::EmptyValidator;
 pub use execution::execute_blocks;
+pub use opaque::{OPAQUE_AT_ONCE, run_with_opaque_load};
 pub use trial::SnapshotTrial;
 
 type Outcome<T> = Result<T, Box<dyn std::error::Error + Send + Sync>>;
@@ -47,22 +47,10 @@ pub struct Interface {
 
 impl Interface {
     /// A validator of this chain in an empty folder.
-    pub fn new(folder: &Path, genesis: &Genesis) -> Result<Self, Box<dyn std::error::Error>> {
+    pub fn new(folder: &Path, genesis: &Genesis) -> Outcome<Self> {
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
-        let address = ([127, 0, 0, 1], 0).into();
-        let config = RawConfig {
-            key: folder.join("key"),
-            data_dir: folder.join("data"),
-            ..RawConfig::new("fuzz".parse()?, address)
-        };
-        let config = config.validate()?;
-        init(&config, InitOptions::default())?;
-        let key = KeyFile::load(&config.raw.key)?;
-        let shared = open(&config, &real_disks(&config.raw.data_dir), &key, genesis)?.shared;
         let _inside = runtime.enter();
-        let peers =
-            Peers::bind(address, key.clone(), shared.clone(), [mpsc::channel(1).0, mpsc::channel(1).0])?;
-        let methods = Api::new(&config.raw, key.public(), shared, peers).into_rpc().into();
+        let methods = EmptyValidator::new(folder, genesis)?.api.into_rpc().into();
         Ok(Self { methods, runtime })
     }
 

@@ -3,11 +3,12 @@
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, Weak, mpsc};
 use std::time::Duration;
 
 use jsonrpsee_ws_client::{WsClient, WsClientBuilder};
 use tempfile::TempDir;
+use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 use wmall_chain_api::{
     ArchiveEntry, ArchiveRuleEntry, AssetEntry, BalanceEntry, Bytes, ChainApiClient, ChainFile, CouncilEntry,
@@ -24,7 +25,7 @@ use wmall_runtime::{Shutdown, ports};
 use crate::run::run_on;
 use crate::shared::Shared;
 use crate::start::{open, real_disks};
-use crate::{Config, InitOptions, MovedValidator, RawConfig, RpcConfig, RunError, init, run};
+use crate::{Config, InitOptions, MovedValidator, RawConfig, RpcConfig, RunError, init};
 
 mod crash;
 mod interface;
@@ -35,6 +36,8 @@ const LONG: Duration = Duration::from_secs(60);
 pub(crate) struct Running {
     shutdown: Shutdown,
     task: JoinHandle<Result<(), RunError>>,
+    /// Its parts at each try to start.
+    inside: mpsc::Receiver<oneshot::Receiver<Weak<Shared>>>,
 }
 
 pub(crate) struct Chain {
@@ -45,6 +48,15 @@ pub(crate) struct Chain {
     user: KeyFile,
     pub(crate) configs: Vec<Config>,
     running: Vec<Option<Running>>,
+}
+
+/// Waits for a condition, with a deadline.
+pub(crate) async fn wait_until(what: &str, mut holds: impl FnMut() -> bool) {
+    let deadline = tokio::time::Instant::now() + LONG;
+    while !holds() {
+        assert!(tokio::time::Instant::now() < deadline, "{what}");
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
 }
 
 fn free(count: usize) -> Vec<SocketAddr> {
@@ -92,7 +104,7 @@ impl Chain {
     }
 
     /// A chain with another genesis. The store of its archive, if there is one, is away for good.
-    fn with(validators: usize, change: impl FnOnce(&mut ChainFile)) -> Self {
+    pub(crate) fn with(validators: usize, change: impl FnOnce(&mut ChainFile)) -> Self {
         let root = tempfile::tempdir().unwrap();
         let user = KeyFile::generate().unwrap();
         let files = GenesisFiles::new(&root.path().join("genesis"));
@@ -127,13 +139,13 @@ impl Chain {
     pub(crate) fn start(&mut self, i: usize) {
         let shutdown = Shutdown::new();
         let (config, stop, disk) = (self.configs[i].clone(), shutdown.clone(), self.disks[i].clone());
+        let (tries, inside) = mpsc::channel();
         let task = tokio::spawn(async move {
             loop {
-                let ran = match &disk {
-                    Some(disk) => run_on(config.clone(), crash::folders(disk), stop.clone()).await,
-                    None => run(config.clone(), stop.clone()).await,
-                };
-                match ran {
+                let disks = disk.as_ref().map_or_else(|| real_disks(&config.raw.data_dir), crash::folders);
+                let (inside, parts) = oneshot::channel();
+                let _ = tries.send(parts);
+                match run_on(config.clone(), disks, stop.clone(), inside).await {
                     // In one process the sockets of the run before are closed a little later.
                     Err(RunError::Listen { .. } | RunError::Endpoint { .. }) => {
                         tokio::time::sleep(Duration::from_millis(50)).await;
@@ -142,7 +154,15 @@ impl Chain {
                 }
             }
         });
-        self.running[i] = Some(Running { shutdown, task });
+        self.running[i] = Some(Running { shutdown, task, inside });
+    }
+
+    /// Starts a validator, and returns its parts.
+    pub(crate) async fn start_open(&mut self, i: usize) -> Arc<Shared> {
+        self.start(i);
+        self.client(i).await;
+        let last = self.running[i].as_ref().unwrap().inside.try_iter().last();
+        last.unwrap().await.unwrap().upgrade().unwrap()
     }
 
     pub(crate) async fn stop(&mut self, i: usize) {
@@ -186,7 +206,7 @@ impl Chain {
         assert_eq!(view.code, Some(0), "{view:?}");
     }
 
-    fn record(&self, nonce: u64) -> Bytes {
+    pub(crate) fn record(&self, nonce: u64) -> Bytes {
         self.act(nonce, Record { topic: "t".into(), data: nonce.to_le_bytes().to_vec() }.body())
     }
 

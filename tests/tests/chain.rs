@@ -13,6 +13,7 @@ use serde_json::Value;
 use wmall_chain_api::{ChainApiClient, Hex, KeyFile};
 use wmall_chain_runtime::records::Record;
 use wmall_client::{ChainClient, ClientConfig};
+use wmall_rbft_sim::Rng;
 use wmall_tests::beside::Beside;
 use wmall_tests::faketime::{Clocks, RIGHT, is_there};
 use wmall_tests::power::{LoopDisk, is_root};
@@ -124,8 +125,11 @@ fn acknowledged_transactions_are_executed_once_whoever_is_killed() {
     let cluster = up();
     let load = Load::begin(&cluster, 4);
     let rounds = std::env::var("WMALL_KILLS").map_or(10, |n| n.parse().unwrap());
-    for round in 0..rounds {
-        let victim = VALIDATORS[(round * 7 + 3) % 4];
+    let mut random = Rng::new(17);
+    for _ in 0..rounds {
+        let victim = VALIDATORS[random.roll(4) as usize];
+        // The kill comes at any moment of a block.
+        std::thread::sleep(Duration::from_millis(random.roll(500)));
         cluster.devnet("kill", victim, &[]);
         cluster.devnet("start", victim, &[]);
         wait_for(&cluster, "the victim is back", is_active);
@@ -172,6 +176,30 @@ fn home(cluster: &Cluster, validator: &str) -> PathBuf {
     cluster.folder().join("nodes").join(validator)
 }
 
+/// Halts the chain a few blocks above its stable checkpoint, each with a vote of this validator: the third
+/// one is killed, and this one is frozen.
+fn halt_behind_votes_of(cluster: &Cluster, validator: &str) {
+    cluster.devnet("kill", VALIDATORS[2], &[]);
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    let mut config = ClientConfig::load(Path::new(&cluster.config())).unwrap().chain.unwrap();
+    config.validators.truncate(1);
+    let first = ChainClient::new(&config, LONG).unwrap();
+    let status = || runtime.block_on(first.statuses()).remove(0).1.unwrap();
+    let with_all = status().height;
+    let is_amid = || {
+        let now = status();
+        now.final_height > with_all && (1..=5).contains(&(now.height - now.final_height))
+    };
+    wait_until("the chain halts between two checkpoints", LONG, || {
+        cluster.signal(validator, Signal::CONT);
+        wait_until("it is between two checkpoints", LONG, is_amid);
+        cluster.signal(validator, Signal::STOP);
+        // The others give its connection up long after its last votes have had their effect.
+        wait_until("it is missed", LONG, || status().connected == 2);
+        is_amid()
+    });
+}
+
 #[test]
 fn a_validator_that_is_wiped_doubled_or_put_back_never_votes_twice() {
     let cluster = up();
@@ -189,24 +217,18 @@ fn a_validator_that_is_wiped_doubled_or_put_back_never_votes_twice() {
     wait_for(&cluster, "it votes", is_active);
     let height = cluster.json(&["chain", "status"])["final_height"].as_u64();
     wait_for(&cluster, "blocks with its votes", |v| v["final_height"].as_u64() > height.map(|h| h + 10));
-    // In the middle of a window, so that some of its votes are above the stable checkpoint.
+    halt_behind_votes_of(&cluster, victim);
     cluster.devnet("kill", victim, &[]);
     let newest = home(&cluster, victim).join("newest");
     std::fs::rename(&folder, &newest).unwrap();
     std::fs::rename(&older, &folder).unwrap();
     let config = home(&cluster, victim).join("validator.toml");
     let mut put_back = Beside::run(&config);
-    // It may have missed the window, and then its old votes can't be contradicted.
-    let harmless = || cluster.json_any(&["chain", "status"])["validators"][3]["state"] == "active";
-    wait_until("it stops, or what it forgot is final", LONG, || put_back.has_ended() || harmless());
-    if put_back.has_ended() {
-        assert_eq!(put_back.code(), 5, "{}", put_back.log());
-        // Puts the newest copy back, which knows all of its votes. Only one validator may rejoin in ten
-        // minutes.
-        std::fs::remove_dir_all(&folder).unwrap();
-        std::fs::rename(&newest, &folder).unwrap();
-    }
-    drop(put_back);
+    assert_eq!(put_back.code(), 5, "{}", put_back.log());
+    // Puts the newest copy back, which knows all of its votes. Only one validator may rejoin in ten minutes.
+    std::fs::remove_dir_all(&folder).unwrap();
+    std::fs::rename(&newest, &folder).unwrap();
+    cluster.devnet("start", VALIDATORS[2], &[]);
     cluster.devnet("start", victim, &[]);
     wait_for(&cluster, "it votes again", is_active);
     // Doubled: a copy of the key on another machine, in a folder of its own.

@@ -162,7 +162,7 @@ fn a_cluster_of_the_last_release_is_upgraded_under_load() {
 fn releases_run_side_by_side_until_the_upgrade_is_finalized() {
     let cluster = under_load(|cluster, _| {
         // The earlier release is put back everywhere, one process at a time, and replaced again.
-        for node in ["metadata-1", "metadata-2", "metadata-3", "data-1", "data-2"] {
+        for node in ["metadata-1", "metadata-2", "metadata-3", "data-1", "data-2", "data-3", "data-4"] {
             cluster.devnet("stop", node, &[]);
             let older = OlderNode::spawn(cluster, node);
             wait_for_level(cluster, node, 1);
@@ -175,7 +175,7 @@ fn releases_run_side_by_side_until_the_upgrade_is_finalized() {
             wait_for_level(cluster, node, 2);
         }
         let releases = || cluster.json(&["upgrade", "status"])["processes"].to_string();
-        for validator in ["validator-1", "validator-2"] {
+        for validator in ["validator-1", "validator-2", "validator-3", "validator-4"] {
             cluster.devnet("stop", validator, &[]);
             let older = OlderNode::spawn(cluster, validator);
             wait_until("the validators take it for one of theirs", LONG, || {
@@ -211,12 +211,12 @@ fn releases_run_side_by_side_until_the_upgrade_is_finalized() {
     for denied in [&["bucket", "create", "c"][..], &["get", "b/0", "-O", &dir], &["user", "ls"]] {
         assert_eq!(as_viewer(denied).status.code(), Some(77), "{denied:?}");
     }
-    // No way back, for either role.
-    for node in ["data-1", "metadata-1"] {
+    // No way back, for any role.
+    for node in ["validator-1", "data-1", "metadata-1"] {
         cluster.devnet("stop", node, &[]);
         let why = OlderNode::spawn(&cluster, node).ended();
         assert!(why.contains(&format!("{node} is of release")) && why.contains("at level 2"), "{why}");
         cluster.devnet("start", node, &[]);
-        wait_for_level(&cluster, node, 2);
     }
+    ["data-1", "metadata-1"].iter().for_each(|node| wait_for_level(&cluster, node, 2));
 }

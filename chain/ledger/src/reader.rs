@@ -1,7 +1,7 @@
 //! Reading the state for people, wallets and the node itself: one value at a time, as of one block.
 
 use bincode::Decode;
-use wmall_rbft::{PublicKey, SetChange, Time};
+use wmall_rbft::{Epoch, PublicKey, SetChange, Time};
 
 use crate::account::{Account, Holding};
 use crate::asset::Asset;
@@ -49,6 +49,17 @@ impl Reader<'_> {
         let state = Overlay::new(self.0);
         let seats = Seats::of(&state);
         state.finish().map(|_| seats)
+    }
+
+    /// The validators and the parameters as the next block finds them, if it is of this epoch. The state has
+    /// those of an epoch only from its first block on, and an idle chain makes none.
+    pub fn in_epoch(&self, epoch: Epoch) -> Result<(Seats, Parameters), StateError> {
+        let mut state = Overlay::new(self.0);
+        if Seats::begin_epoch(&mut state, epoch) {
+            Parameters::begin_epoch(&mut state);
+        }
+        let found = (Seats::of(&state), Parameters::of(&state));
+        state.finish().map(|_| found)
     }
 
     /// When a block is needed next, though there may be no transactions.

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use wmall_rbft::{Batch, Committed, Digest, Nonce, PublicKey, Sequence, SetChange};
+use wmall_rbft::{Batch, Committed, Config, Digest, Nonce, PublicKey, Sequence, SetChange};
 
 /// Something that a client asks for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -78,22 +78,19 @@ pub struct Ledger {
     pub change: Option<SetChange>,
     /// Requests that it has executed.
     pub done: BTreeSet<u64>,
-    /// K and L.
-    interval: u64,
-    window: u64,
+    config: Config,
 }
 
 impl Ledger {
     /// The genesis.
-    pub fn new(keys: Vec<PublicKey>, interval: u64, window: u64) -> Self {
+    pub fn new(keys: Vec<PublicKey>, config: Config) -> Self {
         let (sequence, digest) = (Sequence(0), Digest([0; 32]));
-        Self { sequence, digest, keys, change: None, done: BTreeSet::new(), interval, window }
+        Self { sequence, digest, keys, change: None, done: BTreeSet::new(), config }
     }
 
     /// The last sequence of the epoch, if it is to end.
     fn end(&self) -> Option<u64> {
-        let asked = self.change.as_ref()?.asked().0;
-        Some((asked + self.window).div_ceil(self.interval) * self.interval)
+        Some(self.config.epoch_end(self.change.as_ref()?.asked()).0)
     }
 
     /// Whether everything in a batch is executed. Each batch has a plain request in it.

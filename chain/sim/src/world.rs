@@ -180,7 +180,7 @@ impl World {
         let keys = if seed / 6 % 64 == 5 && size <= 7 { Keys::Real } else { Keys::Stub };
         let seats: Vec<PublicKey> = (0..size).map(|n| keys.key(n)).collect();
         let set = ValidatorSet::new(Epoch(0), seats.clone()).expect("a set");
-        let ledger = Ledger::new(seats, config.checkpoint_interval, config.window());
+        let ledger = Ledger::new(seats, config);
         // Two that are no validators yet.
         let nodes: Vec<Node> = (0..size + 2).map(|n| Node::new(n, (keys, n), &set, ledger.clone())).collect();
         let by_key = nodes.iter().map(|n| (n.key, n.index)).collect();

@@ -14,11 +14,15 @@ mod candidates;
 mod draft;
 mod error;
 mod join;
+mod level;
 mod library;
+mod pipe;
 mod recovery;
 mod segments;
 mod shelf;
 mod snapshots;
+#[cfg(test)]
+mod tests;
 
 use std::collections::VecDeque;
 use std::path::PathBuf;
@@ -31,7 +35,9 @@ use wmall_archive::{ArchiveName, Kind, SegmentProof, turn_delay_ms};
 use wmall_client::ClientConfig;
 use wmall_ledger::{ArchiveRule, CertifiedCheckpoint, encode};
 use wmall_rbft::{Epoch, Sequence, Time};
+use wmall_traces::Frame;
 
+pub(crate) use self::level::outgrown;
 pub(crate) use self::library::Library;
 pub(crate) use self::recovery::{Distance, Recovery};
 pub(crate) use self::snapshots::archive_snapshots;
@@ -136,6 +142,7 @@ pub(crate) async fn archive(shared: Arc<Shared>, own: UnboundedSender<Own>, sett
 
 impl Archiver {
     async fn run(&mut self) {
+        let _frame = Frame::enter("archive");
         let mut heights = self.shared.heights.subscribe();
         loop {
             let outcome = self.round().instrument(wmall_traces::task("archive", None, None)).await;
@@ -176,6 +183,7 @@ impl Archiver {
 
     /// One look at the chain and at the store. Returns true if there is more to do at once.
     async fn round(&mut self) -> Result<bool, ArchiveError> {
+        let _frame = Frame::enter("round");
         self.shelf.check_rules().await?;
         // The next round goes on with them. Blocks go into the archive all the same.
         if let Ok(Err(error)) = tokio::time::timeout(TIDYING, self.remove_outdated()).await {
@@ -359,7 +367,7 @@ impl Archiver {
         while self.epoch < self.shared.state().head().epoch {
             let ended = self.shared.state().end_of(self.epoch)?;
             if let Some(bytes) = ended {
-                self.shelf.put_bytes((Kind::Epoch, Sequence(self.epoch.0)), bytes, true).await?;
+                self.shelf.put_epoch_end(self.epoch, bytes).await?;
             }
             self.epoch.0 += 1;
         }

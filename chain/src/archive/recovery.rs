@@ -17,6 +17,7 @@ use wmall_archive::{ArchiveName, Kind, MAX_INDEX, SegmentProof, SnapshotIndex};
 use wmall_client::ClientConfig;
 use wmall_ledger::{ArchiveRule, CertifiedCheckpoint, LightClient, decode};
 use wmall_rbft::{Certificate, Digest, Epoch, Sequence, Zip215};
+use wmall_traces::Frame;
 
 use super::candidates::{Junk, MOST_NEWEST, Placed};
 use super::error::ArchiveError;
@@ -54,7 +55,7 @@ type ProvenCheckpoint = (CertifiedCheckpoint, Vec<CertifiedCheckpoint>, LightCli
 /// The archive as a source of blocks.
 pub(crate) struct Recovery {
     pub(super) rule: ArchiveRule,
-    store: ClientConfig,
+    pub(super) store: ClientConfig,
     peers: Arc<Peers>,
     pub(super) folder: PathBuf,
     /// Knows the validators of the genesis.
@@ -145,10 +146,7 @@ impl Recovery {
         let known = self.known.lock().await;
         let (next, epoch) = {
             let state = shared.state();
-            let head = state.head();
-            let ended = state.stable().filter(|stable| stable.checkpoint.sequence == head.sequence);
-            let has_ended = ended.is_some_and(CertifiedCheckpoint::is_last_of_its_epoch);
-            (head.sequence.next(), Epoch(head.epoch.0 + u64::from(has_ended)))
+            (state.head().sequence.next(), state.next_block_epoch())
         };
         let shelf = Shelf::open(&self.store, &shared.chain).await?;
         let found = self.newest_of(epoch, next, (&shelf, &known.junk)).await;
@@ -196,6 +194,7 @@ impl Recovery {
         wanted: Sequence,
         (shared, executor): (&Arc<Shared>, &Sender<Task>),
     ) -> Result<bool, ArchiveError> {
+        let _frame = Frame::enter("restoring a snapshot");
         let _one = shared.restoring.lock().await;
         let least = shared.snapshots.first_of_use(shared.state().head().sequence);
         let until = Instant::now() + CHOOSING;

@@ -1,9 +1,9 @@
 //! Segments and tails of the archive, one after another: the next one comes while one is executed.
 
 use std::fs::File;
-use std::io::BufReader;
+use std::io::{BufReader, Read};
 use std::ops::RangeInclusive;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::mpsc::Sender;
 use std::time::Duration;
@@ -11,6 +11,7 @@ use std::time::Duration;
 use wmall_archive::{ArchiveName, Kind, SegmentReader, StoredBlock};
 use wmall_ledger::{ArchiveRule, Header, LightClient, MAX_BLOCK_BYTES};
 use wmall_rbft::{ChainId, Sequence};
+use wmall_traces::Frame;
 
 use super::candidates::Junk;
 use super::error::ArchiveError;
@@ -98,6 +99,23 @@ impl Recovery {
         }
     }
 
+    /// Fetches and proves the blocks up to this one, and executes none: for benchmarks. Returns their bytes.
+    #[cfg(feature = "testing")]
+    pub(crate) async fn prove_all(&self, wanted: Sequence, shared: &Shared) -> Result<u64, ArchiveError> {
+        let (shelf, junk) = (Shelf::open(&self.store, &shared.chain).await?, Junk::default());
+        let (mut next, mut bytes) = (Sequence(1), 0);
+        while next <= wanted {
+            let name = next_file(&shelf, &junk, &self.rule, (next, wanted)).await?;
+            let Fetched { path, last, .. } =
+                self.fetch(&name.ok_or(ArchiveError::Block(next))?, &shelf, shared).await?;
+            self.prove((last.sequence, last.hash()), &shelf, &shared.client).await?;
+            (next, bytes) = (last.sequence.next(), bytes + std::fs::metadata(path)?.len());
+            self.tidy();
+        }
+        shelf.close().await;
+        Ok(bytes)
+    }
+
     /// Fetches what comes next, if all goes well. What does not is tried again in its turn, and judged then.
     async fn fetch_next(
         &self,
@@ -138,6 +156,7 @@ impl Recovery {
         shelf: &Shelf,
         shared: &Shared,
     ) -> Result<Fetched, ArchiveError> {
+        let _frame = Frame::enter("fetching a segment");
         // One file may have several names, and another one is being read.
         let ArchiveName { first, last, file, .. } = name;
         let path = self.folder.join(format!("{first}-{last}-{file}.{FETCHED}"));
@@ -149,10 +168,9 @@ impl Recovery {
         }
         // A full disk would stop the validator.
         let room = wmall_runtime::volume::free_bytes(&self.folder)? / 2;
-        shelf.fetch(name, &path, (most, room)).await?;
-        let (file, chain) = (path.clone(), shared.chain);
-        let last = tokio::task::spawn_blocking(move || last_header(&file, &chain)).await;
-        let last = last.map_err(|_| ArchiveError::Ended)??;
+        let chain = shared.chain;
+        let last =
+            shelf.fetch_and_read(name, &path, (most, room), move |from| last_header(from, &chain)).await?;
         if last.sequence != name.last {
             return Err(ArchiveError::NotProven(format!("it ends with block {}", last.sequence)));
         }
@@ -168,6 +186,7 @@ impl Recovery {
         client: &mut LightClient,
         (shared, executor): (&Arc<Shared>, &Sender<Task>),
     ) -> Result<(), ArchiveError> {
+        let _frame = Frame::enter("executing a segment");
         FaultPoint::SegmentFetched.reach();
         self.prove((last.sequence, last.hash()), shelf, client).await?;
         // No further than the segment is: older proofs come next.
@@ -215,8 +234,8 @@ pub(super) async fn next_file(
 }
 
 /// Reads a segment through. Returns the header of its last block.
-fn last_header(path: &Path, chain: &ChainId) -> Result<Header, ArchiveError> {
-    let mut reader = SegmentReader::open(BufReader::new(File::open(path)?), chain)?;
+fn last_header(from: impl Read, chain: &ChainId) -> Result<Header, ArchiveError> {
+    let mut reader = SegmentReader::open(from, chain)?;
     let mut last = None;
     while let Some(block) = reader.next_block()? {
         last = Some(block.header);
@@ -225,7 +244,7 @@ fn last_header(path: &Path, chain: &ChainId) -> Result<Header, ArchiveError> {
 }
 
 /// The next blocks of a segment, of those that are wanted.
-fn next_blocks<R: std::io::Read>(
+fn next_blocks<R: Read>(
     reader: &mut SegmentReader<R>,
     wanted: RangeInclusive<Sequence>,
 ) -> Result<Vec<StoredBlock>, ArchiveError> {

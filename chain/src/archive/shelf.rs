@@ -6,9 +6,10 @@
 use std::io::Cursor;
 use std::ops::Range;
 use std::path::Path;
+use std::sync::Arc;
 
 use tokio::fs::File;
-use tokio::io::{AsyncRead, AsyncSeek, AsyncSeekExt};
+use tokio::io::{AsyncRead, AsyncSeek, AsyncSeekExt, AsyncWriteExt};
 use wmall_archive::{
     ArchiveName, CHUNK_SIZE, Kind, SegmentReader, SegmentStart, SegmentTable, StoredBlock, long_bucket,
     short_bucket,
@@ -17,12 +18,14 @@ use wmall_client::{Client, ClientConfig, Download, PutOptions, Source};
 use wmall_proto::file::ObjectEntry;
 use wmall_proto::rpc::{Ack, Condition};
 use wmall_proto::{BucketName, ErrorCode, ObjectName};
-use wmall_rbft::{ChainId, Sequence};
+use wmall_rbft::{ChainId, Epoch, Sequence};
 
 use super::calls::{while_moving, within};
 use super::candidates::{Candidates, PAGE, Placed, ReportedNames};
 use super::error::ArchiveError;
-use crate::file_id::file_id;
+use super::pipe::Pipe;
+use crate::fault_point::FaultPoint;
+use crate::file_id::{file_id, seal};
 
 /// The least time for which the store must keep archived files.
 const LEAST_RETENTION_MS: u64 = 365 * 86_400_000;
@@ -149,13 +152,24 @@ impl Shelf {
         self.put_in(bucket, &name, &mut Cursor::new(bytes)).await.map(|_| ())
     }
 
+    /// Puts the certified checkpoint that ends an epoch, unless it is there.
+    pub(super) async fn put_epoch_end(&self, epoch: Epoch, bytes: Vec<u8>) -> Result<(), ArchiveError> {
+        let at = Sequence(epoch.0);
+        let name = ArchiveName { kind: Kind::Epoch, last: at, first: at, file: file_id(&bytes[..])? };
+        if self.find(&name).await?.is_none() {
+            self.put_in(&self.long, &name, &mut Cursor::new(bytes)).await?;
+        }
+        Ok(())
+    }
+
     async fn put_in<R: AsyncRead + AsyncSeek + Unpin>(
         &self,
         bucket: &BucketName,
         name: &ArchiveName,
-        from: &mut R,
+        content: &mut R,
     ) -> Result<Placed, ArchiveError> {
-        let mut object = name.object()?;
+        let (from, mut object) = (seal(content), name.object()?);
+        let has_blocks = matches!(name.kind, Kind::Segment | Kind::Tail);
         for _ in 0..TRIES {
             let put = while_moving(async |progress| {
                 let options = PutOptions {
@@ -163,7 +177,12 @@ impl Shelf {
                     ack: Ack::Quorum,
                     object: Some((bucket.clone(), object.clone())),
                     condition: Condition::Absent,
-                    progress: Some(progress),
+                    progress: Some(Arc::new(move |bytes| {
+                        if has_blocks {
+                            FaultPoint::ChunkPut.reach();
+                        }
+                        progress(bytes);
+                    })),
                     ..PutOptions::default()
                 };
                 self.store.put_seekable(from, &options).await
@@ -238,14 +257,34 @@ impl Shelf {
         &self,
         name: &ArchiveName,
         path: &Path,
-        (most, room): (u64, u64),
+        bounds: (u64, u64),
     ) -> Result<(), ArchiveError> {
-        let download = self.get(name, None, most).await?;
+        self.fetch_and_read(name, path, bounds, |_| Ok(())).await
+    }
+
+    /// Likewise, and has a thread read it while it comes. A failure of the store or of the disk counts before
+    /// that of the reader, to whom such a file only ends early.
+    pub(super) async fn fetch_and_read<T: Send + 'static>(
+        &self,
+        name: &ArchiveName,
+        path: &Path,
+        (most, room): (u64, u64),
+        read: impl FnOnce(Pipe) -> Result<T, ArchiveError> + Send + 'static,
+    ) -> Result<T, ArchiveError> {
+        let mut download = self.get(name, None, most).await?;
         if download.length() > room {
             return Err(ArchiveError::Io(std::io::ErrorKind::StorageFull.into()));
         }
-        let mut file = File::create(path).await?;
-        while_moving(|progress| download.copy_to(&mut file, Some(progress))).await.map(|_| ())
+        let (mut file, (parts, pipe)) = (File::create(path).await?, Pipe::new());
+        let reading = tokio::task::spawn_blocking(move || read(pipe));
+        while let Some(part) = within(download.next()).await? {
+            file.write_all(&part).await?;
+            // A reader may be done before the end.
+            let _ = parts.send(part).await;
+        }
+        drop(parts);
+        file.flush().await?;
+        reading.await.map_err(|_| ArchiveError::Ended)?
     }
 
     /// The bytes of a small file.

@@ -9,6 +9,7 @@ use wmall_archive::{ArchiveName, Kind, SegmentProof};
 use wmall_client::ClientConfig;
 use wmall_ledger::encode;
 use wmall_rbft::Sequence;
+use wmall_traces::Frame;
 
 use super::error::ArchiveError;
 use super::shelf::Shelf;
@@ -58,6 +59,7 @@ async fn keep(
     shelf: &Shelf,
     snapshot: &LocalSnapshot,
 ) -> Result<(), ArchiveError> {
+    let _frame = Frame::enter("archiving a snapshot");
     let (sequence, bytes) = (snapshot.index.sequence, snapshot.index.to_bytes(&shared.chain));
     let name = |kind, file| ArchiveName { kind, last: sequence, first: sequence, file };
     let parts = snapshot.index.parts.iter().map(|part| name(Kind::Part, part.file));
@@ -92,6 +94,7 @@ async fn wait_for_turn(
     shelf: &Shelf,
     (sequence, files): (Sequence, &[ArchiveName]),
 ) -> Result<Option<usize>, ArchiveError> {
+    let _frame = Frame::enter("waiting for its turn");
     let (mut since, mut there) = (Instant::now(), 0);
     // A newer one is of more use.
     while shared.snapshots.newest().is_some_and(|newest| newest.index.sequence == sequence) {
@@ -114,11 +117,7 @@ async fn wait_for_turn(
 async fn put_proofs(shared: &Shared, shelf: &Shelf, snapshot: &LocalSnapshot) -> Result<(), ArchiveError> {
     // Those of the last hour are in no sealed segment's company yet.
     for end in &snapshot.ends {
-        let (epoch, bytes) = (Sequence(end.checkpoint.epoch.0), encode(end));
-        let known = ArchiveName { kind: Kind::Epoch, last: epoch, first: epoch, file: file_id(&bytes[..])? };
-        if shelf.find(&known).await?.is_none() {
-            shelf.put_bytes((Kind::Epoch, epoch), bytes, true).await?;
-        }
+        shelf.put_epoch_end(end.checkpoint.epoch, encode(end)).await?;
     }
     let sequence = snapshot.index.sequence;
     let path = shared.blocks.prove(sequence.0, sequence)?;

@@ -28,6 +28,7 @@ use wmall_rbft::{
     Sequence, Time, Vote,
 };
 use wmall_runtime::Shutdown;
+use wmall_traces::Frame;
 
 use self::batch_bounds::BatchBounds;
 use self::drift::Drift;
@@ -170,6 +171,7 @@ impl Engine {
 
     /// Runs until a stop is asked for, or the validator must not go on.
     pub(crate) async fn run(mut self, mut events: Events, shutdown: Shutdown) -> Result<(), RunError> {
+        let _frame = Frame::enter("consensus");
         self.start()?;
         self.go_on_by_the_archive();
         loop {

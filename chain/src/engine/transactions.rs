@@ -47,8 +47,9 @@ impl Engine {
             return self.relay(transactions);
         }
         let batch = Batch::sign(&shared.chain, key.public(), join_batch(&transactions), &key.signer());
-        self.under_way.insert(batch.digest(), Instant::now());
-        self.submitted.insert(batch.digest(), transactions);
+        let digest = batch.digest();
+        self.under_way.insert(digest, Instant::now());
+        self.submitted.insert(digest, transactions);
         self.step(Input::Submit(batch));
     }
 
@@ -57,6 +58,10 @@ impl Engine {
     pub(super) fn release(&mut self, block: ExecutedBlock) -> Vec<Digest> {
         let ExecutedBlock { time, batches, lanes, passed_over, .. } = block;
         self.under_way.retain(|batch, _| !batches.contains(batch));
+        let origins = passed_over.iter().filter(|passed| !passed.is_early).map(|passed| &passed.origin);
+        origins
+            .filter_map(|key| self.replica.set().seat_of(key))
+            .for_each(|seat| self.parts.metrics.skip(seat));
         // Only this validator knows that its own users' transactions are to be sent again.
         let own = self.parts.key.public();
         let again: Vec<PassedOver> = passed_over.into_iter().filter(|passed| passed.origin == own).collect();

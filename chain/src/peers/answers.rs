@@ -64,7 +64,7 @@ impl Peers {
 fn answer_to(shared: &Shared, question: Question, source: &Source) -> Answer {
     match question {
         // A state that no quorum has is of use to nobody.
-        question if shared.is_diverged() && !matches!(question, Question::Submit(_)) => Answer::Nothing,
+        _ if shared.is_diverged() => Answer::Nothing,
         Question::Checkpoint(sequence) => {
             let found = shared.state().checkpoint(sequence).ok().flatten();
             found.map_or(Answer::Nothing, |checkpoint| Answer::Checkpoint(Box::new(checkpoint)))

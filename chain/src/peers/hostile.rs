@@ -2,7 +2,7 @@
 //! chain.
 
 use tokio::sync::mpsc;
-use wmall_chain_api::{ChainApiClient, KeyFile};
+use wmall_chain_api::{ChainApiClient, KeyFile, PlaceView, Subject};
 
 use super::Peers;
 use super::attack::attack;
@@ -21,14 +21,9 @@ async fn a_hostile_validator_changes_nothing_and_is_noted() {
     for round in 0..5 {
         chain.put(round as usize % 3, round * 10..round * 10 + 10).await;
     }
-    // The validators that noticed it have sent the evidence, as an act in the last lane of its own account.
-    let client = chain.client(0).await;
-    let mut noted = 0;
-    for config in &chain.configs[..3] {
-        let account = KeyFile::load(&config.raw.key).unwrap().account();
-        noted += client.account(account.into(), None).await.unwrap().nonces[15];
-    }
-    assert!(noted > 0, "two votes for one place are not on the chain");
+    let (client, topic) = (chain.client(0).await, Subject::Topic("equivocation".into()));
+    let noted = client.history(topic, PlaceView::default(), 10).await.unwrap().entries;
+    assert!(!noted.is_empty(), "two votes for one place are not on the chain");
     attack.abort();
     for i in 0..3 {
         chain.stop(i).await;

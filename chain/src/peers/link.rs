@@ -10,6 +10,7 @@ use bytes::Bytes;
 use quinn::{Connection, ConnectionError, SendStream, VarInt};
 use tokio::sync::{Notify, watch};
 use wmall_rbft::PublicKey;
+use wmall_traces::Frame;
 
 use super::hello::Introduction;
 use super::socket::Socket;
@@ -100,6 +101,7 @@ impl Link {
 
     /// Keeps a connection to the first of these addresses where the peer answers, and sends what is queued.
     pub(super) async fn run(&self, socket: Socket, addresses: &[String], own: Introduction) {
+        let _frame = Frame::enter("link");
         let mut pause = FIRST_PAUSE;
         loop {
             for address in addresses {
@@ -132,6 +134,7 @@ impl Link {
     }
 
     async fn dial(&self, socket: &Socket, address: &str, own: &Introduction) -> Result<Connection, String> {
+        let _frame = Frame::enter("dialling");
         let resolving = tokio::time::timeout(DIAL_TIMEOUT, tokio::net::lookup_host(address)).await;
         let resolved =
             resolving.map_err(|_| "its name is not resolved in time")?.map_err(|e| e.to_string())?;

@@ -167,7 +167,7 @@ impl ChainApiServer for Api {
         self.check_state().map_err(unreadable)?;
         let (state, connected) = (self.shared.state(), self.peers.connected());
         let reader = Reader(&*state);
-        let seats = reader.seats().map_err(unreadable)?;
+        let (seats, parameters) = reader.in_epoch(state.next_block_epoch()).map_err(unreadable)?;
         let mut shown = Vec::new();
         for (seat, key) in (0..).zip(&seats.keys) {
             let connected = *key == self.key || connected.contains(key);
@@ -175,7 +175,7 @@ impl ChainApiServer for Api {
             let skipped = self.shared.skipped(key);
             shown.push(SeatView { seat, key: Hex(*key), address, connected, skipped });
         }
-        let config = reader.parameters().map_err(unreadable)?.config();
+        let config = parameters.config();
         let ends_at = seats.next.as_ref().map(|next| config.epoch_end(next.asked).0);
         Ok(ValidatorsView { epoch: seats.epoch.0, seats: shown, ends_at })
     }
@@ -183,7 +183,8 @@ impl ChainApiServer for Api {
     async fn parameters(&self) -> RpcResult<ParametersView> {
         self.check_state().map_err(unreadable)?;
         let state = self.shared.state();
-        Reader(&*state).parameters().map(|parameters| (&parameters).into()).map_err(unreadable)
+        let (_, parameters) = Reader(&*state).in_epoch(state.next_block_epoch()).map_err(unreadable)?;
+        Ok((&parameters).into())
     }
 
     async fn history(&self, of: Subject, from: PlaceView, limit: u32) -> RpcResult<HistoryView> {

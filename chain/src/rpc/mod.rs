@@ -89,7 +89,7 @@ impl Api {
         self.shared.clock.off_by_ms()
     }
 
-    /// Whether transactions wait that a block could execute. Those behind a missing nonce wait for their user.
+    /// Whether transactions wait that a block could execute. Those behind a missing nonce do not count.
     pub(crate) fn wants_block(&self) -> bool {
         let open = self.shared.consensus.lock().unwrap_or_else(PoisonError::into_inner).open_batches;
         open > 0 || self.shared.pool().has_ready()

@@ -5,6 +5,7 @@
 //! already, from an earlier attempt too, are checked alike and not fetched again: no quorum signs the names
 //! of files in an index.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -12,6 +13,7 @@ use std::sync::Arc;
 use wmall_archive::BadSnapshot;
 use wmall_ledger::LightClient;
 use wmall_proto::FileId;
+use wmall_rbft::PublicKey;
 
 use super::{LocalSnapshot, MAX_PART, Open, SnapshotError, Snapshots};
 use crate::fault_point::FaultPoint;
@@ -24,6 +26,8 @@ pub(crate) struct Fetching {
     snapshot: Arc<LocalSnapshot>,
     /// Numbers of files, the next one last.
     missing: Vec<usize>,
+    /// Peers that have failed to give a file of it. They are asked last for the others.
+    pub(crate) set_aside: BTreeSet<PublicKey>,
 }
 
 /// The next file of a snapshot.
@@ -56,7 +60,7 @@ impl Fetching {
                 offered.check_file(*number, &snapshots.path(file)).is_err()
             };
             let missing = offered.files().enumerate().filter(is_missing).map(|(number, _)| number).collect();
-            Ok(Self { _open, snapshots, snapshot: Arc::new(offered), missing })
+            Ok(Self { _open, snapshots, snapshot: Arc::new(offered), missing, set_aside: BTreeSet::new() })
         })
         .await
     }

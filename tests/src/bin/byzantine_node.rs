@@ -1,6 +1,6 @@
 //! A data node that lies: `byzantine_node CONFIG FAULT…`, where a fault is `wrong-bytes`, `false-receipts`,
-//! `withhold`, `full` or `slow`. Or a validator: `byzantine_node CONFIG lies`, which forges its first answer of
-//! each kind, and `byzantine_node CONFIG abort-at POINT`, which ends at a step of its recovery.
+//! `withhold`, `full` or `slow`. Or a validator: `byzantine_node CONFIG lies`, which forges its first answer
+//! of each kind, and `byzantine_node CONFIG abort-at POINT`, which ends at a fault point.
 
 use std::path::Path;
 

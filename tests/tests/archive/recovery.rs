@@ -29,6 +29,27 @@ fn pass_epochs(cluster: &Cluster) {
     users.act();
 }
 
+/// The leader of the metadata nodes and a data node are killed with it. Another validator finishes.
+fn a_writer_ends_in_mid_put(cluster: &Cluster, tails: &str) {
+    let (users, writer, leader) = (ChainUsers::of(cluster), next_writer(cluster), cluster.leader());
+    cluster.devnet("stop", &writer, &[]);
+    let mut ending = Beside::faulty(FAULTY, &cluster.node_config(&writer), &["abort-at", "ChunkPut"]);
+    wait_for(cluster, &writer, |v| v["state"] == "active" && v["connected"] == 4);
+    let mut at = 0;
+    wait_until("the writer has ended", LONG, || {
+        // A slow one is overtaken, and has its turn again.
+        if height(cluster, "persisted_height") >= at {
+            at = users.act();
+        }
+        ending.has_ended()
+    });
+    assert!(ending.log().contains("aborted at ChunkPut"), "{}", ending.log());
+    [&leader, "data-1"].iter().for_each(|node| cluster.devnet("kill", node, &[]));
+    wait_until("another one has brought it in", LONG, || height(cluster, "persisted_height") >= at);
+    assert!(files(cluster, tails, Kind::Tail).is_sorted_by(|one, next| one.last < next.last), "one object");
+    [&leader, "data-1", &writer].iter().for_each(|node| cluster.devnet("start", node, &[]));
+}
+
 fn wipe(cluster: &Cluster) {
     let config = cluster.node_config(LONE);
     std::fs::remove_dir_all(config.with_file_name("data")).unwrap();
@@ -47,21 +68,13 @@ fn alias(cluster: &Cluster, bucket: &str, name: ArchiveName) {
     );
 }
 
-/// Starts a validator that lies. It has no way to the store, where it would put lost files again.
-fn liar(cluster: &Cluster, name: &str) -> Beside {
-    let path = cluster.node_config(name);
-    let mut config: toml::Table = std::fs::read_to_string(&path).unwrap().parse().unwrap();
-    config.insert("archive".into(), cluster.config_for("no-identity").into());
-    std::fs::write(&path, config.to_string()).unwrap();
-    Beside::faulty(FAULTY, &path, &["lies"])
-}
-
 #[test]
 fn a_validator_comes_back_by_the_store_alone_however_often_it_ends() {
     let cluster = up("1000", SNAPSHOT);
     let id = GenesisFiles::new(&cluster.folder().join("genesis")).load().unwrap().id();
     let [long, short] = [wmall_archive::long_bucket(&id), wmall_archive::short_bucket(&id)]
         .map(|name| name.unwrap().to_string());
+    a_writer_ends_in_mid_put(&cluster, &short);
     pass_epochs(&cluster);
     // The chain ends with a snapshot, a segment and a tail.
     let base = (height(&cluster, "height") + 1).next_multiple_of(SNAPSHOT);
@@ -111,7 +124,11 @@ fn a_validator_comes_back_by_the_store_alone_however_often_it_ends() {
 
     // The store has lost a file of the snapshot, and the only other validator forges it.
     cluster.run(&["rm", "--purge", &format!("{short}/{}", newest(&short, Kind::History).unwrap())]);
-    let _liar = liar(&cluster, "validator-1");
+    // Either of them would put a snapshot again, if it could.
+    for name in ["validator-1", LONE] {
+        cluster.run(&["user", "set", name, &format!("{long}:read"), &format!("{short}:read")]);
+    }
+    let _liar = Beside::faulty(FAULTY, &cluster.node_config("validator-1"), &["lies"]);
     wait_for(&cluster, "validator-1", |v| v["height"].is_u64());
     cluster.devnet("start", LONE, &["--wipe"]);
     wait_until("the lie is reported", LONG, || {

@@ -1,0 +1,43 @@
+//! This program as a process of its own, in a role that a benchmark gives it.
+
+use std::io::{BufRead, BufReader, Lines, Write};
+use std::process::{ChildStdout, Command, Stdio};
+
+use anyhow::{Context, Result};
+
+/// The process. It is to end when its stdin does, and is waited for when this is dropped.
+pub(crate) struct Child {
+    process: std::process::Child,
+    lines: Lines<BufReader<ChildStdout>>,
+}
+
+impl Child {
+    pub(crate) fn start(args: &[&str], environment: &[(&str, &str)]) -> Result<Self> {
+        let mut command = Command::new(std::env::current_exe()?);
+        command.args(args).envs(environment.iter().copied()).stdin(Stdio::piped()).stdout(Stdio::piped());
+        let mut process = command.spawn()?;
+        let lines = BufReader::new(process.stdout.take().context("no stdout")?).lines();
+        Ok(Self { process, lines })
+    }
+
+    /// Sends a line, and returns the numbers that the process answers with.
+    pub(crate) fn ask(&mut self) -> Result<Vec<f64>> {
+        writeln!(self.process.stdin.as_mut().context("no stdin")?)?;
+        Ok(serde_json::from_str(&self.lines.next().context("a process of the benchmark has ended")??)?)
+    }
+}
+
+impl Drop for Child {
+    fn drop(&mut self) {
+        // This closes its stdin first.
+        let _ = self.process.wait();
+    }
+}
+
+/// The child's side: answers each line, until there are no more.
+pub(crate) fn answer(mut numbers: impl FnMut() -> Result<Vec<f64>>) -> Result<()> {
+    for _ in std::io::stdin().lines() {
+        println!("{}", serde_json::to_string(&numbers()?)?);
+    }
+    Ok(())
+}

@@ -1,0 +1,66 @@
+//! Consensus and its logs alone: validators as processes, under transactions that are not executed.
+
+use std::path::Path;
+use std::sync::Mutex;
+use std::time::{Duration, Instant};
+
+use anyhow::{Result, ensure};
+use tokio::runtime::Runtime;
+use wmall_chain::{Config, OPAQUE_AT_ONCE, run_with_opaque_load};
+use wmall_devnet::{Devnet, NodeKind};
+
+use crate::child::{Child, answer};
+use crate::median;
+use crate::report::Report;
+
+/// The argument with which this program is such a validator.
+pub(crate) const ROLE: &str = "opaque-validator";
+const WARM_UP: Duration = Duration::from_secs(5);
+const MEASURED: Duration = Duration::from_secs(20);
+
+/// Milliseconds of the envelopes that were ordered since the last question.
+static ORDERED: Mutex<Vec<f64>> = Mutex::new(Vec::new());
+
+/// Runs the validator of this configuration.
+pub(crate) fn validate(runtime: &Runtime, config: &Path) -> Result<()> {
+    wmall_runtime::memory::use_small_pages();
+    let config = Config::load(config)?;
+    runtime.spawn(async {
+        let ended =
+            run_with_opaque_load(config, |took| ORDERED.lock().unwrap().push(took.as_secs_f64() * 1e3));
+        eprintln!("a validator has ended: {:?}", ended.await);
+        std::process::exit(1)
+    });
+    answer(|| Ok(std::mem::take(&mut ORDERED.lock().unwrap())))?;
+    std::process::exit(0)
+}
+
+/// Puts such validators in the places of the devnet's.
+pub(crate) fn run(devnet: &mut Devnet, report: &mut Report) -> Result<()> {
+    devnet.stop_all();
+    let mut validators = Vec::new();
+    for node in devnet.nodes().iter().filter(|node| matches!(node.entry.kind, NodeKind::Validator { .. })) {
+        let config = devnet.layout().node(&node.entry.name).join("validator.toml");
+        validators.push(Child::start(&[ROLE, &config.display().to_string()], &[])?);
+    }
+    let what = format!(
+        "opaque transactions of 512 B, {OPAQUE_AT_ONCE} in an envelope, no RPC, {} validators",
+        validators.len()
+    );
+    let mut ordered_within = |time| {
+        std::thread::sleep(time);
+        anyhow::Ok(validators.iter_mut().map(Child::ask).collect::<Result<Vec<_>>>()?.concat())
+    };
+    ordered_within(WARM_UP)?;
+    let started = Instant::now();
+    let times = ordered_within(MEASURED)?;
+    ensure!(!times.is_empty(), "nothing was ordered");
+    report.number(
+        &what,
+        (times.len() * OPAQUE_AT_ONCE) as f64 / started.elapsed().as_secs_f64(),
+        60_000.0,
+        "/s",
+    );
+    report.at_most("likewise, in a durable block (p50)", median(times), 400.0, "ms");
+    Ok(())
+}

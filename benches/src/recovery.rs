@@ -1,0 +1,94 @@
+//! An empty validator and a gibibyte of segments: fetched and proven, and then the whole way back.
+
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result, anyhow, ensure};
+use wmall_archive::{ArchiveName, Kind};
+use wmall_chain::EmptyValidator;
+use wmall_chain_api::{ChainApiClient, StatusView};
+use wmall_client::{Client, ClientConfig, Source};
+use wmall_devnet::Devnet;
+use wmall_rbft::ChainId;
+
+use crate::ledger::{Load, PACKED, chain_of, connect, genesis_of, load, validators};
+use crate::report::Report;
+use crate::{RUNS, median, mib};
+
+/// How long the archive may take to catch up, and a validator to come back.
+pub(crate) const LIMIT: Duration = Duration::from_secs(600);
+/// Bytes of records: a gibibyte of them is in sealed segments, and the rest in a tail.
+const BYTES: usize = 1100 << 20;
+
+pub(crate) async fn status(devnet: &Devnet, validator: usize) -> Result<StatusView> {
+    Ok(connect(validators(devnet)[validator].1).await?.status().await?)
+}
+
+/// Waits until the blocks that there are now are archived. Returns the last of them.
+pub(crate) async fn wait_until_archived(devnet: &Devnet) -> Result<u64> {
+    let (end, started) = (status(devnet, 0).await?.final_height, Instant::now());
+    while status(devnet, 0).await?.persisted_height < end {
+        ensure!(started.elapsed() < LIMIT, "the archive does not catch up");
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+    Ok(end)
+}
+
+pub(crate) async fn segments(store: &Client, chain: &ChainId) -> Result<Vec<ArchiveName>> {
+    let (all, _) =
+        store.list(wmall_archive::long_bucket(chain)?, Kind::Segment.prefix().into(), None, 1000).await?;
+    all.iter()
+        .map(|entry| entry.name.as_str().parse().map_err(|_| anyhow!("{} is junk", entry.name)))
+        .collect()
+}
+
+/// Has an empty validator fetch and prove all segments, in turns with a user who gets them into a file.
+pub(crate) async fn prove_segments(devnet: &Devnet, folder: &Path, report: &mut Report) -> Result<()> {
+    let (store, genesis) = (devnet.connect().await?, genesis_of(devnet)?);
+    let (segments, config) =
+        (segments(&store, &genesis.id()).await?, ClientConfig::load(&devnet.layout().client())?);
+    let last = segments.last().context("nothing is archived")?.last;
+    let validator = EmptyValidator::new(folder, &genesis).map_err(|e| anyhow!(e))?;
+    let (mut got, mut proven, mut bytes) = (Vec::new(), Vec::new(), 0);
+    for _ in 0..RUNS {
+        let started = Instant::now();
+        for name in &segments {
+            let mut file = tokio::fs::File::from_std(tempfile::tempfile_in(folder)?);
+            store.get(&Source::File(name.file), None).await?.copy_to(&mut file, None).await?;
+        }
+        got.push(started.elapsed().as_secs_f64());
+        let started = Instant::now();
+        bytes = validator.prove_archive(config.clone(), last).await.map_err(|e| anyhow!(e))?;
+        proven.push(started.elapsed().as_secs_f64());
+    }
+    store.close().await;
+    let [got, proven] = [got, proven].map(|seconds| bytes as f64 / median(seconds));
+    let what = format!("{:.0} MiB of segments fetched and proven by an empty validator", mib(bytes));
+    report.ratio(&what, proven, "gets into a file", got, 0.5);
+    Ok(())
+}
+
+/// Wipes a validator. Returns the seconds until it has executed this block.
+pub(crate) async fn come_back(devnet: &mut Devnet, end: u64) -> Result<f64> {
+    let name = status(devnet, 1).await?.name;
+    devnet.kill(&name)?;
+    let started = Instant::now();
+    devnet.start(&name, true).await?;
+    // It answers while it catches up.
+    while status(devnet, 1).await.map_or(0, |status| status.height) < end {
+        ensure!(started.elapsed() < LIMIT, "{name} does not come back");
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+    Ok(started.elapsed().as_secs_f64())
+}
+
+/// All of it, with records as long as those of `wmall chain ingest`, and without a snapshot.
+pub(crate) async fn run(devnet: &mut Devnet, folder: &Path, report: &mut Report) -> Result<()> {
+    load(devnet, &chain_of(devnet)?, Load { accounts: 100, count: BYTES / PACKED, bytes: PACKED }).await?;
+    let end = wait_until_archived(devnet).await?;
+    prove_segments(devnet, folder, report).await?;
+    let seconds = come_back(devnet, end).await?;
+    let beside = format!("{end} blocks, executed and written to its own log");
+    report.plain("until a wiped validator is back", &format!("{seconds:.1} s"), &beside);
+    Ok(())
+}

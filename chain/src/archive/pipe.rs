@@ -1,0 +1,32 @@
+//! Bytes on their way from a task to a thread that reads them.
+
+use std::io::{Read, Result};
+
+use bytes::{Buf, Bytes};
+use tokio::sync::mpsc::{Receiver, Sender, channel};
+
+/// Parts that may wait, each of at most a chunk.
+const WAITING: usize = 4;
+
+/// The thread's end. Its bytes end when the sender is dropped.
+pub(super) struct Pipe {
+    parts: Receiver<Bytes>,
+    part: Bytes,
+}
+
+impl Pipe {
+    pub(super) fn new() -> (Sender<Bytes>, Self) {
+        let (sender, parts) = channel(WAITING);
+        (sender, Self { parts, part: Bytes::new() })
+    }
+}
+
+impl Read for Pipe {
+    fn read(&mut self, into: &mut [u8]) -> Result<usize> {
+        while self.part.is_empty() {
+            let Some(next) = self.parts.blocking_recv() else { return Ok(0) };
+            self.part = next;
+        }
+        (&mut self.part).reader().read(into)
+    }
+}

@@ -1,0 +1,103 @@
+//! Validators that differ: in the signatures that they have of a batch, and in their states.
+
+use curve25519_dalek::scalar::clamp_integer;
+use curve25519_dalek::{EdwardsPoint, Scalar};
+use sha2::{Digest, Sha512};
+use tokio::sync::mpsc;
+use wmall_chain_api::{ArchiveEntry, ArchiveRuleEntry, ChainApiClient, Hex, KeyFile, RefusalCode};
+use wmall_ledger::{decode, join_batch};
+use wmall_rbft::{Batch, Message, To};
+
+use super::*;
+use crate::peers::Class;
+use crate::tests::{Chain, wait_until};
+
+fn archived_chain() -> Chain {
+    Chain::with(4, |file| file.archive = ArchiveEntry::Store(ArchiveRuleEntry::default()))
+}
+
+/// Signs a batch of the last validator again, with a nonce of its choice (RFC 8032, section 5.1.6).
+fn sign_again(chain: &Chain, batch: &Batch, nonce: u64) -> Batch {
+    let file = std::fs::read_to_string(&chain.configs[3].raw.key).unwrap();
+    let seed: Hex = file.lines().last().unwrap().parse().unwrap();
+    let secret =
+        Scalar::from_bytes_mod_order(clamp_integer(Sha512::digest(seed.0)[..32].try_into().unwrap()));
+    let point = EdwardsPoint::mul_base(&nonce.into()).compress().0;
+    let signed = Batch::signing_bytes(&chain.genesis.id(), &batch.digest());
+    let hash = Sha512::digest([&point[..], &batch.origin, &signed].concat());
+    let proof = Scalar::from(nonce) + Scalar::from_bytes_mod_order_wide(&hash.into()) * secret;
+    Batch { signature: [point, proof.to_bytes()].concat().try_into().unwrap(), ..batch.clone() }
+}
+
+/// The segment of all blocks up to this one, as a validator derives it.
+fn segment(chain: &Chain, shared: &Shared, last: Sequence) -> Vec<u8> {
+    let folder = tempfile::tempdir().unwrap();
+    let mut draft = Draft::open(folder.path(), (&shared.chain, chain.genesis.time), &shared.blocks).unwrap();
+    draft.extend(&shared.blocks, last, (&ArchiveRule::default(), shared.config.checkpoint_interval)).unwrap();
+    std::fs::read(draft.cut(last).unwrap().0).unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_origin_that_signs_a_batch_twice_leaves_segments_equal() {
+    let mut chain = archived_chain();
+    let key_of = |chain: &Chain, i: usize| KeyFile::load(&chain.configs[i].raw.key).unwrap();
+    let (key, heard) = (key_of(&chain, 3), [mpsc::channel(1).0, mpsc::channel(1).0]);
+    let origin = Peers::bind(chain.configs[3].raw.listen, key.clone(), chain.parts_of(3), heard).unwrap();
+    let payload = join_batch(&[decode(&chain.record(0).0).unwrap()]);
+    let batch = Batch::sign(&chain.genesis.id(), key.public(), payload, &key.signer());
+    // Each is alone while it gets its copy, so it can have none of another.
+    let copies = [1, 2, 3].map(|nonce| sign_again(&chain, &batch, nonce));
+    for (i, copy) in copies.iter().enumerate() {
+        let (shared, to) = (chain.start_open(i).await, key_of(&chain, i).public());
+        origin.keep(&[(to, vec![chain.configs[i].raw.listen.to_string()])]);
+        wait_until("it has its copy", || {
+            origin.send(To::One(to), Class::Batches, &Message::Batch(copy.clone()).encode().into());
+            shared.batches.has(&batch.digest())
+        })
+        .await;
+        drop(shared);
+        chain.stop(i).await;
+    }
+    let all = [chain.start_open(0).await, chain.start_open(1).await, chain.start_open(2).await];
+    assert_eq!(all.each_ref().map(|shared| shared.batches.batch(&batch.digest()).unwrap()), copies);
+    // The next nonce follows that of the batch.
+    chain.put(0, 1..2).await;
+    let last = all[0].heights.borrow().stable;
+    wait_until("all have the blocks", || all.iter().all(|shared| shared.heights.borrow().stable >= last))
+        .await;
+    let segments = all.map(|shared| segment(&chain, &shared, Sequence(last)));
+    assert!(segments[0].windows(batch.payload.len()).any(|bytes| bytes == batch.payload));
+    assert!(segments.iter().all(|segment| *segment == segments[0]));
+    for i in 0..3 {
+        chain.stop(i).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_diverged_validator_serves_no_state_archives_nothing_and_says_so() {
+    let mut chain = archived_chain();
+    let shared = chain.start_open(3).await;
+    shared.change_state().spoil();
+    (0..3).for_each(|i| chain.start(i));
+    chain.wait(3, "it takes part", |s| s.state == "active" && s.connected == 4).await;
+    assert!(turn(&shared, Sequence(1)).is_some());
+    chain.put(0, 0..1).await;
+    chain.wait(3, "it knows", |s| s.state == "diverged").await;
+    assert_eq!(turn(&shared, Sequence(1)), None);
+    let (client, anybody) = (chain.client(3).await, Hex([1; 32]));
+    for refused in [
+        client.account(anybody, None).await.unwrap_err(),
+        client.account_proof(anybody).await.unwrap_err(),
+        client.block(Some(1)).await.unwrap_err(),
+        client.estimate(chain.record(1)).await.unwrap_err(),
+        client.transaction(anybody).await.unwrap_err(),
+        client.validators().await.unwrap_err(),
+    ] {
+        assert!(refused.to_string().contains("not that of the others"), "{refused}");
+    }
+    assert_eq!(client.submit(vec![chain.record(1)]).await.unwrap()[0].code, Some(RefusalCode::Unavailable));
+    chain.put(0, 1..2).await;
+    for i in 0..4 {
+        chain.stop(i).await;
+    }
+}

@@ -1,0 +1,66 @@
+//! A validator that makes its own load of opaque transactions: for the benchmark of consensus and its logs.
+//!
+//! An opaque transaction is 512 bytes that are neither signed nor executed. Many travel in one envelope: a
+//! transaction for a module that does not exist. So pool, peers, consensus and all three logs run as they
+//! always do, fsync included. Deliberately absent: the interface for users.
+
+use std::collections::VecDeque;
+use std::time::{Duration, Instant};
+
+use tokio::sync::oneshot;
+use wmall_chain_api::KeyFile;
+use wmall_ledger::{Body, TransactionId, Unsigned, encode};
+use wmall_runtime::Shutdown;
+
+use super::Outcome;
+use crate::Config;
+use crate::rpc::Source;
+use crate::run::run_on;
+use crate::shared::Shared;
+use crate::start::real_disks;
+
+/// Opaque transactions of an envelope.
+pub const OPAQUE_AT_ONCE: usize = 126;
+const OPAQUE_BYTES: usize = 512;
+/// Envelopes of a validator that are in no block yet.
+const UNDER_WAY: usize = 40;
+
+/// Runs a validator until it fails. `ordered` hears of each envelope how long it took from the pool into a
+/// durable block.
+pub async fn run_with_opaque_load(config: Config, ordered: fn(Duration)) -> Outcome<()> {
+    let ((inside, parts), disks) = (oneshot::channel(), real_disks(&config.raw.data_dir));
+    let running = run_on(config, disks, Shutdown::new(), inside);
+    let loading = tokio::spawn(async move {
+        let shared = parts.await?.upgrade().ok_or("the validator has ended")?;
+        load(&shared, ordered).await
+    });
+    tokio::select! {
+        ended = running => Ok(ended?),
+        ended = loading => ended?,
+    }
+}
+
+async fn load(shared: &Shared, ordered: fn(Duration)) -> Outcome<()> {
+    let (mut heights, mut open) = (shared.heights.subscribe(), VecDeque::new());
+    loop {
+        while open.len() < UNDER_WAY {
+            open.push_back((Instant::now(), submit(shared)?));
+        }
+        heights.changed().await?;
+        while let Some((since, _)) = open.pop_front_if(|(_, id)| shared.tracker().place(id).is_some()) {
+            ordered(since.elapsed());
+        }
+    }
+}
+
+/// Each envelope has a sender of its own, so none waits for the nonce of another.
+fn submit(shared: &Shared) -> Outcome<TransactionId> {
+    let body = Body { module: u16::MAX, payload: vec![7; OPAQUE_AT_ONCE * OPAQUE_BYTES] };
+    let (key, until) = (KeyFile::generate()?, shared.clock.now().0 + 600_000);
+    let envelope = encode(&key.sign(Unsigned::new(&shared.chain, key.account(), 0, until, body)));
+    let answer = shared.submit(&[envelope], &Source::default()).pop().ok_or("no answer")?;
+    match (answer.id, answer.refused) {
+        (Some(id), None) => Ok(TransactionId(id.0)),
+        (_, why) => Err(why.unwrap_or_default().into()),
+    }
+}
