@@ -85,9 +85,12 @@ impl Client {
         }
     }
 
-    /// Asks every metadata and data node for its settings, its metrics and the end of its log. Returns each
+    /// Asks the wanted metadata and data nodes for their settings, metrics and last log lines. Returns each
     /// node's name with its report, or with the reason why there is none; sorted by name.
-    pub async fn reports(&self) -> Vec<(String, Result<ProcessReport, RpcError>)> {
+    pub async fn reports(
+        &self,
+        is_wanted: impl Fn(&str) -> bool,
+    ) -> Vec<(String, Result<ProcessReport, RpcError>)> {
         // Without an answer it asks those that it knows.
         let _ = self.inner.refresh().await;
         let topology = self.topology();
@@ -95,7 +98,7 @@ impl Client {
         let members = self.inner.members.targets().into_iter();
         let nodes = topology.nodes.values().map(|node| Target::data(&node.name, &node.address));
         let mut asked = JoinSet::new();
-        for target in members.chain(nodes) {
+        for target in members.chain(nodes).filter(|target| is_wanted(target.node.as_str())) {
             let endpoint = self.inner.endpoint.clone();
             asked.spawn(async move {
                 let answer = endpoint.call(&target, &MetadataRequest::Report.into(), REPORT_TIMEOUT).await;

@@ -23,7 +23,7 @@ mod verify;
 
 pub use chain::{
     Acknowledged, Audited, CHAIN_PROMISES, ChainAccess, ChainClient, ChainConfig, ChainError, ChainPromise,
-    Following, IngestedFile, chain_health, harm_of_stop,
+    Following, IngestedFile, chain_health, finding_codes, harm_of_stop,
 };
 pub use config::ClientConfig;
 pub use error::ClientError;

@@ -81,8 +81,11 @@ groups:
           summary: The metadata nodes have held more than five elections in a quarter of an hour.
           runbook: docs/alerts.md#wmallleaderchanges
       # All findings of `wmall health`, by their codes. Another leader tells of the same ones, so its name is left out.
+      # Four have alerts by the validators' own series below, which need no metadata node.
       - alert: WmallPromiseBroken
-        expr: max by (cluster, code) (wmall_health{severity="error"}) == 1 unless on (cluster, code) wmall_health_muted == 1
+        expr: >
+          max by (cluster, code) (wmall_health{severity="error",code!~"CHAIN_AT_RISK|CHAIN_STOPPED|CHAIN_WAITS|VALIDATOR_DIVERGED"}) == 1
+          unless on (cluster, code) wmall_health_muted == 1
         for: 1m
         labels:
           severity: error
@@ -141,10 +144,15 @@ groups:
 
   - name: wmall-chain
     rules:
+      - record: wmall:chain_voters
+        expr: max by (cluster) (wmall_chain_validators_connected) - sum by (cluster) (wmall_chain_abstains)
+      # A mute for the loss of one validator must not hide that of the quorum.
       - alert: WmallChainAtRisk
         expr: >
-          max by (cluster) (wmall_chain_validators_connected) - sum by (cluster) (wmall_chain_abstains)
-          <= max by (cluster) (wmall_chain_quorum)
+          (wmall:chain_voters == max by (cluster) (wmall_chain_quorum)
+          unless on (cluster) wmall_health_muted{code="CHAIN_AT_RISK"} == 1)
+          or (wmall:chain_voters < max by (cluster) (wmall_chain_quorum)
+          unless on (cluster) wmall_health_muted{code="CHAIN_STOPPED"} == 1)
         for: 2m
         labels:
           severity: error
@@ -179,7 +187,9 @@ groups:
           summary: '{{ $value }} final blocks wait for the archive, which has taken none for ten minutes.'
           runbook: docs/alerts.md#wmallchainnotarchived
       - alert: WmallChainWaits
-        expr: max by (cluster) (wmall_chain_waiting_for_archive) == 1
+        expr: >
+          max by (cluster) (wmall_chain_waiting_for_archive) == 1
+          unless on (cluster) wmall_health_muted{code="CHAIN_WAITS"} == 1
         for: 1m
         labels:
           severity: error
@@ -187,7 +197,9 @@ groups:
           summary: The chain has stopped until the store takes its blocks again.
           runbook: docs/alerts.md#wmallchainwaits
       - alert: WmallValidatorDiverged
-        expr: wmall_chain_diverged == 1
+        expr: >
+          wmall_chain_diverged == 1
+          unless on (cluster) wmall_health_muted{code="VALIDATOR_DIVERGED"} == 1
         for: 1m
         labels:
           severity: error

@@ -203,6 +203,24 @@ tests:
       - expr: count(ALERTS{alertname="WmallChainAtRisk",alertstate="firing"}) or vector(0)
         eval_time: 25m
         exp_samples: [{ labels: '{}', value: 0 }]
+  - name: A mute for one validator hides no loss of the quorum
+    interval: 1m
+    input_series:
+      - series: 'wmall_chain_quorum{instance="a",cluster="c"}'
+        values: 3x30
+      - series: 'wmall_chain_abstains{instance="a",cluster="c"}'
+        values: 0x30
+      - series: 'wmall_chain_validators_connected{instance="a",cluster="c"}'
+        values: 3x9 2x20
+      - series: 'wmall_health_muted{instance="m",cluster="c",code="CHAIN_AT_RISK"}'
+        values: 1x30
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="WmallChainAtRisk",alertstate="firing"}) or vector(0)
+        eval_time: 8m
+        exp_samples: [{ labels: '{}', value: 0 }]
+      - expr: count(ALERTS{alertname="WmallChainAtRisk",alertstate="firing"}) or vector(0)
+        eval_time: 15m
+        exp_samples: [{ labels: '{}', value: 1 }]
   - name: WmallChainStopped
     interval: 1m
     input_series:
@@ -354,9 +372,9 @@ tests:
   - name: a finding outlives its leader
     interval: 1m
     input_series:
-      - series: 'wmall_health{cluster="c",code="BACKUP_OLD",severity="warning",instance="a"}'
+      - series: 'wmall_health{cluster="c",code="BACKUP_STALE",severity="warning",instance="a"}'
         values: 1x7 stale
-      - series: 'wmall_health{cluster="c",code="BACKUP_OLD",severity="warning",instance="b"}'
+      - series: 'wmall_health{cluster="c",code="BACKUP_STALE",severity="warning",instance="b"}'
         values: _x7 1x30
     promql_expr_test:
       - expr: count(ALERTS{alertname="WmallPromiseAtRisk",alertstate="firing"}) or vector(0)

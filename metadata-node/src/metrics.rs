@@ -4,9 +4,10 @@
 //! absent, so that a sum over the members counts everything once.
 
 use prometheus::{Gauge, GaugeVec, IntGauge, IntGaugeVec};
+use wmall_client::{CHAIN_PROMISES, finding_codes};
 use wmall_proto::capacity::CapacityLevel;
 use wmall_proto::grade::Grade;
-use wmall_proto::health::{CODES, MEMBER_SILENT_MS, Severity, TABLE, health};
+use wmall_proto::health::{Finding, MEMBER_SILENT_MS, Severity, TABLE, health_with};
 use wmall_proto::status::{ClusterStatus, NodeState};
 use wmall_runtime::metrics::{Metrics, MetricsError, set};
 use wmall_state::Margins;
@@ -107,7 +108,7 @@ impl ClusterMetrics {
                 "wmall_health_muted",
                 "1 while operators have muted this finding.",
                 "code",
-                &CODES,
+                &finding_codes(),
             )?,
             members: metrics.gauge("wmall_silent_members", "Metadata nodes that the leader does not hear.")?,
             backup: metrics.ratio(
@@ -162,13 +163,19 @@ impl ClusterMetrics {
         set(&self.members, silent.count() as u64);
         let youngest = status.members.iter().filter_map(|m| m.backup.as_ref().map(|b| b.age_ms)).min();
         self.backup.set(youngest.map_or(f64::INFINITY, |ms| ms as f64 / 1e3));
-        let found = health(status);
-        for promise in TABLE {
-            let is_broken = found.iter().any(|finding| finding.code == promise.code);
-            let labels = [promise.code, severity_name(promise.severity)];
-            self.health.with_label_values(&labels).set(i64::from(is_broken));
-            let is_muted = status.mutes.iter().any(|mute| mute.code == promise.code);
-            self.muted.with_label_values(&[promise.code]).set(i64::from(is_muted));
+    }
+
+    /// Shows findings and mutes. Those of a chain have series only where this member asks its validators.
+    pub(crate) fn show_health(&self, status: &ClusterStatus, of_chain: Option<&[Finding]>) {
+        let found = health_with(status, of_chain.unwrap_or_default());
+        let chain = CHAIN_PROMISES.iter().filter(|_| of_chain.is_some()).map(|p| (p.code, p.severity));
+        for (code, severity) in TABLE.iter().map(|p| (p.code, p.severity)).chain(chain) {
+            let is_broken = found.iter().any(|finding| finding.code == code);
+            self.health.with_label_values(&[code, severity_name(severity)]).set(i64::from(is_broken));
+        }
+        for code in finding_codes() {
+            let is_muted = status.mutes.iter().any(|mute| mute.code == code);
+            self.muted.with_label_values(&[code]).set(i64::from(is_muted));
         }
     }
 

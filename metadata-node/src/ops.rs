@@ -13,6 +13,7 @@ use wmall_runtime::ops::{Ops, Readiness};
 use wmall_transport::Endpoint;
 
 use crate::backup::BackupWatch;
+use crate::dashboard::Dashboard;
 use crate::leader::Proposer;
 use crate::metrics::ClusterMetrics;
 use crate::raft::leads_majority;
@@ -34,6 +35,8 @@ pub(crate) struct MetadataOps {
     cluster: ClusterMetrics,
     backups: Arc<BackupWatch>,
     read_back: Gauge,
+    /// Knows of the chain, if it is configured so.
+    dashboard: Option<Arc<Dashboard>>,
 }
 
 impl MetadataOps {
@@ -42,6 +45,7 @@ impl MetadataOps {
         endpoint: Endpoint,
         proposer: Proposer,
         backups: Arc<BackupWatch>,
+        dashboard: Option<Arc<Dashboard>>,
         metrics: &Metrics,
     ) -> Result<Self, MetricsError> {
         Ok(Self {
@@ -55,6 +59,7 @@ impl MetadataOps {
             proposer,
             cluster: ClusterMetrics::new()?,
             backups,
+            dashboard,
             read_back: metrics.ratio(
                 "wmall_backup_read_back_seconds",
                 "Since a backup of the member was last read back and found good; infinite if none was.",
@@ -117,6 +122,8 @@ impl Ops for MetadataOps {
         // A view that can't be read has failed, which stops the process.
         let (status, margins) = self.status.with_margins(Instant::now()).ok()?;
         self.cluster.show(&status, &margins);
+        let of_chain = self.dashboard.as_ref().and_then(|dashboard| dashboard.chain_findings());
+        self.cluster.show_health(&status, of_chain.as_deref());
         Some(self.cluster.metrics())
     }
 }

@@ -240,7 +240,14 @@ impl Parts {
     pub(crate) fn service(&self, endpoint: &Endpoint, metrics: Metrics) -> Result<Service, MetricsError> {
         let calls = metrics.calls(&CallKind::ALL.map(CallKind::as_str))?;
         let (proposer, backups) = (self.proposer.clone(), self.backups.clone());
-        let ops = MetadataOps::new(self.status(), endpoint.clone(), proposer, backups, &metrics)?;
+        let ops = MetadataOps::new(
+            self.status(),
+            endpoint.clone(),
+            proposer,
+            backups,
+            self.dashboard.clone(),
+            &metrics,
+        )?;
         let config = &self.config;
         let join_address = config.join_address.clone().map(|join| JoinAddress {
             name: config.raw.name.clone(),

@@ -79,12 +79,19 @@ pub fn worst(findings: &[Finding]) -> Option<Severity> {
 
 /// Everything that needs attention, the worst first and what is muted last.
 pub fn health(status: &ClusterStatus) -> Vec<Finding> {
+    health_with(status, &[])
+}
+
+/// Likewise, with the findings about a chain among them. The cluster's mutes count for these too.
+pub fn health_with(status: &ClusterStatus, of_chain: &[Finding]) -> Vec<Finding> {
     let finding = |promise: &Promise| {
         let &Promise { code, severity, advice, broken, .. } = promise;
-        let muted = status.mutes.iter().any(|m| m.code == code);
-        Some(Finding { code, severity, what: broken(status)?, advice, muted })
+        Some(Finding { code, severity, what: broken(status)?, advice, muted: false })
     };
-    let mut findings: Vec<Finding> = TABLE.iter().filter_map(finding).collect();
+    let mut findings: Vec<Finding> = TABLE.iter().filter_map(finding).chain(of_chain.to_vec()).collect();
+    for finding in &mut findings {
+        finding.muted = status.mutes.iter().any(|mute| mute.code == finding.code);
+    }
     findings.sort_by_key(|f| (f.muted, std::cmp::Reverse(f.severity)));
     findings
 }

@@ -83,6 +83,8 @@ fn every_member_shows_what_the_commands_say_to_those_who_may_see_it() {
     let block = reader.page(&format!("/blocks/{height}"));
     assert!(block.contains("validators have signed") && block.matches("<td><code>").count() == 1, "{block}");
     assert_eq!(reader.get("/blocks/999999").0, 404);
+    cluster.devnet("kill", "validator-4", &[]);
+    wait_until("the page has the chain's findings", LONG, || reader.page("/").contains("CHAIN_AT_RISK"));
     assert!(reader.page("/nodes/data-1").contains("wmall node drain data-1"));
     assert_eq!(reader.get("/nodes/data-9").0, 404);
     let bucket = reader.page("/buckets/b");
@@ -127,7 +129,8 @@ fn every_member_shows_what_the_commands_say_to_those_who_may_see_it() {
 /// Chromium, as a reader has it.
 #[test]
 fn a_browser_shows_a_death_by_itself_and_has_nothing_to_object_to() {
-    let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3"]);
+    let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3", "--validators", "4"]);
+    wmall_tests::chain::ChainUsers::of(&cluster).act();
     cluster.reconfigure("metadata-1", |config| {
         config.insert("suspect_after".into(), "1s".into());
     });

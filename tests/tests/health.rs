@@ -116,7 +116,7 @@ fn broken_promises_are_named_until_they_hold_again() {
         fs::write(&backups, "no folder").is_ok()
     });
     comes(&cluster, "BACKUP_FAILED", "metadata-2");
-    comes(&cluster, "BACKUP_OLD", "metadata-3");
+    comes(&cluster, "BACKUP_STALE", "metadata-3");
     fs::remove_file(&backups).unwrap();
     goes(&cluster, "BACKUP_FAILED");
     // One of three metadata nodes is down for good: all goes on, and health says so.
@@ -136,6 +136,11 @@ fn settings_are_changed_and_taken_back(cluster: &Cluster) {
     cluster.run(&["node", "set", "data-2", "log.filter=debug"]);
     cluster.run(&["node", "set", "metadata-1", "repair.slots_to_disk=16", "repair.disk_bytes=1GiB"]);
     comes(cluster, "SETTINGS_CHANGED", "2 of metadata-1, 1 of data-2");
+    let shown = cluster.run(&["status"]);
+    assert!(
+        shown.contains("log.filter = \"debug\"") && shown.contains("repair.slots_to_disk = 16"),
+        "{shown}"
+    );
     for (node, setting) in [
         ("data-2", "scrub_pass=1h"),
         ("data-2", "log.filter=a=b=c"),

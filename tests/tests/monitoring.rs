@@ -76,15 +76,20 @@ fn faults_are_told_until_they_are_over(cluster: &Cluster, prometheus: &Prometheu
     let middle = content.len() / 2;
     content[middle] ^= 1;
     std::fs::write(&path, &content).unwrap();
-    cluster.devnet("kill", "validator-4", &[]);
+    cluster.signal("validator-4", Signal::STOP);
     let clocks = is_there().then(|| Clocks::of(cluster, &["data-2"]));
     clocks.iter().for_each(|clocks| clocks.set("data-2", "+20m"));
     prometheus.wait_told("WmallChainAtRisk", true);
     let codes =
         |findings: Value| findings.as_array().unwrap().iter().map(|f| f["code"].clone()).collect::<Vec<_>>();
     assert!(codes(cluster.json_any(&["health"])).contains(&"CHAIN_AT_RISK".into()));
+    prometheus.wait_told("VALIDATORS_SILENT", true);
+    cluster.run(&["health", "mute", "CHAIN_AT_RISK", "--ttl", "1h"]);
+    prometheus.wait_told("WmallChainAtRisk", false);
+    cluster.run(&["health", "unmute", "CHAIN_AT_RISK"]);
+    prometheus.wait_told("WmallChainAtRisk", true);
     cluster.fails(&["node", "ok-to-stop", "validator-1"]).expect(5, "unsafe");
-    cluster.devnet("start", "validator-4", &[]);
+    cluster.signal("validator-4", Signal::CONT);
     wait_until("a validator may stop again", LONG, || {
         !cluster.json_any(&["node", "ok-to-stop", "validator-1"]).is_null()
     });
@@ -123,6 +128,10 @@ fn slow_disks_and_flapping_nodes_are_told(cluster: &Cluster, prometheus: &Promet
     }
     prometheus.wait_told("NODE_FLAPPING", true);
     prometheus.wait_told("DISK_SLOW", false);
+    // A leader counts returns for an hour, which a test of its own lets pass. The next leader begins at none.
+    cluster.devnet("stop", &cluster.leader(), &[]);
+    prometheus.wait_told("MEMBERS_SILENT", true);
+    prometheus.wait_told("NODE_FLAPPING", false);
 }
 
 /// Names in the rules that look like metrics of ours.
@@ -288,8 +297,9 @@ fn prometheus_sees_the_cluster_once_and_alerts_when_a_node_dies() {
     assert!(none_left.exit == 5 && none_left.stderr.contains("1 of 3 metadata nodes"), "{none_left:?}");
     let leader = cluster.ops(&cluster.leader());
     assert_eq!(http_get(&leader, "/healthz?stop=data-1").unwrap(), "ok to stop\n");
-    let refused = http_get(&leader, "/healthz?stop=data-1,data-2").unwrap();
-    assert_eq!(Some(refused.trim()), error["error"]["reason"].as_str());
+    let refused = wmall_tests::http_ask(&leader, "/healthz?stop=data-1,data-2", "", LONG).unwrap();
+    assert_eq!(refused.split(' ').nth(1), Some("412"));
+    assert_eq!(refused.lines().last(), error["error"]["reason"].as_str());
 
     // Each number of the cluster comes from one member, whoever leads.
     let stable = "sum(wmall_chunks{grade=\"stable\"})";

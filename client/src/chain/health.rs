@@ -3,7 +3,7 @@
 
 use wmall_chain_api::StatusView;
 use wmall_proto::Address;
-use wmall_proto::health::{Finding, Severity};
+use wmall_proto::health::{CODES, Finding, Severity};
 
 use super::ChainError;
 
@@ -101,6 +101,11 @@ pub const CHAIN_PROMISES: [ChainPromise; 8] = [
         broken: |answers| named("with another time than the primary", answers, StatusView::is_clock_off),
     },
 ];
+
+/// The codes of all findings: those of a cluster, then those of a chain.
+pub fn finding_codes() -> Vec<&'static str> {
+    CODES.into_iter().chain(CHAIN_PROMISES.iter().map(|promise| promise.code)).collect()
+}
 
 /// Everything about the chain that needs attention.
 pub fn chain_health(answers: &Answers) -> Vec<Finding> {
@@ -217,11 +222,8 @@ mod tests {
 
     #[test]
     fn the_runbook_has_a_section_for_each_finding() {
-        let of_the_cluster = wmall_proto::health::TABLE.iter().map(|promise| promise.code);
-        let codes: Vec<&str> =
-            of_the_cluster.chain(CHAIN_PROMISES.iter().map(|promise| promise.code)).collect();
         let runbook = include_str!("../../../docs/runbook.md");
         let sections: Vec<&str> = runbook.lines().filter_map(|line| line.strip_prefix("## ")).collect();
-        assert_eq!(sections, codes);
+        assert_eq!(sections, finding_codes());
     }
 }

@@ -37,7 +37,7 @@ pub use self::config::{ChainAccess, ChainConfig};
 use self::dial::Dialer;
 pub use self::error::ChainError;
 use self::error::failed;
-pub use self::health::{CHAIN_PROMISES, ChainPromise, chain_health, harm_of_stop};
+pub use self::health::{CHAIN_PROMISES, ChainPromise, chain_health, finding_codes, harm_of_stop};
 pub use self::ingest::IngestedFile;
 pub use self::send::Acknowledged;
 

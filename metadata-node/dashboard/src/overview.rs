@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use askama::Template;
 use wmall_proto::event::Event;
 use wmall_proto::grade::Grade;
-use wmall_proto::health::{Finding, Severity, health};
+use wmall_proto::health::{Finding, Severity, health_with};
 use wmall_proto::job::JobView;
 use wmall_proto::status::{ClusterStatus, MemberStatus, NodeStatus};
 
@@ -30,6 +30,8 @@ pub struct Overview<'a> {
     pub jobs: &'a [JobView],
     /// The validators, as far as they have answered; none if this dashboard knows of no chain.
     pub validators: Option<&'a [Validator]>,
+    /// Findings by their answers.
+    pub chain_findings: &'a [Finding],
 }
 
 struct GradeRow {
@@ -70,6 +72,7 @@ struct MemberRow {
 #[template(path = "sections.html")]
 struct Sections {
     banner: Option<String>,
+    age_seconds: u64,
     summary: String,
     /// Class and icon of the summary.
     state: (&'static str, &'static str),
@@ -117,7 +120,7 @@ pub fn overview_page(overview: &Overview<'_>) -> String {
 /// The sections that change, each with an id of its own.
 pub fn overview_sections(overview: &Overview<'_>) -> String {
     let status = overview.head.status;
-    let findings = health(status);
+    let findings = health_with(status, overview.chain_findings);
     let grades = Grade::ALL.map(|grade| GradeRow {
         name: grade.as_str(),
         icon: icon(grade),
@@ -126,6 +129,7 @@ pub fn overview_sections(overview: &Overview<'_>) -> String {
     let capacity = &status.capacity;
     render(&Sections {
         banner: overview.head.banner(),
+        age_seconds: overview.head.age_ms / 1000,
         summary: status.summary.clone(),
         state: state(status.chunks.worst(), &findings),
         ratio: words::ratio(capacity.ratio_ppm),

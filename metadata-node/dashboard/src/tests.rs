@@ -28,7 +28,7 @@ fn status() -> ClusterStatus {
 
 fn page(status: &ClusterStatus, samples: &[Sample], age_ms: u64) -> String {
     let head = Head { member: "metadata-1", user: "admin eve", status, age_ms };
-    overview_page(&Overview { head, samples, events: &[], jobs: &[], validators: None })
+    overview_page(&Overview { head, samples, events: &[], jobs: &[], chain_findings: &[], validators: None })
 }
 
 #[test]
@@ -96,8 +96,16 @@ fn validators_are_shown_with_their_seats_and_the_silent_ones_too() {
         Validator { name: "validator-1".into(), answer: Some(answer) },
         Validator { name: "127.0.0.1:9".into(), answer: None },
     ];
-    let show =
-        |validators| overview_page(&Overview { head, samples: &[], events: &[], jobs: &[], validators });
+    let show = |validators| {
+        overview_page(&Overview {
+            head,
+            samples: &[],
+            events: &[],
+            jobs: &[],
+            chain_findings: &[],
+            validators,
+        })
+    };
     let text = show(Some(&validators[..]));
     for wanted in ["block 120, archived up to 100", "/blocks/110", "3 of 4", "does not answer"] {
         assert!(text.contains(wanted), "{wanted}: {text}");

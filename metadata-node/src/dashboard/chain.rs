@@ -1,13 +1,16 @@
-//! The chain as its validators tell it, asked while somebody reads.
+//! The chain as its validators tell it, asked each second while somebody reads, and less often for the
+//! metrics.
 
 use std::time::{Duration, Instant};
 
 use tokio::sync::{Notify, watch};
-use wmall_client::{ChainClient, ChainConfig, ChainError};
+use wmall_client::{ChainClient, ChainConfig, ChainError, chain_health};
 use wmall_dashboard::{BlockFacts, Validator, ValidatorAnswer};
+use wmall_proto::health::Finding;
 
-/// Between questions.
+/// Between questions while somebody reads, and otherwise.
 const LIVE: Duration = Duration::from_secs(1);
+const IDLE: Duration = Duration::from_secs(15);
 /// An answer that is older is shown no more.
 const OLD: Duration = Duration::from_secs(10);
 /// How long a page waits for the first answer.
@@ -16,10 +19,17 @@ const PATIENCE: Duration = Duration::from_millis(500);
 const LIMIT: Duration = Duration::from_secs(3);
 const PROOF_LIMIT: Duration = Duration::from_secs(10);
 
+/// The answers of the validators, and when they came.
+struct Heard {
+    validators: Vec<Validator>,
+    findings: Vec<Finding>,
+    at: Instant,
+}
+
 /// The task's knowledge.
 pub(super) struct ChainWatch {
     client: ChainClient,
-    latest: watch::Sender<Option<(Vec<Validator>, Instant)>>,
+    latest: watch::Sender<Option<Heard>>,
     /// Somebody wants to know now.
     asked: Notify,
 }
@@ -34,8 +44,10 @@ impl ChainWatch {
     /// Asks until the future is dropped.
     pub(super) async fn run(&self) {
         loop {
-            self.asked.notified().await;
-            let all = self.client.statuses().await.into_iter().map(|(address, status)| match status {
+            let _ = tokio::time::timeout(IDLE, self.asked.notified()).await;
+            let answers = self.client.statuses().await;
+            let findings = chain_health(&answers);
+            let all = answers.into_iter().map(|(address, status)| match status {
                 Err(_) => Validator { name: address.to_string(), answer: None },
                 Ok(status) => Validator {
                     name: status.name,
@@ -49,7 +61,7 @@ impl ChainWatch {
                     }),
                 },
             });
-            self.latest.send_replace(Some((all.collect(), Instant::now())));
+            self.latest.send_replace(Some(Heard { validators: all.collect(), findings, at: Instant::now() }));
             tokio::time::sleep(LIVE).await;
         }
     }
@@ -57,9 +69,8 @@ impl ChainWatch {
     /// The validators as they were a moment ago; empty if none has been heard.
     pub(super) async fn validators(&self) -> Vec<Validator> {
         let mut latest = self.latest.subscribe();
-        let recent = |seen: &Option<(Vec<Validator>, Instant)>| match seen {
-            Some((all, at)) if at.elapsed() < OLD => Some(all.clone()),
-            _ => None,
+        let recent = |heard: &Option<Heard>| {
+            heard.as_ref().filter(|heard| heard.at.elapsed() < OLD).map(|heard| heard.validators.clone())
         };
         let seen = recent(&latest.borrow_and_update());
         self.asked.notify_one();
@@ -68,6 +79,12 @@ impl ChainWatch {
         }
         let _ = tokio::time::timeout(PATIENCE, latest.changed()).await;
         recent(&latest.borrow()).unwrap_or_default()
+    }
+
+    /// The findings by the last answers. It does not wait, and has the validators asked for the next time.
+    pub(super) fn findings(&self) -> Vec<Finding> {
+        self.asked.notify_one();
+        self.latest.borrow().as_ref().map(|heard| heard.findings.clone()).unwrap_or_default()
     }
 
     /// A final block, once its proof has been checked.

@@ -19,6 +19,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use wmall_client::{ChainConfig, ChainError};
+use wmall_proto::health::Finding;
 use wmall_proto::ids::ClusterId;
 use wmall_proto::{ErrorCode, RpcError};
 use wmall_runtime::tls::TlsFiles;
@@ -120,6 +121,11 @@ impl Dashboard {
             }
         });
         Ok(())
+    }
+
+    /// The findings about the chain; none if this member knows of no chain.
+    pub(crate) fn chain_findings(&self) -> Option<Vec<Finding>> {
+        self.chain.as_ref().map(ChainWatch::findings)
     }
 
     /// A link by which somebody signs in, once and within a few minutes.

@@ -198,6 +198,7 @@ impl Dashboard {
             events: &events,
             jobs: &jobs,
             validators: validators.as_deref(),
+            chain_findings: &self.chain_findings().unwrap_or_default(),
         })
     }
 }

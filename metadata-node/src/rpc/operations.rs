@@ -9,9 +9,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Instant;
 
+use wmall_client::finding_codes;
 use wmall_placement::{Drafted, DrainPreview, preview_drain, preview_layout};
 use wmall_proto::grade::GradeCounts;
-use wmall_proto::health::{CODES, MEMBER_SILENT_MS};
+use wmall_proto::health::MEMBER_SILENT_MS;
 use wmall_proto::job::{Job, JobKind, JobView, Operation};
 use wmall_proto::layout::{LayoutChange, LayoutDisk, LayoutView};
 use wmall_proto::node_or_disk::NodeOrDisk;
@@ -64,9 +65,11 @@ impl Service {
             }
             Operation::Layout(LayoutChange::Revert) => Operate::RevertLayout,
             Operation::Layout(LayoutChange::Accept { node }) => Operate::StageWaiting { node },
-            Operation::Mute { code, .. } if !CODES.contains(&code.as_str()) => {
+            Operation::Mute { code, .. } if !finding_codes().contains(&code.as_str()) => {
                 let reason = format!("finding with the code {code}");
-                return Err(RpcError::not_found(reason).hint(format!("the codes are {}", CODES.join(", "))));
+                return Err(
+                    RpcError::not_found(reason).hint(format!("the codes are {}", finding_codes().join(", ")))
+                );
             }
             Operation::Mute { code, for_ms } => {
                 Operate::Mute { code, until_ms: until(self.clock.now_ms(), for_ms)? }

@@ -16,6 +16,9 @@ use crate::config::typed;
 /// The most bytes of a value that is sent.
 const MOST_VALUE: usize = 1024;
 
+/// Ends the line of a setting that differs from the file, in the report of a process.
+pub const BY_HAND: &str = " # by hand";
+
 /// Takes a section, and returns it as it counts then.
 type Take = Box<dyn Fn(Table) -> Result<Table, String> + Send>;
 
@@ -134,12 +137,15 @@ pub fn changed() -> u32 {
     sections().iter().map(|section| section.unlike(&section.file).count() as u32).sum()
 }
 
-/// Settings that count otherwise than when the process began, a line each.
+/// Settings that count otherwise than when the process began, or than its file has them, a line each.
 pub(crate) fn later_lines() -> String {
     let of = |section: &Section| -> String {
+        let by_hand: Vec<&str> = section.unlike(&section.file).collect();
+        let reloaded = section.unlike(&section.first).filter(|key| !by_hand.contains(key));
         let value = |key: &str| section.counts.get(key).map(Value::to_string).unwrap_or_default();
-        let line = |key| format!("{}.{key} = {} # since the start\n", section.name, value(key));
-        section.unlike(&section.first).map(line).collect()
+        let line = |key, origin| format!("{}.{key} = {}{origin}\n", section.name, value(key));
+        let reloaded = reloaded.map(|key| line(key, " # since the start"));
+        reloaded.chain(by_hand.iter().map(|key| line(key, BY_HAND))).collect()
     };
     sections().iter().map(of).collect()
 }
@@ -182,7 +188,7 @@ mod tests {
         change("sample.name", "b c", "admin a").unwrap();
         assert_eq!(*taken.lock().unwrap(), Sample { depth: 7, name: "b c".into(), fixed: 5 });
         assert_eq!(changed(), 2);
-        assert!(later_lines().contains("sample.depth = 7 # since the start\n"));
+        assert!(later_lines().contains("sample.depth = 7 # by hand\n"));
 
         let refused = |key, value| change(key, value, "admin a").unwrap_err();
         assert!(refused("sample.depth", "10").reason.contains("too deep"));

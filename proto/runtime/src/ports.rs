@@ -2,8 +2,8 @@
 //!
 //! They lie below those that the system gives to clients: else a client could take the port of a node that is
 //! off for a moment. A port that is free stays so until its node runs. So programs that start at the same
-//! time choose in different places: each keeps its own by the lock of a file, until it ends. Nodes of a devnet
-//! outlive the program, and may all be off for a moment: a place rests for a while before another takes it.
+//! time choose in different places: each keeps its own by the lock of a file, until it ends. Nodes of a
+//! devnet outlive the program, and may all be off for a moment: a place rests before another takes it.
 
 use std::fs::{File, TryLockError};
 use std::io;

@@ -287,7 +287,7 @@ pub const TABLE: &[Promise] = &[
         },
     },
     Promise {
-        code: "BACKUP_OLD",
+        code: "BACKUP_STALE",
         severity: Severity::Warning,
         promise: "The newest backup is younger than two intervals",
         known_by: "the time in the name of each member's newest file",

@@ -255,7 +255,7 @@ const BROKEN: &[(&str, Break, &str)] = &[
         |s| backup(s).failed = Some("No space left on device (os error 28)".into()),
         "backups fail: metadata-2: No space left on device (os error 28)",
     ),
-    ("BACKUP_OLD", |s| backup(s).age_ms = 200_000, "no new backup: metadata-2 for 3 min"),
+    ("BACKUP_STALE", |s| backup(s).age_ms = 200_000, "no new backup: metadata-2 for 3 min"),
     (
         "METADATA_FULL",
         |s| s.metadata_full = Some("metadata-1 and metadata-2 have too little room".into()),

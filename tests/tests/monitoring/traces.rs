@@ -59,6 +59,7 @@ fn told(cluster: &Cluster, collector: &Collector) -> Vec<(String, String)> {
             .args(["--config", &config, wmall_tests::role_of(&node), "show-config"])
             .output()
             .unwrap();
+        assert_eq!(wmall_tests::wmall(&["--config", &config, "config", "show", "--origin"]), shown);
         all.push((format!("settings of {node}"), String::from_utf8_lossy(&shown.stdout).into_owned()));
     }
     for path in files_below(&cluster.folder().join("logs")) {
@@ -89,13 +90,22 @@ fn a_trace_follows_a_put_down_to_the_disks_and_no_secret_is_told() {
     };
     assert!(put(collector.address()).status.success());
     wait_until("the trace is whole", LONG, || has_whole_put(&collector.spans()));
+    for (name, value) in [("OTEL_TRACES_SAMPLER", "always_off"), ("OTEL_SDK_DISABLED", "true")] {
+        let mut command = Command::new(wmall_tests::binary());
+        command.args(["--config", &config, "capacity"]).envs(variables).env(name, value);
+        assert!(command.output().unwrap().status.success());
+        assert!(collector.spans().iter().all(|span| span.name != "capacity"), "{name}");
+    }
     let mut secrets = secrets(&cluster.folder());
     assert!(secrets.len() > 15, "keys of nodes, of disks, of validators and of users: {}", secrets.len());
     let token = cluster.run(&["node", "token", "create", "--role", "client", "--name", "alice"]);
     secrets.extend([token.trim().to_string(), "planted-in-the-environment".into()]);
     for (place, text) in told(&cluster, &collector) {
-        let logs = if place == "the bundle" { text.matches("/log.txt").count() } else { 8 };
-        assert_eq!(logs, 8, "a bundle has the log of each process");
+        if place == "the bundle" {
+            let parts = ["/log.txt", "\n  repair, for", "\n  heartbeats, for", "\n  consensus, for"];
+            let found = parts.map(|part| text.matches(part).count());
+            assert_eq!(found, [8, 1, 3, 4], "a bundle has the log and the tasks of each process");
+        }
         assert!(!text.is_empty(), "{place} is empty");
         for secret in &secrets {
             assert!(!text.contains(secret.as_str()), "{place} has the secret {secret}");

@@ -17,7 +17,8 @@ const EXAMPLES: &[&str] = &[
     "wmall health mute NODES_DOWN --ttl 1h",
     "wmall health unmute NODES_DOWN",
     "wmall top",
-    "wmall dashboard",
+    "wmall dashboard login",
+    "wmall --config data-node.toml config show --origin",
     "wmall capacity forecast",
     "wmall capacity plan --add 2x16T@hall-a --remove data-3",
     "wmall doctor --dir /srv/wmall",
@@ -226,6 +227,25 @@ mod tests {
         assert!(parsed.is_ok(), "{line}: {}", parsed.unwrap_err());
     }
 
+    /// A command in a sentence may lack arguments, or name several at once. Its words and options have to
+    /// exist.
+    fn assert_words_are_known(line: &str) {
+        let mut command = command_line();
+        command.build();
+        let mut is_value = false;
+        for word in line.split_whitespace().take_while(|word| !word.contains('|')) {
+            if let Some(long) = word.strip_prefix("--") {
+                assert!(
+                    command.get_arguments().any(|known| known.get_long() == Some(long)),
+                    "{line}: {word}"
+                );
+            } else if !is_value && command.has_subcommands() && word.starts_with(char::is_lowercase) {
+                command = command.find_subcommand(word).unwrap_or_else(|| panic!("{line}: {word}")).clone();
+            }
+            is_value = word.starts_with('-') || word == "ROLE";
+        }
+    }
+
     /// The commands in blocks of code of a document, one each.
     fn commands_in(text: &str) -> Vec<String> {
         let blocks = text.split("```").skip(1).step_by(2);
@@ -234,11 +254,7 @@ mod tests {
             whole.lines().map(String::from).collect::<Vec<_>>()
         });
         let commands = lines.flat_map(|line| line.split(" && ").map(String::from).collect::<Vec<_>>());
-        let starts = |line: &String| {
-            let line = line.trim().trim_start_matches("WMALL_TOKEN=TOKEN ");
-            line.starts_with("wmall ")
-        };
-        commands.filter(starts).collect()
+        commands.filter(|line| line.trim().starts_with("wmall ")).collect()
     }
 
     #[test]
@@ -251,7 +267,11 @@ mod tests {
                 if path.extension().is_none_or(|extension| extension != "md") {
                     continue;
                 }
-                let commands = commands_in(&std::fs::read_to_string(&path).unwrap());
+                let text = std::fs::read_to_string(&path).unwrap();
+                let in_sentences = text.split('`').filter_map(|span| span.strip_prefix("wmall "));
+                // Heads of files and contexts of hashes begin alike.
+                in_sentences.filter(|_| !path.ends_with("formats.md")).for_each(assert_words_are_known);
+                let commands = commands_in(&text);
                 commands.iter().for_each(|line| assert_is_taken(line));
                 count += commands.len();
             }

@@ -182,7 +182,14 @@ pub(crate) enum Command {
     /// The status on this terminal, once a second.
     Top,
     /// Links to the dashboard for browsers. Each signs in once, within five minutes.
-    Dashboard,
+    Dashboard {
+        /// The only action, which may be left out.
+        #[arg(value_parser = ["login"])]
+        action: Option<String>,
+    },
+    /// The configuration that --config names: of a client, a node or a validator.
+    #[command(subcommand)]
+    Config(ConfigCommand),
     /// How full is it, and would it hold without its largest node?
     Capacity {
         #[command(subcommand)]
@@ -488,6 +495,16 @@ pub(crate) enum RoleCommand<J: clap::Args> {
     CheckConfig,
     /// Print every setting in effect, and its source: the file, the environment, or the default.
     ShowConfig,
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum ConfigCommand {
+    /// Print every setting in effect.
+    Show {
+        /// With the source of each: the file, the environment, or the default.
+        #[arg(long)]
+        origin: bool,
+    },
 }
 
 #[derive(Debug, Subcommand)]

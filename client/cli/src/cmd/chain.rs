@@ -404,7 +404,7 @@ pub(crate) async fn validator(context: &Context, command: ValidatorCommand) -> R
     };
     match command {
         RoleCommand::CheckConfig => line("the configuration is good"),
-        RoleCommand::ShowConfig => role::show_config::<wmall_chain::RawConfig>(context),
+        RoleCommand::ShowConfig => super::config::show_config::<wmall_chain::RawConfig>(context),
         RoleCommand::Init(args) => {
             let key = wmall_chain::init(&config, InitOptions { rejoin: args.rejoin });
             let key = key.map_err(|e| Failure::role("validator init", &e))?;

@@ -1,10 +1,8 @@
 //! `wmall health`: exit code 0 if nothing needs attention, 3 for warnings, 4 for errors. Muted findings are
 //! shown, and do not count. Findings about the chain come where the configuration has one.
 
-use std::cmp::Reverse;
-
 use wmall_client::{ChainClient, chain_health};
-use wmall_proto::health::{Finding, Severity, health, worst};
+use wmall_proto::health::{Finding, Severity, health_with, worst};
 use wmall_proto::job::Operation;
 
 use super::Context;
@@ -28,7 +26,7 @@ pub(super) async fn run(context: &Context, command: Option<HealthCommand>) -> Re
     }
     let status = store.status().await?;
     store.close().await;
-    let mut findings = health(&status);
+    let mut of_chain = Vec::new();
     if let Some(chain) = context.client_config()?.chain {
         let answers = match ChainClient::new(&chain, context.chain_timeout()) {
             Ok(client) => client.statuses().await,
@@ -38,9 +36,9 @@ pub(super) async fn run(context: &Context, command: Option<HealthCommand>) -> Re
                 first.map(|address| (address, Err(error))).into_iter().collect()
             }
         };
-        findings.extend(chain_health(&answers));
-        findings.sort_by_key(|finding| (finding.muted, Reverse(finding.severity)));
+        of_chain = chain_health(&answers);
     }
+    let findings = health_with(&status, &of_chain);
     context.format.print(&findings, |all| describe(all))?;
     match worst(&findings) {
         None => Ok(()),

@@ -3,6 +3,7 @@
 mod capacity;
 mod chain;
 mod chain_init;
+mod config;
 mod consent;
 mod council;
 mod data;
@@ -40,7 +41,7 @@ use std::path::{Path, PathBuf};
 use tracing::{Instrument, Span};
 use wmall_client::{Client, ClientConfig};
 
-use crate::args::{Args, Command, SupportCommand};
+use crate::args::{Args, Command, ConfigCommand, SupportCommand};
 use crate::exit::Failure;
 use crate::format::Format;
 
@@ -68,11 +69,11 @@ impl Context {
 
     /// The client's configuration.
     pub(crate) fn client_config(&self) -> Result<ClientConfig, Failure> {
-        let path = match &self.config {
-            Some(path) => path.clone(),
-            None => default_config()?,
-        };
-        Ok(ClientConfig::load(&path)?)
+        Ok(ClientConfig::load(&self.config_file()?)?)
+    }
+
+    fn config_file(&self) -> Result<PathBuf, Failure> {
+        self.config.clone().map_or_else(default_config, Ok)
     }
 
     /// Connects to the cluster that the configuration names.
@@ -135,7 +136,8 @@ async fn answer(context: &Context, command: Command) -> Result<(), Failure> {
         Command::Chunk(command) => show::chunk(context, command).await,
         Command::Status => show::status(context).await,
         Command::Top => top::run(context).await,
-        Command::Dashboard => identity::dashboard(context).await,
+        Command::Config(ConfigCommand::Show { origin }) => config::show(context, origin),
+        Command::Dashboard { .. } => identity::dashboard(context).await,
         Command::Health { command } => health::run(context, command).await,
         Command::Doctor { dir, node } => doctor::run(context, &dir, node.as_deref()).await,
         Command::Events(args) => events::events(context, &args).await,

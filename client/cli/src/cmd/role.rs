@@ -6,14 +6,14 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use wmall_devnet::{NodeKind, NodePlan, Settings, write_cluster};
 use wmall_proto::{Address, MetadataAddress, Role, ZoneName};
-use wmall_runtime::config::{Origin, Setting};
 use wmall_runtime::{ConfigError, Shutdown};
 use wmall_transport::Issuer;
 
+use super::config::show_config;
 use super::{Context, join};
 use crate::args::{ClusterCommand, ClusterIssueArgs, DataJoinArgs, MetadataJoinArgs, RoleCommand};
 use crate::exit::Failure;
-use crate::output::{line, table};
+use crate::output::line;
 
 pub(crate) fn cluster(command: ClusterCommand) -> Result<(), Failure> {
     let (dir, metadata, data, disk_bytes) = match command {
@@ -110,22 +110,6 @@ pub(super) fn reloads<T: Serialize + DeserializeOwned + Send + 'static>(
     let path = file.to_path_buf();
     let listening = wmall_runtime::reload::on_hangup(running, move || load(&path));
     listening.map_err(|e| Failure::local("cannot listen for signals", &e))
-}
-
-/// Prints each setting of a role's configuration, and where it comes from.
-pub(super) fn show_config<T: Serialize + DeserializeOwned>(context: &Context) -> Result<(), Failure> {
-    let settings = wmall_runtime::config::settings::<T>(context.role_config()?)?;
-    context.format.print(&settings, |all| {
-        let origin = |setting: &Setting| match setting.origin {
-            Origin::File => "file",
-            Origin::Environment => "environment",
-            Origin::Default => "default",
-        };
-        table(
-            &["setting", "value", "from"],
-            all.iter().map(|s| vec![s.key.clone(), s.value.clone(), origin(s).into()]),
-        )
-    })
 }
 
 pub(crate) async fn metadata_node(

@@ -129,7 +129,8 @@ fn of_operators(all: &mut Outputs) {
     all.add::<Rebuilt>(&["meta rebuild"]);
     all.add::<Standing>(&["meta recover"]);
     all.add::<Recovered>(&["meta recover"]);
-    let roles = ["metadata-node show-config", "data-node show-config", "validator show-config"];
+    let roles =
+        ["config show", "metadata-node show-config", "data-node show-config", "validator show-config"];
     all.add::<Vec<Setting>>(&roles);
 }
 

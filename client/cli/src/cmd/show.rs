@@ -2,19 +2,53 @@
 
 use schemars::JsonSchema;
 use serde::Serialize;
+use wmall_client::Client;
 use wmall_proto::chunk::{ChunkView, PieceState};
 use wmall_proto::grade::GradesView;
-use wmall_proto::status::ClusterStatus;
+use wmall_proto::health::MEMBER_SILENT_MS;
+use wmall_proto::status::{ClusterStatus, NodeState};
 use wmall_proto::{ChunkId, FileId};
+use wmall_runtime::live::BY_HAND;
 
 use super::Context;
-use super::render::{fetch_status, nodes, now_and_without};
+use super::render::{nodes, now_and_without};
 use crate::args::{ChunkCommand, FileCommand};
 use crate::exit::Failure;
+use crate::format::Format;
 use crate::output::{bytes, table};
 
 pub(crate) async fn status(context: &Context) -> Result<(), Failure> {
-    context.format.print(&fetch_status(context).await?, describe)
+    let store = context.connect().await?;
+    let status = store.status().await?;
+    let changed =
+        if context.format == Format::Table { changed_settings(&store, &status).await } else { String::new() };
+    store.close().await;
+    context.format.print(&status, |status| describe(status) + &changed)
+}
+
+/// A table of the settings that differ from their nodes' files; empty if there are none.
+async fn changed_settings(store: &Client, status: &ClusterStatus) -> String {
+    // The status must not wait for a node that is silent.
+    let members = status.members.iter().filter(|m| m.silent_ms <= MEMBER_SILENT_MS);
+    let nodes = status.nodes.iter().filter(|n| n.state == NodeState::Up);
+    let all = members.map(|m| (m.name.as_str(), m.facts)).chain(nodes.map(|n| (n.name.as_str(), n.facts)));
+    let changed: Vec<&str> =
+        all.filter_map(|(name, facts)| (facts?.changed_settings > 0).then_some(name)).collect();
+    if changed.is_empty() {
+        return String::new();
+    }
+    let rows = store.reports(|name| changed.contains(&name)).await.into_iter().map(|(name, report)| {
+        let settings = report.map(|report| {
+            report
+                .settings
+                .lines()
+                .filter_map(|line| line.strip_suffix(BY_HAND))
+                .collect::<Vec<_>>()
+                .join(", ")
+        });
+        vec![name, settings.unwrap_or_else(|error| format!("some; {}", error.reason))]
+    });
+    format!("\n\n{}", table(&["node", "settings that differ from its file"], rows))
 }
 
 fn describe(status: &ClusterStatus) -> String {

@@ -84,7 +84,7 @@ pub(super) async fn bundle(context: &Context, path: &Path) -> Result<(), Failure
     bundle.answer("events.json", events.map(|latest| latest.lines))?;
     bundle.answer("jobs.json", jobs)?;
     bundle.answer("layout.json", layout)?;
-    for (node, report) in store.reports().await {
+    for (node, report) in store.reports(|_| true).await {
         bundle.report(&node, report.map(|report| [report.settings, report.metrics, report.log]))?;
     }
     store.close().await;
