@@ -12,10 +12,6 @@ use crate::trie::{Hasher, bit};
 /// Bits that keys have in common from which on a page remembers the node above them.
 const LONG: usize = 16;
 
-/// A page also remembers the node above each largest group of at most so many leaves. A change then costs the
-/// hashes of its group, and not those of all leaves of the page.
-const GROUP: usize = 6;
-
 /// A leaf, and whether it has changed since the page was written.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Present<'a> {
@@ -46,11 +42,10 @@ impl<'a> Nodes<'a> {
 
     /// The node above all of them, with so many bits of their keys above it.
     pub(super) fn root(&mut self, depth: usize) -> Node {
-        self.above(depth, 0..self.leaves.len(), 0)
+        self.above(depth, 0..self.leaves.len())
     }
 
-    /// The node above some of them. Its parent has `around` leaves.
-    fn above(&mut self, depth: usize, range: Range<usize>, around: usize) -> Node {
+    fn above(&mut self, depth: usize, range: Range<usize>) -> Node {
         let leaves = self.leaves.get(range.clone()).unwrap_or_default();
         let (first, last) = match leaves {
             [] => return TERMINATOR,
@@ -61,27 +56,16 @@ impl<'a> Nodes<'a> {
             [first, .., last] => (first.leaf.0, last.leaf.0),
         };
         let end = common(first, last);
-        let is_kept = end.saturating_sub(depth) >= LONG || (leaves.len() <= GROUP && around > GROUP);
+        let is_long = end.saturating_sub(depth) >= LONG;
         let as_before = || leaves.iter().all(|leaf| !leaf.is_new);
-        let is_known = |s: &&Shortcut<'_>| (s.leaves, s.depth) == (leaves.len(), depth) && s.first == first;
-        let known = if is_kept && as_before() { self.known.iter().find(is_known) } else { None };
-        if known.is_some() {
-            self.keep_below(depth, range.clone());
-        }
+        let is_known = |s: &&Shortcut<'_>| s.first == first && (s.leaves, s.depth) == (leaves.len(), depth);
+        let known = if is_long && as_before() { self.known.iter().find(is_known) } else { None };
         let node = known.map_or_else(|| self.join((depth, end), range.clone()), |known| known.node);
-        if is_kept {
+        if is_long {
             let shortcut = Shortcut { first, leaves: leaves.len(), depth, node };
             self.shortcuts.push((range.start as u8, shortcut));
         }
         node
-    }
-
-    /// Goes on remembering the nodes below one whose leaves are as before.
-    fn keep_below(&mut self, depth: usize, range: Range<usize>) {
-        for known in self.known.iter().filter(|known| known.depth > depth) {
-            let is_first = |at: &usize| self.leaves.get(*at).is_some_and(|leaf| leaf.leaf.0 == known.first);
-            self.shortcuts.extend(range.clone().find(is_first).map(|at| (at as u8, *known)));
-        }
     }
 
     /// The node above leaves that have their first bits in common, up to `end`.
@@ -90,8 +74,7 @@ impl<'a> Nodes<'a> {
         let Some(Present { leaf: (first, _), .. }) = leaves.first() else { return TERMINATOR };
         let zeros = leaves.partition_point(|leaf| !bit(leaf.leaf.0, end));
         let (middle, next) = (range.start.saturating_add(zeros), end.saturating_add(1));
-        let [left, right] =
-            [range.start..middle, middle..range.end].map(|half| self.above(next, half, leaves.len()));
+        let (left, right) = (self.above(next, range.start..middle), self.above(next, middle..range.end));
         let node = Hasher::hash_internal(&InternalData { left, right });
         (depth..end).rev().fold(node, |node, at| {
             let (left, right) = if bit(first, at) { (TERMINATOR, node) } else { (node, TERMINATOR) };

@@ -31,8 +31,8 @@ impl Below {
 /// A leaf where it is.
 pub(super) type Leaf<'a> = (&'a Key, &'a [u8]);
 
-/// A node that a page remembers: above a small group of leaves, or above leaves whose keys go on alike for
-/// long, such as those of one account. Each bit that they have in common costs a hash.
+/// The node above leaves whose keys go on alike for long, such as those of one account. Each bit that they
+/// have in common costs a hash, so a page remembers what comes of it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Shortcut<'a> {
     /// The first of the leaves.
