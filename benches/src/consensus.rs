@@ -150,8 +150,7 @@ impl<'a> Net<'a> {
                         let batch = self.batches[&digest].clone();
                         self.send(at, to, Message::Batch(batch));
                     }
-                    Output::StoreBatch(batch) => {
-                        let digest = batch.digest();
+                    Output::StoreBatch(digest, batch) => {
                         self.batches.insert(digest, batch);
                         inputs.push_back(Input::BatchStored { digest, done: false });
                     }

@@ -5,7 +5,7 @@
 
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
@@ -180,10 +180,17 @@ async fn submit(client: &WsClient, calls: Vec<Vec<Bytes>>) -> Result<()> {
     Ok(())
 }
 
+/// Transactions beside the load, which measure its latency and do not count for its rate.
+#[derive(Default)]
+struct Probes {
+    ordered: AtomicUsize,
+    stop: AtomicBool,
+}
+
 /// Milliseconds until transactions are ordered, one after another, until it is told to stop.
-async fn meanwhile(address: std::net::SocketAddr, chain: ChainId, stop: Arc<AtomicBool>) -> Result<Vec<f64>> {
+async fn meanwhile(address: std::net::SocketAddr, chain: ChainId, probes: Arc<Probes>) -> Result<Vec<f64>> {
     let (client, key, mut all) = (connect(address).await?, KeyFile::generate()?, Vec::new());
-    while !stop.load(Ordering::Relaxed) {
+    while !probes.stop.load(Ordering::Relaxed) {
         let (transaction, started) = (Bytes(record(&chain, &key, all.len() as u64, RECORD)), Instant::now());
         // A pool that is full makes its users wait.
         let id = loop {
@@ -195,6 +202,7 @@ async fn meanwhile(address: std::net::SocketAddr, chain: ChainId, stop: Arc<Atom
             }
         };
         client.wait(id, Stage::Ordered, 60_000).await?;
+        probes.ordered.fetch_add(1, Ordering::Relaxed);
         all.push(started.elapsed().as_secs_f64() * 1e3);
     }
     Ok(all)
@@ -225,15 +233,16 @@ pub(crate) async fn load(
     let first = reader.status().await?.height + 1;
     let before = used(all.iter().map(|(pid, _)| *pid))?;
     let (started, mut writers) = (Instant::now(), JoinSet::new());
-    let stop = Arc::new(AtomicBool::new(false));
-    let beside = tokio::spawn(meanwhile(all[0].1, *chain, stop.clone()));
+    let probes = Arc::new(Probes::default());
+    let beside = tokio::spawn(meanwhile(all[0].1, *chain, probes.clone()));
     for ((_, address), calls) in all.iter().cycle().zip(calls) {
         let address = *address;
         writers.spawn(async move { submit(&connect(address).await?, calls).await });
     }
     let (mut executed, mut next) = (0, first);
-    while executed < sent {
+    while executed < sent + probes.ordered.load(Ordering::Relaxed) {
         ensure!(started.elapsed() < Duration::from_secs(600), "{executed} of {sent} after ten minutes");
+        writers.try_join_next().transpose()?.transpose()?;
         let blocks = reader.blocks(next, AT_ONCE as u32).await?;
         executed += blocks.iter().map(|block| block.transactions.len()).sum::<usize>();
         next += blocks.len() as u64;
@@ -247,7 +256,7 @@ pub(crate) async fn load(
     }
     let after = used(all.iter().map(|(pid, _)| *pid))?;
     let busy = std::array::from_fn(|part| (after[part] - before[part]) / elapsed);
-    stop.store(true, Ordering::Relaxed);
+    probes.stop.store(true, Ordering::Relaxed);
     let ordered = median(beside.await??);
     Ok(Loaded { rate: sent as f64 / elapsed, busy, ordered })
 }

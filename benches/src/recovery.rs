@@ -19,6 +19,8 @@ use crate::{RUNS, median, mib};
 pub(crate) const LIMIT: Duration = Duration::from_secs(600);
 /// Bytes of records: a gibibyte of them is in sealed segments, and the rest in a tail.
 const BYTES: usize = 1100 << 20;
+/// Enough that none has a nonce further ahead than a pool allows.
+const ACCOUNTS: usize = 320;
 
 pub(crate) async fn status(devnet: &Devnet, validator: usize) -> Result<StatusView> {
     Ok(connect(validators(devnet)[validator].1).await?.status().await?)
@@ -84,7 +86,8 @@ pub(crate) async fn come_back(devnet: &mut Devnet, end: u64) -> Result<f64> {
 
 /// All of it, with records as long as those of `wmall chain ingest`, and without a snapshot.
 pub(crate) async fn run(devnet: &mut Devnet, folder: &Path, report: &mut Report) -> Result<()> {
-    load(devnet, &chain_of(devnet)?, Load { accounts: 100, count: BYTES / PACKED, bytes: PACKED }).await?;
+    load(devnet, &chain_of(devnet)?, Load { accounts: ACCOUNTS, count: BYTES / PACKED, bytes: PACKED })
+        .await?;
     let end = wait_until_archived(devnet).await?;
     prove_segments(devnet, folder, report).await?;
     let seconds = come_back(devnet, end).await?;

@@ -127,7 +127,8 @@ impl BatchLog {
     ) {
         let (table, meta, payload) = (self.table.clone(), digest.0.to_vec(), Bytes::from(encode(&batch)));
         let length = payload.len();
-        let record = Record { kind: BATCH, meta, payload: vec![payload], ..Record::default() };
+        // It is in memory for as long as a block may need it.
+        let record = Record { kind: BATCH, meta, payload: vec![payload], cold: true, ..Record::default() };
         let newest = self.newest();
         *lock(&table).storing.entry(newest).or_default() += 1;
         self.journal.append(vec![record], move |written| {

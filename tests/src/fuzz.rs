@@ -243,9 +243,7 @@ pub fn consensus(bytes: &[u8]) {
             for output in replica.step(Time(now), input) {
                 match output {
                     Output::Persist(record) => memory.apply(&record),
-                    Output::StoreBatch(batch) => {
-                        inputs.push(Input::BatchStored { digest: batch.digest(), done })
-                    }
+                    Output::StoreBatch(digest, _) => inputs.push(Input::BatchStored { digest, done }),
                     Output::Execute(block) => {
                         let sequence = block.proposal.sequence;
                         inputs.push(Input::Executed {

@@ -163,8 +163,8 @@ pub enum Output {
         /// The message.
         message: Message,
     },
-    /// A batch to be put on disk, in a log of its own; [`Input::BatchStored`] answers.
-    StoreBatch(Batch),
+    /// A batch with its digest, to be put on disk in a log of its own; [`Input::BatchStored`] answers.
+    StoreBatch(Digest, Batch),
     /// A batch that is on disk, to be sent.
     SendBatch {
         /// To whom.

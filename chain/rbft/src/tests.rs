@@ -34,7 +34,7 @@ fn name(output: &Output) -> &'static str {
         Output::Persist(_) => "persist",
         Output::Send { message, .. } => message.kind(),
         Output::SendBatch { .. } => "send batch",
-        Output::StoreBatch(_) => "store batch",
+        Output::StoreBatch(..) => "store batch",
         Output::DropBatch(_) => "drop batch",
         Output::Execute(_) => "execute",
         Output::SyncState(_) => "sync",
@@ -93,8 +93,8 @@ impl Cluster {
             Output::Send { to, message } => (to, message),
             Output::Persist(record) => return self.disks[at].apply(&record),
             Output::SendBatch { to, digest } => (to, Message::Batch(self.batches[&digest].clone())),
-            Output::StoreBatch(batch) => {
-                queue.push_back((at, Input::BatchStored { digest: batch.digest(), done: false }));
+            Output::StoreBatch(digest, batch) => {
+                queue.push_back((at, Input::BatchStored { digest, done: false }));
                 self.batches.insert(batch.digest(), batch);
                 return;
             }

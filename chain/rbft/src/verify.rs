@@ -31,6 +31,12 @@ impl Verified {
         &self.message
     }
 
+    /// The batch with its digest, if the message is one.
+    pub fn batch(&self) -> Option<(Digest, &Batch)> {
+        let Message::Batch(batch) = &self.message else { return None };
+        Some((self.digest?, batch))
+    }
+
     pub(crate) fn into_parts(self) -> (PublicKey, Message, Option<Digest>) {
         (self.from, self.message, self.digest)
     }

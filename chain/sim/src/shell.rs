@@ -93,7 +93,7 @@ impl World {
                     self.send(index, to, Message::Batch(batch));
                 }
             }
-            Output::StoreBatch(batch) => {
+            Output::StoreBatch(_, batch) => {
                 let ms = self.streams.of(Stream::Node(index)).roll(self.mix.sync_ms + 2);
                 let life = self.nodes[index].life;
                 self.later(ms, Event::BatchSynced { node: index, life, batch: Box::new(batch) });

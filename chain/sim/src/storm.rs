@@ -80,8 +80,8 @@ impl Stormed {
                 self.disk.apply(&record);
                 "persist"
             }
-            Output::StoreBatch(batch) => {
-                let (digest, done) = (batch.digest(), self.rng.one_in(4));
+            Output::StoreBatch(digest, _) => {
+                let done = self.rng.one_in(4);
                 self.inputs.push_back(Input::BatchStored { digest, done });
                 "store"
             }

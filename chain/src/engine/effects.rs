@@ -31,7 +31,7 @@ impl Engine {
             Output::Persist(_) => {}
             Output::Send { to, message } => self.send(to, Class::Votes, &message),
             Output::SendBatch { to, digest } => self.send_batch(to, &digest),
-            Output::StoreBatch(batch) => self.store(batch),
+            Output::StoreBatch(digest, batch) => self.store(digest, batch),
             Output::Busy(digest) => {
                 self.gather_from = Instant::now() + BUSY_FOR;
                 self.under_way.remove(&digest);
@@ -92,8 +92,8 @@ impl Engine {
         self.send(to, Class::Batches, &Message::Batch(batch));
     }
 
-    fn store(&mut self, batch: Batch) {
-        let (digest, bytes, own) = (batch.digest(), batch.payload.len(), self.parts.own.clone());
+    fn store(&mut self, digest: Digest, batch: Batch) {
+        let (bytes, own) = (batch.payload.len(), self.parts.own.clone());
         self.storing += bytes;
         self.parts.shared.batches.store(digest, batch, move |written| {
             let _ = own.send(Own::BatchStored(digest, bytes, written));

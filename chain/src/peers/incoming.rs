@@ -171,19 +171,6 @@ impl Peers {
 /// Checks a message, and the transactions of a batch: so a committed block needs no signature checks again.
 fn check(shared: &Shared, from: PublicKey, bytes: &[u8]) -> Result<Heard, String> {
     let message = Message::decode(bytes).map_err(|e| e.to_string())?;
-    if let Message::Batch(batch) = &message {
-        // A block must stay short enough to be written down, whichever validators made its batches.
-        let most = shared.most_batch_bytes();
-        if batch.payload.len() > most {
-            return Err(format!("a batch of {} bytes, where {most} are the most", batch.payload.len()));
-        }
-        // One that is on disk was checked when it came first; it may come from several peers.
-        if !shared.batches.has(&batch.digest()) {
-            let transactions = split_batch(&batch.payload).map_err(|e| e.to_string())?;
-            let mut checked = check_each(&shared.chain, &transactions).into_iter();
-            checked.try_for_each(|found| found.map(|_| ())).map_err(|e| e.to_string())?;
-        }
-    }
     let sets = shared.sets();
     let rules = Rules {
         chain: &shared.chain,
@@ -192,11 +179,25 @@ fn check(shared: &Shared, from: PublicKey, bytes: &[u8]) -> Result<Heard, String
         max_batches: shared.most_batches(),
         window: shared.config.window(),
     };
-    match verify(rules, from, message) {
-        Ok(verified) => Ok(Heard::Message(Box::new(verified))),
-        Err(Rejected::UnknownEpoch(_)) => Ok(Heard::FutureEpoch(from)),
-        Err(why) => Err(why.to_string()),
+    let verified = match verify(rules, from, message) {
+        Ok(verified) => verified,
+        Err(Rejected::UnknownEpoch(_)) => return Ok(Heard::FutureEpoch(from)),
+        Err(why) => return Err(why.to_string()),
+    };
+    if let Some((digest, batch)) = verified.batch() {
+        // A block must stay short enough to be written down, whichever validators made its batches.
+        let most = shared.most_batch_bytes();
+        if batch.payload.len() > most {
+            return Err(format!("a batch of {} bytes, where {most} are the most", batch.payload.len()));
+        }
+        // One that is on disk was checked when it came first; it may come from several peers.
+        if !shared.batches.has(&digest) {
+            let transactions = split_batch(&batch.payload).map_err(|e| e.to_string())?;
+            let mut checked = check_each(&shared.chain, &transactions).into_iter();
+            checked.try_for_each(|found| found.map(|_| ())).map_err(|e| e.to_string())?;
+        }
     }
+    Ok(Heard::Message(Box::new(verified)))
 }
 
 #[cfg(test)]

@@ -25,8 +25,12 @@ use crate::segment::{Segment, Segments, Tail};
 const BATCH_APPENDS: usize = 128;
 /// A batch smaller than this has zeros written ahead of it; a larger one is not worth it.
 const SMALL_BATCH: u64 = 256 << 10;
+/// Nor is a small one where batches have so many bytes on average: these would all be written twice.
+const SMALL_MEAN: u64 = 128 << 10;
+/// The last batch counts as one of so many in that average.
+const MEAN_OVER: u64 = 8;
 /// Cold records go past the page cache if there are enough of them in one piece.
-const DIRECT_IO_MIN_BYTES: u64 = 256 << 10;
+const DIRECT_IO_MIN_BYTES: u64 = 192 << 10;
 /// How far ahead.
 const ZERO_AHEAD: u64 = 2 << 20;
 /// So long after the last batch it gets a mark behind it.
@@ -156,6 +160,8 @@ pub(crate) struct Writer {
     unmarked: bool,
     /// Up to here the present segment's blocks have been written once, if only with zeros.
     zeroed: u64,
+    /// The moving average of the bytes of a batch.
+    mean_batch: u64,
     /// When it was last said that the process is short of something.
     warned: Option<Instant>,
 }
@@ -188,7 +194,18 @@ impl Writer {
     ) -> Self {
         // Recovery has synced what it found.
         let synced = tail.as_ref().map_or(0, |t| t.offset);
-        Self { segments, queue, writes, limits, tail, synced, unmarked: false, zeroed: 0, warned: None }
+        Self {
+            segments,
+            queue,
+            writes,
+            limits,
+            tail,
+            synced,
+            unmarked: false,
+            zeroed: 0,
+            mean_batch: 0,
+            warned: None,
+        }
     }
 
     pub(crate) fn run(mut self) {
@@ -255,7 +272,8 @@ impl Writer {
         // Preallocated blocks that were never written cost a commit of the file system's own journal at
         // each sync. Small batches write zeros ahead, once per few hundred of them, and then overwrite.
         let mut zeroed = self.zeroed.max(offset);
-        if offset > self.zeroed && offset - start < SMALL_BATCH {
+        self.mean_batch = (self.mean_batch * (MEAN_OVER - 1) + offset - start) / MEAN_OVER;
+        if offset > self.zeroed && offset - start < SMALL_BATCH && self.mean_batch < SMALL_MEAN {
             let ahead = ZERO_AHEAD.min(tail.size - offset);
             runs.warm(offset).push(Bytes::from(vec![0; ahead as usize]));
             zeroed = offset + ahead;

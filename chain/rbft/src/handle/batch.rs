@@ -55,7 +55,7 @@ impl BatchHandler<'_> {
             Offered::Full if self.is_wanted(&digest) => self.batches.lend(digest),
             Offered::Full | Offered::Known => return,
         }
-        self.member.push(Output::StoreBatch(batch));
+        self.member.push(Output::StoreBatch(digest, batch));
     }
 
     /// Whether somebody has proposed it, or it is committed.
@@ -68,7 +68,7 @@ impl BatchHandler<'_> {
         let digest = batch.digest();
         let account = Account::Made(self.member.key());
         match self.batches.offer(digest, account, self.member.config().batches_per_seat) {
-            Offered::New => self.member.push(Output::StoreBatch(batch)),
+            Offered::New => self.member.push(Output::StoreBatch(digest, batch)),
             // One that is known may be over already: only what is handed in again later gets a place of its
             // own.
             Offered::Full | Offered::Known => self.member.push(Output::Busy(digest)),
