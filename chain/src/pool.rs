@@ -63,6 +63,8 @@ struct Waiting {
     next: u64,
     /// The next nonce by the state.
     executed: u64,
+    /// Nonces that have left, and whose fate is not known. Blocks may have their batches in another order.
+    under_way: BTreeSet<u64>,
     /// Until when what has left may still be executed.
     left_until: u64,
     /// Whether the lane stands in the queue.
@@ -80,7 +82,7 @@ pub(crate) struct Pool {
     lanes: BTreeMap<Lane, Waiting>,
     /// Lanes with something to send, each once.
     queue: VecDeque<Lane>,
-    /// Lanes whose next transaction is missing, with later ones that wait for it.
+    /// Lanes whose next transaction is neither here nor under way, with later ones that wait for it.
     gapped: BTreeSet<Lane>,
     /// Transactions that were over when a batch was made, until [`Self::expire`] tells of them.
     over: Vec<TransactionId>,
@@ -109,7 +111,9 @@ impl Pool {
         let (count, bytes) = self.sources.entry(entry.source.clone()).or_default();
         (*count, *bytes) = (*count + 1, *bytes + entry.bytes);
         let nonce = entry.transaction.unsigned.nonce;
-        let before = self.lanes.entry(lane).or_default().transactions.insert(nonce, entry);
+        let waiting = self.lanes.entry(lane).or_default();
+        waiting.under_way.remove(&nonce);
+        let before = waiting.transactions.insert(nonce, entry);
         before.iter().for_each(|before| self.left(before));
     }
 
@@ -210,7 +214,8 @@ impl Pool {
         if is_ready && !waiting.queued {
             waiting.queued = true;
             self.queue.push_back(lane);
-        } else if !is_ready && !waiting.transactions.is_empty() {
+        } else if !is_ready && !waiting.transactions.is_empty() && !waiting.under_way.contains(&waiting.next)
+        {
             self.gapped.insert(lane);
         }
     }
@@ -234,9 +239,10 @@ impl Pool {
         self.enqueue(lane);
     }
 
-    /// A block has passed over a transaction of this lane, whose nonce is free again: later ones wait for it.
-    pub(crate) fn fall_back(&mut self, lane: &Lane, next: u64) {
+    /// A block has passed over the transaction with this nonce. The lane waits for `next` again.
+    pub(crate) fn fall_back(&mut self, lane: &Lane, nonce: u64, next: u64) {
         let waiting = self.lanes.entry(*lane).or_default();
+        waiting.under_way.remove(&nonce);
         (waiting.next, waiting.executed) = (next, next);
         self.enqueue(*lane);
     }
@@ -253,8 +259,13 @@ impl Pool {
         let void = std::mem::replace(&mut waiting.transactions, later);
         waiting.next = waiting.next.max(next);
         waiting.executed = waiting.executed.max(next);
+        waiting.under_way.retain(|nonce| *nonce >= next);
         if waiting.transactions.is_empty() && !waiting.queued {
-            self.lanes.remove(lane);
+            // A sender may replace those that are under way: another validator may have lost them.
+            waiting.next = waiting.executed;
+            if waiting.under_way.is_empty() {
+                self.lanes.remove(lane);
+            }
         }
         self.enqueue(*lane);
         void.values().for_each(|entry| self.left(entry));
@@ -285,6 +296,7 @@ impl Pool {
                 let end = entry.transaction.unsigned.valid_until_ms;
                 let is_over = end < now.0;
                 if !is_over {
+                    waiting.under_way.insert(waiting.next);
                     waiting.next += 1;
                     waiting.left_until = waiting.left_until.max(end);
                     bytes += entry.bytes + 8;
@@ -318,6 +330,7 @@ impl Pool {
             over.extend(waiting.transactions.extract_if(.., is_over).map(|(_, entry)| entry));
             if waiting.left_until < now.0 {
                 waiting.next = waiting.executed;
+                waiting.under_way.clear();
             }
             waiting.queued || !waiting.transactions.is_empty() || waiting.left_until >= now.0
         });

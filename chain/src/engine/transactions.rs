@@ -70,9 +70,9 @@ impl Engine {
             let unsigned = &passed.transaction.unsigned;
             let lane = (unsigned.sender, unsigned.lane);
             let next = self.parts.shared.next_nonce(&lane).ok();
-            next.filter(|next| *next <= unsigned.nonce).map(|next| (lane, next))
+            next.filter(|next| *next <= unsigned.nonce).map(|next| (lane, unsigned.nonce, next))
         };
-        let free: Vec<(Lane, u64)> = again.iter().filter_map(free).collect();
+        let free: Vec<(Lane, u64, u64)> = again.iter().filter_map(free).collect();
         for passed in again.iter().filter(|passed| !passed.is_early) {
             self.parts.shared.tracker().forget(&passed.transaction.unsigned.id());
         }
@@ -82,7 +82,7 @@ impl Engine {
             done.extend(self.pending.advance(lane, *next));
             pool.advance(lane, *next);
         }
-        free.iter().for_each(|(lane, next)| pool.fall_back(lane, *next));
+        free.iter().for_each(|(lane, nonce, next)| pool.fall_back(lane, *nonce, *next));
         for PassedOver { transaction, .. } in again.into_iter().filter(|passed| passed.is_early) {
             if transaction.unsigned.valid_until_ms > time.0 {
                 pool.put_back(transaction);

@@ -55,7 +55,7 @@ fn a_lane_waits_for_a_nonce_that_is_free_again() {
     let mut pool = Pool::new(10);
     (0..3).for_each(|nonce| add(&mut pool, transaction(1, nonce), 0).unwrap());
     assert_eq!(taken(&mut pool, 1 << 20), [(1, 0), (1, 1), (1, 2)]);
-    pool.fall_back(&(AccountId([1; 32]), 0), 0);
+    pool.fall_back(&(AccountId([1; 32]), 0), 0, 0);
     (1..3).for_each(|nonce| pool.put_back(transaction(1, nonce)));
     assert!(!pool.has_ready() && pool.len() == 2);
     add(&mut pool, transaction(1, 0), 0).unwrap();
@@ -142,4 +142,21 @@ fn long_transactions_of_one_token_leave_room_for_others_and_for_duties() {
     assert_eq!(add(&mut pool, long(4), 0), Err(Refused::Full));
     (0..2).for_each(|_| pool.add_duty(long(4), 0));
     assert_eq!(pool.len(), 5);
+}
+
+/// Blocks have had the batches of a lane in another order. Its sender has left no gap.
+#[test]
+fn a_transaction_keeps_its_place_while_the_one_before_it_is_under_way() {
+    let (mut pool, lane) = (Pool::new(1), (AccountId([1; 32]), 0));
+    for nonce in 0..3 {
+        add(&mut pool, transaction(1, nonce), 0).unwrap();
+        assert_eq!(taken(&mut pool, 1 << 20), [(1, nonce)]);
+    }
+    pool.advance(&lane, 1);
+    pool.fall_back(&lane, 2, 1);
+    pool.put_back(transaction(1, 2));
+    assert_eq!(add(&mut pool, transaction(2, 0), 0), Err(Refused::Full));
+    // The one before it could not pay: now there is a gap.
+    pool.fall_back(&lane, 1, 1);
+    assert_eq!(add(&mut pool, transaction(2, 0), 0), Ok(()));
 }

@@ -23,7 +23,7 @@ use crate::start::real_disks;
 pub const OPAQUE_AT_ONCE: usize = 126;
 const OPAQUE_BYTES: usize = 512;
 /// Envelopes of a validator that are in no block yet.
-const UNDER_WAY: usize = 40;
+const UNDER_WAY: usize = 46;
 
 /// Runs a validator until it fails. `ordered` hears of each envelope how long it took from the pool into a
 /// durable block.
