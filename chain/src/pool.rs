@@ -247,6 +247,13 @@ impl Pool {
         self.enqueue(*lane);
     }
 
+    /// Stops counting a transaction as under way: another validator gets it, and tells nothing of its fate.
+    pub(crate) fn hand_over(&mut self, lane: &Lane, nonce: u64) {
+        if self.lanes.get_mut(lane).is_some_and(|waiting| waiting.under_way.remove(&nonce)) {
+            self.enqueue(*lane);
+        }
+    }
+
     /// Whether a transaction waits here.
     pub(crate) fn has(&self, lane: &Lane, nonce: u64) -> bool {
         self.lanes.get(lane).is_some_and(|waiting| waiting.transactions.contains_key(&nonce))

@@ -45,10 +45,10 @@ typed 'node-operator: Another node' 2,4
 unset WMALL_TOKEN
 eventually says 'data-4 .* up' status
 eventually says 'every process knows level' upgrade status
-eventually wmall node ok-to-stop data-4
-typed 'node-operator: An upgrade' 2,4
-# It is asked again as long as the new node is being given its share.
+# These are asked again as long as the new node is being given its share.
 again() { (typed "$@"); }
+eventually again 'node-operator: An upgrade' 2
+typed 'node-operator: An upgrade' 3,4
 eventually again 'node-operator: An upgrade' 1
 
 # The node gets another disk, and moves to another zone.

@@ -144,6 +144,9 @@ impl Engine {
 
     /// Has a validator with a seat take transactions. Until it has, no more are gathered.
     pub(super) fn relay(&mut self, transactions: Vec<Transaction>) {
+        for Transaction { unsigned, .. } in &transactions {
+            self.parts.shared.pool().hand_over(&(unsigned.sender, unsigned.lane), unsigned.nonce);
+        }
         self.gather_from = Instant::now() + 2 * relay::LIMIT;
         let (peers, own) = (self.parts.peers.clone(), self.parts.own.clone());
         self.tasks.spawn(async move {

@@ -160,3 +160,16 @@ fn a_transaction_keeps_its_place_while_the_one_before_it_is_under_way() {
     pool.fall_back(&lane, 1, 1);
     assert_eq!(add(&mut pool, transaction(2, 0), 0), Ok(()));
 }
+
+#[test]
+fn a_transaction_that_another_validator_has_lost_keeps_no_place_for_later_ones() {
+    let (mut pool, lane) = (Pool::new(1), (AccountId([1; 32]), 0));
+    for nonce in 0..2 {
+        add(&mut pool, transaction(1, nonce), 0).unwrap();
+        assert_eq!(taken(&mut pool, 1 << 20), [(1, nonce)]);
+        pool.hand_over(&lane, nonce);
+    }
+    pool.advance(&lane, 1);
+    add(&mut pool, transaction(1, 2), 1).unwrap();
+    assert_eq!(add(&mut pool, transaction(2, 0), 0), Ok(()));
+}
