@@ -32,7 +32,7 @@ fn rot_is_found_and_healed(data: usize, scheme: &str) {
     let passes = |least: u64| nodes.iter().all(|n| metric(n, "wmall_scrub_passes_total") >= least);
     wait_until("everything has been scrubbed once", LONG, || passes(1));
     assert!(nodes.iter().all(|n| metric(n, "wmall_scrub_bad_pieces_total") == 0), "nothing is wrong yet");
-    // While a node is off; its start must not find it, for its index is trusted.
+    // While a node is off; its start reads only the end of its journal, for its index is trusted.
     let mut rotten = 0;
     for node in &nodes[..2] {
         cluster.devnet("stop", node, &[]);
@@ -40,12 +40,16 @@ fn rot_is_found_and_healed(data: usize, scheme: &str) {
         cluster.devnet("start", node, &[]);
     }
     assert!(rotten >= 4, "{rotten}");
+    let log = |node| std::fs::read_to_string(cluster.folder().join(format!("logs/{node}.log"))).unwrap();
+    let at_start: usize =
+        nodes.iter().map(|node| log(node).matches("a damaged place in the disk's journal").count()).sum();
+    assert!(at_start < rotten, "the starts have left nothing to the scrub");
     // A challenge may come to one before the scrub does, and has it replaced.
     let found = || {
         let scrubbed = nodes.iter().map(|n| metric(n, "wmall_scrub_bad_pieces_total")).sum::<u64>();
         scrubbed + metric("metadata-1", "wmall_challenges_total{outcome=\"failed\"}")
     };
-    wait_until("all of it is found", LONG, || found() >= rotten as u64);
+    wait_until("all of it is found", LONG, || found() >= (rotten - at_start) as u64);
     wait_until("all of it is healed", LONG, || {
         files.iter().all(|(cid, _)| {
             let deep = cluster.json_any(&["verify", cid, "--deep"]);
