@@ -20,6 +20,11 @@ impl Child {
         Ok(Self { process, lines })
     }
 
+    /// Ends it with SIGKILL.
+    pub(crate) fn kill(mut self) -> Result<()> {
+        Ok(self.process.kill()?)
+    }
+
     /// Sends a line, and returns the numbers that the process answers with.
     pub(crate) fn ask(&mut self) -> Result<Vec<f64>> {
         writeln!(self.process.stdin.as_mut().context("no stdin")?)?;

@@ -20,6 +20,7 @@ use wmall_ledger::{Genesis, Unsigned, encode};
 use wmall_proto::NodeName;
 use wmall_rbft::ChainId;
 
+use crate::processor::seconds_of;
 use crate::report::Report;
 use crate::{asked, median, memory};
 
@@ -71,13 +72,6 @@ fn checks_per_second() -> Result<f64> {
         together.verify(OsRng)?;
     }
     Ok(messages.len() as f64 / started.elapsed().as_secs_f64())
-}
-
-/// Seconds of a processor in user mode and in the kernel, by the folder of a process or a thread in `/proc`.
-fn seconds_of(folder: &Path) -> Option<[f64; 2]> {
-    let stat = std::fs::read_to_string(folder.join("stat")).ok()?;
-    let mut ticks = stat.rsplit_once(')')?.1.split_whitespace().skip(11).flat_map(str::parse::<f64>);
-    Some([ticks.next()? / 100.0, ticks.next()? / 100.0])
 }
 
 /// Seconds of a processor that have gone into each of [`PARTS`].

@@ -8,6 +8,7 @@ mod backfill;
 mod child;
 mod consensus;
 mod disk;
+mod files;
 mod flood;
 mod large;
 mod ledger;
@@ -19,6 +20,7 @@ mod operators;
 #[cfg(feature = "peers")]
 mod peers;
 mod planner;
+mod processor;
 mod records;
 mod recovery;
 mod report;
@@ -90,6 +92,9 @@ fn main() -> Result<()> {
     if which.is(opaque::ROLE) {
         return opaque::validate(&runtime, Path::new(&std::env::args().nth(2).context("no configuration")?));
     }
+    if which.is(files::ROLE) {
+        return files::fill(Path::new(&std::env::args().nth(2).context("no folder")?));
+    }
     let binary = std::env::var_os("WMALL_BIN").context("WMALL_BIN is not set; run `make bench`")?;
     let folder = tempfile::tempdir_in(std::env::var_os("WMALL_BENCH_DIR").unwrap_or(".".into()))?;
     let mut report = Report::new();
@@ -108,13 +113,17 @@ fn main() -> Result<()> {
     if which.is("state") {
         state::run(folder.path(), &mut report)?;
     }
+    if which.is("files") {
+        files::run(folder.path(), &mut report)?;
+    }
     if which.is("traces") {
         traced::run(&mut report)?;
     }
     if which.is("operators") {
         runtime.block_on(operators::run(&mut report))?;
     }
-    if !["planner", "consensus", "state", "traces", "operators"].iter().any(|alone| which.is(alone)) {
+    if !["planner", "consensus", "state", "files", "traces", "operators"].iter().any(|alone| which.is(alone))
+    {
         let net = folder.path().join("net");
         let mut devnet = runtime.block_on(Devnet::up(&net, Path::new(&binary), &which.cluster()))?;
         let measured =
@@ -177,6 +186,8 @@ fn measure(
         let small = runtime.block_on(small::run(devnet, "small"))?;
         report.rate("put of 16 KiB, 32 clients", &small.puts, 2000.0);
         report.rate("get of 16 KiB, 32 clients", &small.gets, 7500.0);
+        let [put, get] = small.switches;
+        report.plain("thread switches of the machine: a put; a get", &format!("{put:.1}; {get:.1}"), "");
     }
     if which.wants("flood") {
         let flood::Goodput { before, during, datagrams } = runtime.block_on(flood::run(devnet))?;

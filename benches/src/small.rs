@@ -12,6 +12,7 @@ use wmall_devnet::Devnet;
 use wmall_proto::{BucketName, ObjectName};
 
 use crate::child::answer;
+use crate::processor::{seconds_of_all, switches};
 use crate::report::Calls;
 
 const FILES: usize = 2000;
@@ -24,6 +25,8 @@ pub(crate) const SIZE: usize = 16 << 10;
 pub(crate) struct Small {
     pub(crate) puts: Calls,
     pub(crate) gets: Calls,
+    /// Thread switches for each put, and for each get.
+    pub(crate) switches: [f64; 2],
 }
 
 /// Puts all files, then gets them by name.
@@ -31,15 +34,20 @@ pub(crate) async fn run(devnet: &Devnet, bucket: &str) -> Result<Small> {
     measure(&clients(devnet, bucket).await?, put, get).await
 }
 
-/// Answers each question with the rates of a few puts and gets.
+/// Connects at the first question, puts all files at the second, and gets them at the third. Answers with the
+/// calls for each second of a processor, in all processes together.
 pub(crate) fn in_turns(runtime: &Runtime, devnet: &Devnet) -> Result<()> {
-    let (clients, mut turn) = (runtime.block_on(clients(devnet, "turns"))?, 0);
-    runtime.block_on(each(&clients, "file", FILES, put))?;
+    let clients = runtime.block_on(clients(devnet, "turns"))?;
+    let mut turn = 0;
     answer(|| {
+        let before = seconds_of_all(devnet)?;
         turn += 1;
-        let put_new = move |client, name| put(client, format!("{name}-{turn}"));
-        let puts = runtime.block_on(each(&clients, "new", FILES / GETS, put_new))?;
-        Ok(vec![puts.per_second, runtime.block_on(each(&clients, "file", FILES, get))?.per_second])
+        let count = match turn {
+            1 => runtime.block_on(each(&clients, "warm", CLIENTS * 12, put)).map(|_| CLIENTS * 12)?,
+            2 => runtime.block_on(each(&clients, "file", FILES, put)).map(|_| FILES)?,
+            _ => runtime.block_on(each(&clients, "file", FILES * GETS, get)).map(|_| FILES * GETS)?,
+        };
+        Ok(vec![count as f64 / (seconds_of_all(devnet)? - before)])
     })
 }
 
@@ -72,9 +80,12 @@ where
 {
     // All connections are open before the clock starts.
     each(clients, "warm", CLIENTS * 4, put).await?;
+    let at_first = switches()?;
     let puts = each(clients, "file", FILES, put).await?;
+    let between = switches()?;
     let gets = each(clients, "file", FILES * GETS, get).await?;
-    Ok(Small { puts, gets })
+    let (of_puts, of_gets) = ((between - at_first) as f64, (switches()? - between) as f64);
+    Ok(Small { puts, gets, switches: [of_puts / FILES as f64, of_gets / (FILES * GETS) as f64] })
 }
 
 /// The content of a file, which differs from that of all others.

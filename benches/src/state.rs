@@ -6,6 +6,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
+use wmall_chain::UpperPages;
 use wmall_kv::{Changes, Store};
 use wmall_ledger::{Key, PageId, Pages, StateError, Writes, encode, update};
 use wmall_runtime::view::{Buffered, LsmStore, OnDisk};
@@ -15,7 +16,7 @@ use crate::{asked, memory, mib};
 
 /// Keys that change at once, and how often they do.
 const CHANGES: u64 = 10_000;
-const ROUNDS: u64 = 20;
+const ROUNDS: u64 = 48;
 /// Keys that a state is filled with at once.
 const FILLED: usize = 100_000;
 const VALUE: usize = 48;
@@ -28,6 +29,15 @@ struct Disk(Buffered<LsmStore>);
 impl Pages for Disk {
     fn page(&self, id: &PageId) -> Result<Option<Vec<u8>>, StateError> {
         self.0.get(&encode(id)).map_err(|e| StateError(e.to_string()))
+    }
+}
+
+/// Those pages as a validator reads them.
+struct Cached<'a>(&'a UpperPages, &'a Disk);
+
+impl Pages for Cached<'_> {
+    fn page(&self, id: &PageId) -> Result<Option<Vec<u8>>, StateError> {
+        self.0.page(id, self.1)
     }
 }
 
@@ -73,9 +83,11 @@ struct Cost {
 
 fn pages(folder: &Path, leaves: u64, key: Numbered) -> Result<Cost> {
     let disk = Disk(Buffered::new(LsmStore::create_anew(folder)?.letting_wait(WAITING)));
-    let change = |keys: &mut dyn Iterator<Item = Key>, value: u8| -> Result<usize> {
+    let mut upper = UpperPages::default();
+    let mut change = |keys: &mut dyn Iterator<Item = Key>, value: u8| -> Result<usize> {
         let writes: Writes = keys.map(|key| (key, Some(vec![value; VALUE]))).collect();
-        let pages = update(&disk, &writes)?.pages;
+        let pages = update(&Cached(&upper, &disk), &writes)?.pages;
+        upper.note(&pages);
         let bytes = pages.values().flatten().map(Vec::len).sum();
         let changes: Changes = pages.into_iter().map(|(id, page)| (encode(&id), page)).collect();
         disk.0.apply_owned(changes)?;

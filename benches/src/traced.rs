@@ -1,8 +1,9 @@
 //! Small files while a collector gathers traces: what that costs, and in which step the time goes.
 //!
 //! A shared machine changes its speed from second to second by more than traces cost. So three clusters, each
-//! with a client's process, take short turns: one without the layer of traces, one with traces off, and one
-//! that traces one request in a hundred.
+//! with a client's process, work at the same time: one without the layer of traces, one with traces off, and
+//! one that traces one request in a hundred. Processors bound these calls, so the figure is calls for each
+//! second of a processor. Clusters differ by chance too, and are new in each round.
 
 use std::collections::BTreeMap;
 
@@ -15,8 +16,7 @@ use crate::{asked, median};
 
 /// The argument with which this program is such a client, with its cluster.
 pub(crate) const ROLE: &str = "small-in-turns";
-/// Turns of each cluster.
-const TURNS: u64 = 72;
+const ROUNDS: u64 = 12;
 const CALLS: [&str; 2] = ["put of 16 KiB", "get of 16 KiB"];
 
 fn traced(share: &str, collector: &Collector) -> Result<Child> {
@@ -24,7 +24,7 @@ fn traced(share: &str, collector: &Collector) -> Result<Child> {
         ("OTEL_EXPORTER_OTLP_ENDPOINT", collector.address()),
         ("OTEL_TRACES_SAMPLER", "parentbased_traceidratio"),
         ("OTEL_TRACES_SAMPLER_ARG", share),
-        // A turn takes about a second. With the usual 5 s, spans would be sent at the cost of other clusters.
+        // With the usual 5 s, many spans would be sent when the measurement is over.
         ("OTEL_BSP_SCHEDULE_DELAY", "250"),
     ];
     warm(&environment)
@@ -39,37 +39,41 @@ fn warm(environment: &[(&str, &str)]) -> Result<Child> {
 /// Compares the three, then runs one cluster with all requests traced.
 pub(crate) fn run(report: &mut Report) -> Result<()> {
     let collector = Collector::start();
-    let mut clusters = [warm(&[("OTEL_SDK_DISABLED", "true")])?, warm(&[])?, traced("0.01", &collector)?];
-    let mut rates: [Vec<Vec<f64>>; 3] = Default::default();
-    for turn in 0..asked("WMALL_RUNS", TURNS) {
-        // Each follows each other one as often.
-        for which in if turn.is_multiple_of(2) { [0, 1, 2] } else { [0, 2, 1] } {
-            rates[which].push(clusters[which].ask()?);
+    let (mut off, mut few): ([Vec<_>; 2], [Vec<_>; 2]) = Default::default();
+    for _ in 0..asked("WMALL_RUNS", ROUNDS).max(2) {
+        let mut clusters = [warm(&[("OTEL_SDK_DISABLED", "true")])?, warm(&[])?, traced("0.01", &collector)?];
+        for (off, few) in off.iter_mut().zip(&mut few) {
+            let [without, with_off, with_few] = std::thread::scope(|scope| {
+                let asking = clusters.each_mut().map(|cluster| scope.spawn(|| cluster.ask()));
+                asking.map(|thread| thread.join().unwrap())
+            });
+            let without = without?[0];
+            off.push((with_off?[0], without));
+            few.push((with_few?[0], without));
         }
     }
-    drop(clusters);
-    let collector = Collector::start();
-    let all = traced("1", &collector)?.ask()?;
     for (i, call) in CALLS.iter().enumerate() {
-        let [without, off, few] =
-            rates.each_ref().map(|turns| turns.iter().map(|rates| rates[i]).collect::<Vec<_>>());
-        compare(&format!("{call}, traces off"), (&off, &without), 0.99, report);
-        compare(&format!("{call}, 1% traced"), (&few, &without), 0.97, report);
-        report.plain(&format!("{call}, all traced"), &format!("{:.0}/s", all[i]), "");
+        compare(&format!("{call}, traces off"), &off[i], 0.99, report);
+        compare(&format!("{call}, 1% traced"), &few[i], 0.97, report);
     }
+    let collector = Collector::start();
+    let mut all = traced("1", &collector)?;
+    for call in CALLS {
+        report.plain(&format!("{call}, all traced"), &format!("{:.0} a processor second", all.ask()?[0]), "");
+    }
+    drop(all);
     steps(&collector.spans(), report);
     Ok(())
 }
 
-/// Reports the median of the turns' ratios. Its 95% interval reaches √n ranks to either side.
-fn compare(what: &str, (with, without): (&[f64], &[f64]), wanted: f64, report: &mut Report) {
-    let mut ratios: Vec<f64> = with.iter().zip(without).map(|(with, without)| with / without).collect();
-    ratios.sort_by(f64::total_cmp);
-    let outside = (ratios.len() / 2).saturating_sub(ratios.len().isqrt() + 1);
-    let (low, high) = (ratios[outside], ratios[ratios.len() - 1 - outside]);
-    let figure = format!("{:.0}/s; the ratio is within {low:.3} and {high:.3}", median(with.to_vec()));
-    let reference = format!("without the layer: {:.0}/s", median(without.to_vec()));
-    report.share(what, figure, reference, median(ratios), wanted);
+/// Reports the mean of the rounds' ratios, with two standard errors.
+fn compare(what: &str, rounds: &[(f64, f64)], wanted: f64, report: &mut Report) {
+    let (ratios, count) = (rounds.iter().map(|(with, without)| with / without), rounds.len() as f64);
+    let mean = ratios.clone().sum::<f64>() / count;
+    let variance = ratios.map(|ratio| (ratio - mean).powi(2)).sum::<f64>() / (count - 1.0);
+    let figure = format!("{mean:.3} ± {:.3}", 2.0 * (variance / count).sqrt());
+    let without = median(rounds.iter().map(|(_, without)| *without).collect());
+    report.share(what, figure, format!("without the layer: {without:.0} a processor second"), mean, wanted);
 }
 
 /// The time of each step of a put and of a get, by the kind of process.

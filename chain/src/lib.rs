@@ -63,3 +63,5 @@ pub use testing::{
     EmptyValidator, Interface, OPAQUE_AT_ONCE, SnapshotTrial, execute_blocks, read_any_frame,
     run_with_opaque_load,
 };
+#[cfg(feature = "testing")]
+pub use upper_pages::UpperPages;

@@ -10,11 +10,11 @@ const LEVELS: u8 = 4;
 
 /// Those of the state on disk that were read or written.
 #[derive(Default)]
-pub(crate) struct UpperPages(RwLock<HashMap<PageId, Vec<u8>>>);
+pub struct UpperPages(RwLock<HashMap<PageId, Vec<u8>>>);
 
 impl UpperPages {
     /// A page, from memory or from where all pages are.
-    pub(crate) fn page(&self, id: &PageId, all: &dyn Pages) -> Result<Option<Vec<u8>>, StateError> {
+    pub fn page(&self, id: &PageId, all: &dyn Pages) -> Result<Option<Vec<u8>>, StateError> {
         if id.depth() >= LEVELS {
             return all.page(id);
         }
@@ -29,7 +29,7 @@ impl UpperPages {
     }
 
     /// Takes note of pages that are about to be written.
-    pub(crate) fn note(&mut self, pages: &BTreeMap<PageId, Option<Vec<u8>>>) {
+    pub fn note(&mut self, pages: &BTreeMap<PageId, Option<Vec<u8>>>) {
         let upper = self.0.get_mut().unwrap_or_else(PoisonError::into_inner);
         for (id, page) in pages.iter().filter(|(id, _)| id.depth() < LEVELS) {
             match page.as_ref().filter(|page| is_inner(page)) {

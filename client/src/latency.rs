@@ -77,9 +77,8 @@ impl Latency {
         if self.recent.len() < ENOUGH {
             return LATEST;
         }
-        let mut sorted: Vec<f64> = self.recent.iter().copied().collect();
-        sorted.sort_by(f64::total_cmp);
-        let p95 = sorted[(sorted.len() - 1) * 95 / 100];
+        let mut times: Vec<f64> = self.recent.iter().copied().collect();
+        let p95 = *times.select_nth_unstable_by((self.recent.len() - 1) * 95 / 100, f64::total_cmp).1;
         let seconds = p95 * f64::from(bytes.div_ceil(1 << 20).max(1));
         Duration::from_secs_f64(seconds).clamp(EARLIEST, LATEST)
     }

@@ -103,6 +103,10 @@ impl DiskFile for InjectedFile {
         self.0.read_vec(offset, length)
     }
 
+    fn read_cached(&self, offset: u64, length: usize) -> Option<Vec<u8>> {
+        self.0.read_cached(offset, length)
+    }
+
     fn forget_cached(&self, offset: u64, length: u64) {
         self.0.forget_cached(offset, length);
     }

@@ -1,5 +1,5 @@
-//! Answers calls. Reads go to the page cache or the disk on blocking threads, as many at once as [`READS`]
-//! says.
+//! Answers calls. Short reads are served from the page cache at once. All others are made on blocking
+//! threads, as many at once as [`READS`] says.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
@@ -41,6 +41,8 @@ const TURN: Duration = Duration::from_secs(10);
 const DOUBTS: Rate = Rate { a_second: 5, burst: 100 };
 /// Bytes that are read and sent at once.
 const READ_PART: usize = 1 << 20;
+/// Up to so many bytes are copied in less time than waking a thread takes.
+const SHORT_READ: usize = 128 << 10;
 
 /// Turns at the disks.
 pub(crate) struct ReadRooms {
@@ -305,25 +307,26 @@ impl Service {
         if at >= end {
             return Ok(None);
         }
-        let room = answers.room(READ_PART.min((end - at) as usize)).await?;
+        let length = READ_PART.min((end - at) as usize);
+        let room = answers.room(length).await?;
+        if length <= SHORT_READ
+            && let Some(bytes) = disk.read_cached(&located, at, length)
+        {
+            return Ok(Some((to_send(bytes), room)));
+        }
         let turn = turn(&self.rooms.reads, holder).await?;
         let (store, key) = (disk.clone(), *key);
         let reading = tokio::task::spawn_blocking(move || {
-            let length = READ_PART.min((end - at) as usize);
             let read = store.read(&located, at, length).or_else(|error| match store.locate(&key) {
                 // It may have been moved, and its old place removed, since it was found.
                 Ok(Some(now)) if now.position != located.position => store.read(&now, at, length),
                 _ => Err(error),
             });
             drop(turn);
-            read.map(|bytes| (Bytes::from(bytes), room))
+            read.map(|bytes| (to_send(bytes), room))
         });
         let failed = |why: String| RpcError::new(ErrorCode::Corrupt, format!("disk {}: {why}", disk.name));
         let read = reading.await.map_err(|e| failed(e.to_string()))?;
-        #[cfg(feature = "testing")]
-        let read = read.map(|(bytes, room)| {
-            (if crate::injected::active().wrong_bytes { flipped(&bytes) } else { bytes }, room)
-        });
         read.map(Some).map_err(|error| {
             if IoFault::of(&error) == IoFault::Process {
                 return starved(&error);
@@ -335,10 +338,14 @@ impl Service {
     }
 }
 
-#[cfg(feature = "testing")]
-fn flipped(bytes: &Bytes) -> Bytes {
-    let mut bytes = bytes.to_vec();
-    bytes.iter_mut().take(1).for_each(|b| *b ^= 1);
+/// The bytes of an answer. A node that lies, as only tests have one, spoils them.
+fn to_send(bytes: Vec<u8>) -> Bytes {
+    #[cfg(feature = "testing")]
+    if crate::injected::active().wrong_bytes
+        && let Some((first, rest)) = bytes.split_first()
+    {
+        return [&[first ^ 1], rest].concat().into();
+    }
     bytes.into()
 }
 

@@ -39,7 +39,6 @@ pub fn run(config: Config, shutdown: Shutdown) -> Running<RunError> {
 }
 
 async fn run_node(config: Config, shutdown: Shutdown) -> Result<(), RunError> {
-    wmall_runtime::memory::use_small_pages();
     let open_files = wmall_runtime::files::raise_limit();
     let folder = config.raw.data_dir.clone();
     let no_member = || RunError::NotInitialised(folder.display().to_string());

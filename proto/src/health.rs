@@ -17,6 +17,7 @@ use serde::{Deserialize, Serialize};
 pub use bounds::*;
 pub use spans::span;
 pub use table::TABLE;
+pub use upkeep::heard;
 
 use crate::status::ClusterStatus;
 

@@ -4,7 +4,7 @@
 //! trace, or it uses its nonce and pays. Then its module has its say: if that refuses, what it changed is
 //! dropped, and nonce and fee stay. Fees are gathered, and given to their pot once at the end of the block.
 
-use wmall_rbft::{ChainId, Digest, Sequence, SetChange, Time};
+use wmall_rbft::{ChainId, Digest, Epoch, Sequence, SetChange, Time};
 
 use crate::account::{Account, Holding};
 use crate::block::{Block, Header, Outcome, Receipt, ReceiptRoots, Skipped};
@@ -72,9 +72,7 @@ pub fn execute(runtime: &dyn Runtime, below: &dyn State, block: &Block) -> Resul
     let mut history: Frontier = state.read(&keys::history()).unwrap_or_default();
     history.push(&block.parent);
     state.write(keys::history(), &history);
-    if Seats::begin_epoch(&mut state, block.epoch) {
-        Parameters::begin_epoch(&mut state);
-    }
+    enter_epoch(&mut state, block.epoch);
     state.keep();
     run_due(runtime, &mut state, block);
     let rule = Parameters::of(&state).fees;
@@ -251,6 +249,13 @@ pub fn estimate(
     let id = transaction.unsigned.id();
     let outcome = run(runtime, &mut state, (&block, &rule), (&transaction, id));
     state.finish().map(|_| outcome)
+}
+
+/// Puts the validators and parameters of an epoch in force, unless they are.
+pub(crate) fn enter_epoch(state: &mut Overlay<'_>, epoch: Epoch) {
+    if Seats::begin_epoch(state, epoch) {
+        Parameters::begin_epoch(state);
+    }
 }
 
 /// The day, and how many free acts a validator or the council has had in it with this one. None for others,

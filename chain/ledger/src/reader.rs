@@ -6,6 +6,7 @@ use wmall_rbft::{Epoch, PublicKey, SetChange, Time};
 use crate::account::{Account, Holding};
 use crate::asset::Asset;
 use crate::due;
+use crate::execute::enter_epoch;
 use crate::history::Frontier;
 use crate::ids::{AccountId, AssetId};
 use crate::keys::{self, Key};
@@ -55,9 +56,7 @@ impl Reader<'_> {
     /// those of an epoch only from its first block on, and an idle chain makes none.
     pub fn in_epoch(&self, epoch: Epoch) -> Result<(Seats, Parameters), StateError> {
         let mut state = Overlay::new(self.0);
-        if Seats::begin_epoch(&mut state, epoch) {
-            Parameters::begin_epoch(&mut state);
-        }
+        enter_epoch(&mut state, epoch);
         let found = (Seats::of(&state), Parameters::of(&state));
         state.finish().map(|_| found)
     }

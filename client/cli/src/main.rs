@@ -17,9 +17,7 @@ use std::process::ExitCode;
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
-    // Huge pages double the memory of a validator, and zeroing them costs it a tenth of its rate
-    // (docs/benchmarks.md). A kernel without them refuses, and nothing is lost.
-    let _ = rustix::thread::disable_transparent_huge_pages(true);
+    wmall_runtime::memory::use_small_pages();
     let args = args::parse();
     let format = args.output;
     let runtime = match tokio::runtime::Builder::new_multi_thread().enable_all().build() {

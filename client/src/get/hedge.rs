@@ -4,12 +4,12 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use tokio::task::JoinSet;
-use tracing::Instrument;
+use futures_util::stream::{FuturesUnordered, StreamExt};
 use wmall_proto::rpc::{CheckRequest, DataRequest, ReadRequest};
 use wmall_proto::{ChunkId, DiskId, ErrorCode, PoolId, RpcError};
 use wmall_transport::collect;
 
+use super::hasher::PartHasher;
 use crate::map::SlotTarget;
 use crate::store::ClientInner;
 
@@ -56,7 +56,7 @@ impl ClientInner {
             let scheme = topology.pools.get(&pool).ok_or_else(unknown)?.pool.scheme;
             let slots = self.map.places(&topology, row, scheme.first_slot(&chunk));
             let outcome = if scheme.is_striped() {
-                self.gather(slots, scheme, pool, chunk, length).await
+                Box::pin(self.gather(slots, scheme, pool, chunk, length)).await
             } else {
                 self.race(slots, pool, chunk, length).await
             };
@@ -70,7 +70,7 @@ impl ClientInner {
                     .hint("`wmall chunk show` tells where its pieces are"));
             }
             tokio::time::sleep(PAUSE).await;
-            let _ = self.refresh().await;
+            let _ = Box::pin(self.refresh()).await;
         }
     }
 
@@ -82,21 +82,19 @@ impl ClientInner {
         length: u32,
     ) -> Result<Vec<Bytes>, RpcError> {
         let mut waiting = slots.into_iter();
-        let mut running = JoinSet::new();
+        let mut running = FuturesUnordered::new();
         let mut last = RpcError::new(ErrorCode::Unavailable, "the row has no slots");
         loop {
             if let Some(slot) = waiting.next() {
-                let (store, wanted) = (self.clone(), Wanted::copy(pool, chunk, length));
-                running.spawn(async move { store.read_slot(&slot, wanted).await }.in_current_span());
+                running.push(async move { self.read_slot(&slot, Wanted::copy(pool, chunk, length)).await });
             } else if running.is_empty() {
                 return Err(last);
             }
             // A slot that is later than 95 of 100 gets company.
             let hedge = if waiting.len() == 0 { SLOT_TIMEOUT } else { self.map.late_after(length) };
-            match tokio::time::timeout(hedge, running.join_next()).await {
-                Ok(Some(Ok(Ok(parts)))) => return Ok(parts),
-                Ok(Some(Ok(Err(error)))) => last = error,
-                Ok(Some(Err(error))) => last = RpcError::internal(error),
+            match tokio::time::timeout(hedge, running.next()).await {
+                Ok(Some(Ok(parts))) => return Ok(parts),
+                Ok(Some(Err(error))) => last = error,
                 Ok(None) | Err(_) => {}
             }
         }
@@ -148,14 +146,14 @@ impl ClientInner {
         let read = DataRequest::ReadPiece(read).into();
         let call = self.endpoint.open(&slot.target, &read, SLOT_TIMEOUT).await?;
         let mut reply = call.finish().await?;
-        let mut hasher = blake3::Hasher::new();
+        let mut hasher = PartHasher::default();
         let parts = collect(&mut reply.body, length as usize, |part| {
             if digest.is_some() {
                 hasher.update(part);
             }
         })
         .await?;
-        if digest.is_none_or(|digest| *hasher.finalize().as_bytes() == digest) {
+        if digest.is_none_or(|digest| hasher.finish() == digest) {
             return Ok(parts);
         }
         tracing::warn!(node = %slot.target.node, %chunk, "wrong bytes; asking another node");

@@ -3,6 +3,7 @@
 //!
 //! Bounds: [`WINDOW_BYTES`] of chunks are in memory at once.
 
+mod hasher;
 mod hedge;
 mod shards;
 

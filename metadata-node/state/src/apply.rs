@@ -43,7 +43,7 @@ impl State {
         }
         let clock = context.derived.counters.clock;
         let changes = context.finish();
-        self.walks.change(&*self.store, &changes)?;
+        self.walks.change(&*self.store, changes)?;
         self.show_clock(clock);
         Ok(outputs)
     }

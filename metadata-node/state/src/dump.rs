@@ -171,12 +171,12 @@ impl Walks {
     }
 
     /// Applies changes to the map that is walked over.
-    pub(crate) fn change(&self, store: &dyn Store, changes: &Changes) -> Result<(), StoreError> {
+    pub(crate) fn change(&self, store: &dyn Store, changes: Changes) -> Result<(), StoreError> {
         let mut walk = self.lock();
         if let Some(walk) = &mut *walk {
-            walk.put_aside(store, changes)?;
+            walk.put_aside(store, &changes)?;
         }
-        store.apply(changes)
+        store.apply_owned(changes)
     }
 }
 
@@ -233,7 +233,7 @@ mod tests {
             loop {
                 for batch in batches.by_ref().take(2) {
                     let changes = batch.into_iter().map(|(n, v)| (key(n), v.map(|v| vec![v, 1]))).collect();
-                    walks.change(&store, &changes).unwrap();
+                    walks.change(&store, changes).unwrap();
                 }
                 let Some(page) = walking.page(&store).unwrap() else { break };
                 dumped.extend(page);
@@ -252,7 +252,7 @@ mod tests {
         std::thread::scope(|scope| {
             let walking = walks.begin_within(walks.none(), Bounds { former: 100, new: 100 });
             walks.wait_for_room();
-            walks.change(&store, &Changes::from([(key(2900), None), (key(2901), None)])).unwrap();
+            walks.change(&store, Changes::from([(key(2900), None), (key(2901), None)])).unwrap();
             let waiting = scope.spawn(|| walks.wait_for_room());
             let mut dumped = 0;
             while let Some(page) = walking.page(&store).unwrap() {
@@ -270,7 +270,7 @@ mod tests {
         store.apply(&(0..10).map(|n| (key(n), Some(vec![0; 8]))).collect()).unwrap();
         let walking = walks.begin_within(walks.none(), Bounds { former: 100, new: 1000 });
         let is_full = || walks.lock().as_ref().is_some_and(|w| w.aside.is_full(w.most));
-        let put = |n: u64| walks.change(&store, &Changes::from([(key(n), Some(vec![1; 9000]))])).unwrap();
+        let put = |n: u64| walks.change(&store, Changes::from([(key(n), Some(vec![1; 9000]))])).unwrap();
         // Six bytes each and 32 beside: the 27th is the one that is too much.
         (100..126).for_each(put);
         assert!(!is_full(), "former values would have waited");

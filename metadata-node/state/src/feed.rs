@@ -32,6 +32,8 @@ impl FeedRing {
             }
             self.base = oldest;
         }
+        // A ring touches all of its memory in time, and has doubled it to go beyond the bound.
+        self.entries.shrink_to(MAX_ITEMS + PAGE);
     }
 
     /// The items behind `position`; none if they are not known: it is too long ago, or yet to come.

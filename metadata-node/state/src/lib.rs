@@ -276,7 +276,7 @@ impl State {
         changes.extend(starts);
         // Some of them have been used since the snapshot was taken.
         changes.extend(derived.join_tokens.keys().map(|id| (keys::token(id), None)));
-        self.walks.change(&*self.store, &changes)?;
+        self.walks.change(&*self.store, changes)?;
         *derived = Derived::load(&*self.store)?;
         self.show_clock(derived.counters.clock);
         Ok(())

@@ -1,30 +1,45 @@
 //! Changes of a batch of commands, laid over the store: a later command sees what an earlier one wrote,
 //! and a command that fails leaves nothing.
 
+use std::cell::RefCell;
+
 use bincode::{Decode, Encode};
 use wmall_kv::{Changes, Store, StoreError};
 use wmall_proto::codec;
 
 /// Keys that are looked at together.
 const PAGE: usize = 256;
+/// Look-ups in the store that are remembered, and the bytes of a value up to which it is.
+const REMEMBERED: usize = 8192;
+const SHORT_VALUE: usize = 256;
 
 pub(crate) struct Txn<'a> {
     store: &'a dyn Store,
     kept: Changes,
     pending: Changes,
+    /// Values of the store, which stays as it is meanwhile. A command reads a key to judge, and again to write.
+    read: RefCell<Changes>,
 }
 
 impl<'a> Txn<'a> {
     pub(crate) fn new(store: &'a dyn Store) -> Self {
-        Self { store, kept: Changes::new(), pending: Changes::new() }
+        Self { store, kept: Changes::new(), pending: Changes::new(), read: RefCell::default() }
     }
 
     pub(crate) fn get<T: Decode<()>>(&self, key: &[u8]) -> Result<Option<T>, StoreError> {
-        let bytes = match self.pending.get(key).or_else(|| self.kept.get(key)) {
-            Some(changed) => changed.clone(),
-            None => self.store.get(key)?,
-        };
-        bytes.map(|b| decode(&b)).transpose()
+        let mut read = self.read.borrow_mut();
+        if let Some(known) = self.pending.get(key).or_else(|| self.kept.get(key)).or_else(|| read.get(key)) {
+            return known.as_deref().map(decode).transpose();
+        }
+        let stored = self.store.get(key)?;
+        let value = stored.as_deref().map(decode).transpose();
+        if read.len() >= REMEMBERED {
+            read.clear();
+        }
+        if stored.as_ref().is_none_or(|bytes| bytes.len() <= SHORT_VALUE) {
+            read.insert(key.to_vec(), stored);
+        }
+        value
     }
 
     /// The greatest key under a prefix, changes included.
@@ -114,7 +129,8 @@ impl<'a> Txn<'a> {
 
     /// The command succeeded.
     pub(crate) fn keep(&mut self) {
-        self.kept.append(&mut self.pending);
+        // `append` would build the whole map anew for each command.
+        self.kept.extend(std::mem::take(&mut self.pending));
     }
 
     /// The command failed.

@@ -39,6 +39,11 @@ pub trait DiskFile: Send + Sync {
         self.read_at(&mut buffer, offset)?;
         Ok(buffer)
     }
+    /// Reads `length` bytes if all of them are in the page cache. It never waits for the disk, and leaves
+    /// errors to a usual read.
+    fn read_cached(&self, _offset: u64, _length: usize) -> Option<Vec<u8>> {
+        None
+    }
     /// Lets go of copies of this range in memory, so that the next read is one of the disk. Bytes that were
     /// written and not synced stay.
     fn forget_cached(&self, offset: u64, length: u64);

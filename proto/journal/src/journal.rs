@@ -126,6 +126,11 @@ impl Journal {
         }
     }
 
+    /// Reads so many bytes if that takes no wait for the disk ([`crate::DiskFile::read_cached`]).
+    pub fn read_cached(&self, segment: u64, offset: u64, length: usize) -> Option<Vec<u8>> {
+        self.segments.get(segment)?.read_cached(offset, length)
+    }
+
     /// Has the next read of a range be one of the disk, not of the page cache.
     pub fn forget_cached(&self, segment: u64, offset: u64, length: usize) {
         if let Some(file) = self.segments.get(segment) {

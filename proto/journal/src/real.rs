@@ -1,7 +1,7 @@
 //! A folder of the file system.
 
 use std::fs::{File, OpenOptions};
-use std::io::{self, IoSlice};
+use std::io::{self, IoSlice, IoSliceMut};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -9,6 +9,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use bytes::Bytes;
 use rustix::fs::FallocateFlags;
+use rustix::io::ReadWriteFlags;
 
 use crate::direct::Direct;
 use crate::disk::{Disk, DiskFile};
@@ -158,6 +159,13 @@ impl DiskFile for RealFile {
         }
         buffer.truncate(length);
         Ok(buffer)
+    }
+
+    fn read_cached(&self, offset: u64, length: usize) -> Option<Vec<u8>> {
+        let mut buffer = vec![0; length];
+        let parts = &mut [IoSliceMut::new(&mut buffer)];
+        let read = rustix::io::preadv2(&self.file, parts, offset, ReadWriteFlags::NOWAIT);
+        (read == Ok(length)).then_some(buffer)
     }
 
     fn forget_cached(&self, offset: u64, length: u64) {

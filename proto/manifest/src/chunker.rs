@@ -2,6 +2,10 @@
 
 use bytes::{BufMut, Bytes, BytesMut, buf::Limit};
 
+/// Bytes that a file begins with. A small one never takes the megabytes of a whole chunk; a large one has
+/// these copied once.
+const FIRST_ROOM: usize = 64 << 10;
+
 /// Collects bytes until a chunk is full. The reader writes straight into [`Chunker::room`].
 #[derive(Debug)]
 pub struct Chunker {
@@ -16,9 +20,11 @@ impl Chunker {
         Self { chunk_size: chunk_size as usize, buffer: BytesMut::new(), total: 0 }
     }
 
-    /// Room for exactly the rest of the present chunk. Allocates a chunk's worth on first use.
+    /// Room for the rest of the present chunk, or for a part of it.
     pub fn room(&mut self) -> Limit<&mut BytesMut> {
-        let missing = self.chunk_size - self.buffer.len();
+        let is_small = self.total == 0 && self.buffer.len() < FIRST_ROOM;
+        let end = if is_small { self.chunk_size.min(FIRST_ROOM) } else { self.chunk_size };
+        let missing = end - self.buffer.len();
         self.buffer.reserve(missing);
         (&mut self.buffer).limit(missing)
     }

@@ -144,6 +144,11 @@ impl DiskFile for TimedFile {
         timed(self.times.as_ref().map(|times| &times.read), || self.file.read_vec(offset, length))
     }
 
+    /// Such a read says nothing of the disk, and is not timed.
+    fn read_cached(&self, offset: u64, length: usize) -> Option<Vec<u8>> {
+        self.file.read_cached(offset, length)
+    }
+
     fn forget_cached(&self, offset: u64, length: u64) {
         self.file.forget_cached(offset, length);
     }

@@ -9,7 +9,7 @@ use crate::release::Release;
 use crate::status::{ClusterStatus, NodeState, NodeStatus, ProcessFacts};
 
 /// The processes that the leader hears: name, release, facts.
-fn heard(status: &ClusterStatus) -> impl Iterator<Item = (&str, Option<&Release>, &ProcessFacts)> {
+pub fn heard(status: &ClusterStatus) -> impl Iterator<Item = (&str, Option<&Release>, &ProcessFacts)> {
     let members = status.members.iter().filter(|m| m.silent_ms <= MEMBER_SILENT_MS);
     let members = members.filter_map(|m| Some((m.name.as_str(), m.release.as_ref(), m.facts.as_ref()?)));
     let nodes = status.nodes.iter().filter(|n| n.state == NodeState::Up);

@@ -1,5 +1,6 @@
 //! Making calls.
 
+use std::pin::pin;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -72,20 +73,19 @@ impl Endpoint {
         let deadline = Instant::now() + timeout;
         let span = wmall_traces::call(request.kind().as_str(), &target.node);
         let _frame = Frame::with_peer(request.kind().as_str(), target.node.as_str());
-        let opening = async {
+        let opening = pin!(async {
             let connection = self.pool.get(target).await?;
             let (mut send, receive) = connection.open_bi().await.map_err(|e| connection_error(target, &e))?;
+            let mut frame = codec::encode_frame(request);
             if let Some(trace) = Carried::by(&span)
                 && may_carry_traces(&connection)
             {
-                let carried = [&codec::TRACED[..], &trace.to_bytes()].concat();
-                send.write_chunk(carried.into()).await.map_err(|e| not_written(target, e))?;
+                frame = [&codec::TRACED[..], &trace.to_bytes(), &frame].concat();
             }
-            let frame = Bytes::from(codec::encode_frame(request));
-            send.write_chunk(frame).await.map_err(|e| not_written(target, e))?;
+            send.write_chunk(frame.into()).await.map_err(|e| not_written(target, e))?;
             let round_trip = connection.rtt();
             Ok(Call { target: target.clone(), send, receive, deadline, round_trip, _span: span, _frame })
-        };
+        });
         within(target, deadline, opening).await
     }
 }

@@ -353,7 +353,8 @@ async fn serve_call<H: Handler>(replier: Replier, mut receive: RecvStream, calle
     }
     let _frame = Frame::with_peer(kind.as_str(), peer.node.as_str());
     let (about, span) = wmall_traces::answer(kind.as_str(), &peer.actor(), trace);
-    let handling = handler.handle(Incoming { peer, request, body: Body::new(receive), replier });
+    // A handler's future has kilobytes. Boxed, it is not copied with each future that wraps it.
+    let handling = Box::pin(handler.handle(Incoming { peer, request, body: Body::new(receive), replier }));
     handling.instrument(span).instrument(about).await;
 }
 

@@ -5,8 +5,8 @@ use serde::Serialize;
 use wmall_client::Client;
 use wmall_proto::chunk::{ChunkView, PieceState};
 use wmall_proto::grade::GradesView;
-use wmall_proto::health::MEMBER_SILENT_MS;
-use wmall_proto::status::{ClusterStatus, NodeState};
+use wmall_proto::health::heard;
+use wmall_proto::status::ClusterStatus;
 use wmall_proto::{ChunkId, FileId};
 use wmall_runtime::live::BY_HAND;
 
@@ -29,11 +29,8 @@ pub(crate) async fn status(context: &Context) -> Result<(), Failure> {
 /// A table of the settings that differ from their nodes' files; empty if there are none.
 async fn changed_settings(store: &Client, status: &ClusterStatus) -> String {
     // The status must not wait for a node that is silent.
-    let members = status.members.iter().filter(|m| m.silent_ms <= MEMBER_SILENT_MS);
-    let nodes = status.nodes.iter().filter(|n| n.state == NodeState::Up);
-    let all = members.map(|m| (m.name.as_str(), m.facts)).chain(nodes.map(|n| (n.name.as_str(), n.facts)));
     let changed: Vec<&str> =
-        all.filter_map(|(name, facts)| (facts?.changed_settings > 0).then_some(name)).collect();
+        heard(status).filter_map(|(name, _, facts)| (facts.changed_settings > 0).then_some(name)).collect();
     if changed.is_empty() {
         return String::new();
     }

@@ -36,6 +36,12 @@ impl DiskStore {
         self.journal.read_vec(located.position.segment, start, length)
     }
 
+    /// Reads a range of a piece if the page cache has it.
+    pub(crate) fn read_cached(&self, located: &PieceLocation, offset: u32, length: usize) -> Option<Vec<u8>> {
+        let start = located.payload_offset() + u64::from(offset);
+        self.journal.read_cached(located.position.segment, start, length)
+    }
+
     /// Chunks of which this slot's piece is here and committed, from one id to another, both inclusive.
     /// Copies are as good in any slot. Blocking.
     pub(crate) fn live_between(

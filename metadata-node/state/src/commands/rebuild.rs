@@ -228,7 +228,7 @@ impl State {
         // This feed has no followers.
         context.feed.clear();
         let changes = context.finish();
-        self.walks.change(&*self.store, &changes)
+        self.walks.change(&*self.store, changes)
     }
 }
 
