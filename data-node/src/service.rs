@@ -1,4 +1,4 @@
-//! Answers calls. Short reads are served from the page cache at once. All others are made on blocking
+//! Answers calls. Bytes in the page cache are sent at once. Reads of the disk are made on blocking
 //! threads, as many at once as [`READS`] says.
 
 use std::sync::{Arc, Mutex, PoisonError};
@@ -39,10 +39,10 @@ const CHECKS: Bounds = Bounds { room: 16, most: 4, kept: 8, first: 2, reserve: 4
 const TURN: Duration = Duration::from_secs(10);
 /// Doubts of callers about pieces that are what the disk wrote, as they are passed on to the metadata nodes.
 const DOUBTS: Rate = Rate { a_second: 5, burst: 100 };
-/// Bytes that are read and sent at once.
+/// Bytes that are read from the disk and sent at once.
 const READ_PART: usize = 1 << 20;
-/// Up to so many bytes are copied in less time than waking a thread takes.
-const SHORT_READ: usize = 128 << 10;
+/// Likewise from the page cache: so many are copied in about the time that waking a thread takes.
+const CACHED_PART: usize = 256 << 10;
 
 /// Turns at the disks.
 pub(crate) struct ReadRooms {
@@ -307,13 +307,13 @@ impl Service {
         if at >= end {
             return Ok(None);
         }
-        let length = READ_PART.min((end - at) as usize);
-        let room = answers.room(length).await?;
-        if length <= SHORT_READ
-            && let Some(bytes) = disk.read_cached(&located, at, length)
-        {
+        let [cached, length] = [CACHED_PART, READ_PART].map(|part| part.min((end - at) as usize));
+        let room = answers.room(cached).await?;
+        if let Some(bytes) = disk.read_cached(&located, at, cached) {
             return Ok(Some((to_send(bytes), room)));
         }
+        drop(room);
+        let room = answers.room(length).await?;
         let turn = turn(&self.rooms.reads, holder).await?;
         let (store, key) = (disk.clone(), *key);
         let reading = tokio::task::spawn_blocking(move || {
