@@ -16,12 +16,10 @@ use crate::{asked, memory, mib};
 
 /// Keys that change at once, and how often they do.
 const CHANGES: u64 = 10_000;
-const ROUNDS: u64 = 48;
+const ROUNDS: u64 = 100;
 /// Keys that a state is filled with at once.
 const FILLED: usize = 100_000;
 const VALUE: usize = 48;
-/// Bytes of changed pages that wait in memory, as a validator has it.
-const WAITING: u64 = 32 << 20;
 
 /// Pages on the store that the validators use.
 struct Disk(Buffered<LsmStore>);
@@ -82,7 +80,7 @@ struct Cost {
 }
 
 fn pages(folder: &Path, leaves: u64, key: Numbered) -> Result<Cost> {
-    let disk = Disk(Buffered::new(LsmStore::create_anew(folder)?.letting_wait(WAITING)));
+    let disk = Disk(Buffered::write_back(LsmStore::create_anew(folder)?));
     let mut upper = UpperPages::default();
     let mut change = |keys: &mut dyn Iterator<Item = Key>, value: u8| -> Result<usize> {
         let writes: Writes = keys.map(|key| (key, Some(vec![value; VALUE]))).collect();
@@ -101,13 +99,15 @@ fn pages(folder: &Path, leaves: u64, key: Numbered) -> Result<Cost> {
     for round in 0..ROUNDS {
         bytes += change(&mut changed(round, leaves, key), round as u8 + 1)?;
     }
+    let memory = memory::resident(std::process::id())?;
+    // The time has all pages on disk at its beginning and at its end.
+    disk.0.flush();
     let count = (CHANGES * ROUNDS) as f64;
     let micros = started.elapsed().as_secs_f64() * 1e6 / count;
-    let (memory, root) = (memory::resident(std::process::id())?, update(&disk, &Writes::new())?.root);
-    disk.0.flush();
+    let root = update(&disk, &Writes::new())?.root;
     drop(disk);
     let started = Instant::now();
-    let disk = Disk(Buffered::new(LsmStore::open(folder)?));
+    let disk = Disk(Buffered::write_back(LsmStore::open(folder)?));
     ensure!(update(&disk, &Writes::new())?.root == root, "the state is another one after a restart");
     Ok(Cost { micros, bytes: bytes as f64 / count, memory, restart: started.elapsed() })
 }

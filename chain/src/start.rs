@@ -27,9 +27,6 @@ use crate::vote_log::{self, VoteLog};
 const RECALLED_BLOCKS: usize = 1000;
 const RECALLED_BYTES: usize = 64 << 20;
 
-/// Bytes of changed pages of a large state that wait in memory.
-const WAITING_BYTES: u64 = 32 << 20;
-
 /// The logs and the state of a validator.
 pub(crate) struct Opened {
     pub(crate) shared: Arc<Shared>,
@@ -138,8 +135,7 @@ fn open_state(
     let path = folder.join("state");
     let inherit = |state: &_| inherited.map_or(Ok(()), |inherited| inherited.build(state));
     if let Some(store) = LsmStore::open_trusted(&path) {
-        let store = store.letting_wait(WAITING_BYTES);
-        match LedgerState::open(Box::new(Buffered::new(store)), genesis, inherit) {
+        match LedgerState::open(Box::new(Buffered::write_back(store)), genesis, inherit) {
             // The folder was empty, or not there.
             Ok(state) if state.head().sequence == Sequence(0) && snapshots.newest().is_some() => {
                 tracing::info!("the state is not here; it is built anew from a snapshot");
@@ -152,7 +148,7 @@ fn open_state(
             Err(error) => tracing::warn!(%error, "the state is built anew from the blocks"),
         }
     }
-    let store = Box::new(Buffered::new(LsmStore::create_anew(&path)?.letting_wait(WAITING_BYTES)));
+    let store = Box::new(Buffered::write_back(LsmStore::create_anew(&path)?));
     let mut state = LedgerState::open(store, genesis, inherit)?;
     for snapshot in snapshots.all().into_iter().rev() {
         match snapshots.load(&snapshot, &mut state) {

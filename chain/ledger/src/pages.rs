@@ -240,8 +240,8 @@ impl Update<'_> {
     fn put(&mut self, id: PageId, leaves: &[Present<'_>], known: &[Shortcut<'_>]) -> Below {
         let count = leaves.len() as u64;
         if leaves.len() <= MAX_LEAVES {
-            let mut nodes = Nodes::new(leaves, known);
-            let node = nodes.root(id.bits());
+            let mut nodes = Nodes::new(leaves, known, id.bits());
+            let node = nodes.root();
             let page = write_leaves(leaves.iter().map(|present| present.leaf), &nodes.shortcuts);
             self.changed.insert(id, (count > 0).then_some(page));
             return Below { node, leaves: count };

@@ -391,6 +391,17 @@ fn the_first_block_is_pinned() {
     assert_eq!(found, expected);
 }
 
+/// Changes pages as a validator does.
+fn root_by_pages(
+    pages: &mut BTreeMap<wmall_ledger::PageId, Vec<u8>>,
+    writes: &wmall_ledger::Writes,
+) -> Digest {
+    let updated = wmall_ledger::update(pages, writes).unwrap();
+    pages.retain(|id, _| !updated.pages.contains_key(id));
+    pages.extend(updated.pages.into_iter().filter_map(|(id, page)| Some((id, page?))));
+    updated.root
+}
+
 /// Some 20,000 transactions; `make soak` has a million.
 #[expect(clippy::disallowed_methods, reason = "how often is no input of the ledger")]
 fn histories() -> u32 {
@@ -401,7 +412,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(histories()))]
 
     /// Random transfers, issues and burns, several to a block: balances are those of a model that knows only
-    /// sums.
+    /// sums, and the root of the pages is that of `build_trie` over all leaves.
     #[test]
     fn random_histories_agree_with_a_naive_model(
         acts in proptest::collection::vec((0u8..10, 0u8..12, 0u64..1500, 0u8..8), 1..60),
@@ -409,6 +420,8 @@ proptest! {
         let mut chain = Chain::free();
         let mut model: BTreeMap<u8, u64> = (0..10).map(|who| (who, 1000)).collect();
         let mut nonces = BTreeMap::<u8, u64>::new();
+        let mut pages = BTreeMap::new();
+        root_by_pages(&mut pages, &chain.state.iter().map(|(key, value)| (*key, Some(value.clone()))).collect());
         for block in acts.chunks(7) {
             let mut transactions = Vec::new();
             for &(from, to, units, kind) in block {
@@ -431,6 +444,7 @@ proptest! {
             }
             let done = chain.run(transactions);
             prop_assert!(done.outcomes.iter().all(|o| matches!(o, Outcome::Done(_))));
+            prop_assert_eq!(root_by_pages(&mut pages, &done.writes), state_root(&chain.state));
         }
         for (who, units) in model {
             prop_assert_eq!(chain.balance(&account(who)), units);

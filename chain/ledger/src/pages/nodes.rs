@@ -11,6 +11,8 @@ use crate::trie::{Hasher, bit};
 
 /// Bits that keys have in common from which on a page remembers the node above them.
 const LONG: usize = 16;
+/// A page also remembers the nodes so many bits below its own. A change then costs the hashes of its quarter.
+const QUARTER: usize = 2;
 
 /// A leaf, and whether it has changed since the page was written.
 #[derive(Debug, Clone, Copy)]
@@ -24,6 +26,8 @@ pub(super) struct Nodes<'a> {
     leaves: &'a [Present<'a>],
     /// Nodes that the page has remembered.
     known: &'a [Shortcut<'a>],
+    /// Bits of the keys above the page.
+    top: usize,
     /// Those that it is to remember from now on, each with the number of its first leaf.
     pub(super) shortcuts: Vec<(u8, Shortcut<'a>)>,
 }
@@ -36,13 +40,13 @@ fn common(a: &Key, b: &Key) -> usize {
 }
 
 impl<'a> Nodes<'a> {
-    pub(super) fn new(leaves: &'a [Present<'a>], known: &'a [Shortcut<'a>]) -> Self {
-        Self { leaves, known, shortcuts: Vec::new() }
+    pub(super) fn new(leaves: &'a [Present<'a>], known: &'a [Shortcut<'a>], top: usize) -> Self {
+        Self { leaves, known, top, shortcuts: Vec::with_capacity(known.len()) }
     }
 
-    /// The node above all of them, with so many bits of their keys above it.
-    pub(super) fn root(&mut self, depth: usize) -> Node {
-        self.above(depth, 0..self.leaves.len())
+    /// The node above all of them.
+    pub(super) fn root(&mut self) -> Node {
+        self.above(self.top, 0..self.leaves.len())
     }
 
     fn above(&mut self, depth: usize, range: Range<usize>) -> Node {
@@ -56,16 +60,27 @@ impl<'a> Nodes<'a> {
             [first, .., last] => (first.leaf.0, last.leaf.0),
         };
         let end = common(first, last);
-        let is_long = end.saturating_sub(depth) >= LONG;
-        let as_before = || leaves.iter().all(|leaf| !leaf.is_new);
-        let is_known = |s: &&Shortcut<'_>| s.first == first && (s.leaves, s.depth) == (leaves.len(), depth);
-        let known = if is_long && as_before() { self.known.iter().find(is_known) } else { None };
-        let node = known.map_or_else(|| self.join((depth, end), range.clone()), |known| known.node);
-        if is_long {
-            let shortcut = Shortcut { first, leaves: leaves.len(), depth, node };
-            self.shortcuts.push((range.start as u8, shortcut));
+        if end.saturating_sub(depth) < LONG && depth != self.top.saturating_add(QUARTER) {
+            return self.join((depth, end), range);
         }
+        let is_known = |s: &&Shortcut<'_>| (s.leaves, s.depth) == (leaves.len(), depth) && s.first == first;
+        let node = match self.known.iter().find(is_known) {
+            Some(known) if leaves.iter().all(|leaf| !leaf.is_new) => {
+                self.keep_below(depth, range.clone());
+                known.node
+            }
+            _ => self.join((depth, end), range.clone()),
+        };
+        self.shortcuts.push((range.start as u8, Shortcut { first, leaves: leaves.len(), depth, node }));
         node
+    }
+
+    /// Goes on remembering the nodes below one whose leaves are as before.
+    fn keep_below(&mut self, depth: usize, range: Range<usize>) {
+        for known in self.known.iter().filter(|known| known.depth > depth) {
+            let is_first = |at: &usize| self.leaves.get(*at).is_some_and(|own| own.leaf.0 == known.first);
+            self.shortcuts.extend(range.clone().find(is_first).map(|at| (at as u8, *known)));
+        }
     }
 
     /// The node above leaves that have their first bits in common, up to `end`.

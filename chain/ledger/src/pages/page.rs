@@ -31,8 +31,8 @@ impl Below {
 /// A leaf where it is.
 pub(super) type Leaf<'a> = (&'a Key, &'a [u8]);
 
-/// The node above leaves whose keys go on alike for long, such as those of one account. Each bit that they
-/// have in common costs a hash, so a page remembers what comes of it.
+/// A node that a page remembers: above a quarter of its keys, or above keys that go on alike for long, such
+/// as those of one account. Each bit that they have in common costs a hash.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Shortcut<'a> {
     /// The first of the leaves.
@@ -81,7 +81,13 @@ impl<'a> Reader<'a> {
 
     /// As many as a number says.
     fn each<T>(&mut self, one: impl Fn(&mut Self) -> Result<T, Malformed>) -> Result<Vec<T>, Malformed> {
-        (0..self.number()?).map(|_| one(self)).collect()
+        let count = self.number()?;
+        // Each has a key or a node, so a damaged number takes no more memory than the page.
+        let mut all = Vec::with_capacity((count as usize).min(self.0.len() / 32));
+        for _ in 0..count {
+            all.push(one(self)?);
+        }
+        Ok(all)
     }
 
     fn shortcut(&mut self, leaves: &[Leaf<'a>]) -> Result<Shortcut<'a>, Malformed> {

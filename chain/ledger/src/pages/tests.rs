@@ -137,3 +137,14 @@ fn what_an_account_holds_comes_in_parts_that_miss_nothing() {
     found.sort_unstable();
     assert_eq!(found, Vec::from_iter(0..200));
 }
+
+/// A page that forgot a node would have the right root, at many times the cost.
+#[test]
+fn a_changed_page_remembers_all_that_a_new_one_does() {
+    let key = |n: u8| -> Key { std::array::from_fn(|at| if at < 16 { n / 2 * 16 } else { n }) };
+    let (mut changed, mut new) = (Both::default(), Both::default());
+    changed.write(&(0..32).map(|n| (key(n), Some(vec![1]))).collect());
+    changed.write(&[(key(3), Some(vec![2])), (key(9), None)].into());
+    new.write(&changed.plain.iter().map(|(key, value)| (*key, Some(value.clone()))).collect());
+    assert_eq!(changed.pages, new.pages);
+}

@@ -2,8 +2,8 @@
 //! batch and by the key, and keys such as counters are written again with every entry.
 //!
 //! The view loses no more than it would without the buffer: a view is believed only as far as the position in
-//! it says, and the position travels with the changes that it covers. Bounds: [`MAX_BYTES`] wait in memory;
-//! then writers wait for the thread.
+//! it says, and the position travels with the changes that it covers. [`Bounds`] say how much waits in
+//! memory; then writers wait for the thread.
 
 use std::sync::{Arc, Condvar, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::sync::{Mutex, MutexGuard};
@@ -14,14 +14,24 @@ use wmall_kv::{Changes, Freeze, Pair, Pairs, Store, StoreError, length};
 
 use super::OnDisk;
 
-/// Bytes of changes that may wait in memory.
-const MAX_BYTES: usize = 4 << 20;
-/// Bytes of changes that are written out at once, without waiting for the next round.
-const ENOUGH: usize = 1 << 20;
 /// Maps are joined as a whole if the new one has at least this part of the other's keys.
 const JOINED: usize = 16;
-/// Between rounds.
-const ROUND: Duration = Duration::from_millis(250);
+/// Between two looks of a writer that waits for room.
+const LOOK: Duration = Duration::from_millis(250);
+
+/// How much waits in memory, and how long. A key that is written again counts once.
+#[derive(Clone, Copy)]
+struct Bounds {
+    /// Bytes that are written out without waiting for the next round.
+    enough: usize,
+    /// Bytes with which writers wait, those on their way to the engine among them.
+    most: usize,
+    /// Between rounds.
+    round: Duration,
+}
+
+const SHORT: Bounds = Bounds { enough: 1 << 20, most: 6 << 20, round: Duration::from_millis(250) };
+const LONG: Bounds = Bounds { enough: 128 << 20, most: 160 << 20, round: Duration::from_secs(60) };
 
 #[derive(Default)]
 struct Tables {
@@ -29,17 +39,35 @@ struct Tables {
     bytes: usize,
     /// On their way to the engine; read before it until they are there.
     frozen: Arc<Changes>,
+    frozen_bytes: usize,
+}
+
+impl Tables {
+    fn add(&mut self, mut changes: Changes) {
+        let bytes = |value: &Option<Vec<u8>>| value.as_ref().map_or(0, Vec::len);
+        // Joining two maps costs as much as both are long.
+        if changes.len() > self.active.len() / JOINED {
+            self.active.append(&mut changes);
+            self.bytes = self.active.iter().map(|(key, value)| key.len() + bytes(value)).sum();
+            return;
+        }
+        for (key, value) in changes {
+            let of_key = key.len();
+            self.bytes += of_key + bytes(&value);
+            self.bytes -= self.active.insert(key, value).map_or(0, |former| of_key + bytes(&former));
+        }
+    }
 }
 
 #[derive(Default)]
 struct Signal {
-    wanted: bool,
     closed: bool,
     failed: Option<StoreError>,
 }
 
 struct Shared<S> {
     below: S,
+    bounds: Bounds,
     tables: RwLock<Tables>,
     signal: Mutex<Signal>,
     changed: Condvar,
@@ -76,20 +104,18 @@ impl<S: OnDisk> Shared<S> {
         }
         let frozen = {
             let mut tables = self.write();
-            tables.bytes = 0;
+            tables.frozen_bytes = std::mem::take(&mut tables.bytes);
             tables.frozen = Arc::new(std::mem::take(&mut tables.active));
             tables.frozen.clone()
         };
-        self.changed.notify_all();
         let outcome = if frozen.is_empty() { Ok(()) } else { self.below.apply(&frozen) };
-        match &outcome {
-            Ok(()) => self.write().frozen = Arc::default(),
-            // Frozen changes stay readable; the owner stops at its next write.
-            Err(error) => {
-                self.signal().failed = Some(error.clone());
-                self.changed.notify_all();
-            }
+        // After a failure the frozen changes stay readable; the owner stops at its next write.
+        if outcome.is_ok() {
+            let mut tables = self.write();
+            (tables.frozen, tables.frozen_bytes) = Default::default();
         }
+        self.signal().failed = outcome.clone().err();
+        self.changed.notify_all();
         outcome
     }
 
@@ -98,11 +124,9 @@ impl<S: OnDisk> Shared<S> {
         loop {
             let closed = {
                 let signal = self.signal();
-                let idle = |s: &mut Signal| !s.wanted && !s.closed;
-                let waited = self.changed.wait_timeout_while(signal, ROUND, idle);
-                let mut signal = waited.unwrap_or_else(PoisonError::into_inner).0;
-                signal.wanted = false;
-                signal.closed
+                let idle = |s: &mut Signal| !s.closed && self.read().bytes < self.bounds.enough;
+                let waited = self.changed.wait_timeout_while(signal, self.bounds.round, idle);
+                waited.unwrap_or_else(PoisonError::into_inner).0.closed
             };
             if self.drain().is_err() || closed {
                 return;
@@ -112,10 +136,21 @@ impl<S: OnDisk> Shared<S> {
 }
 
 impl<S: OnDisk> Buffered<S> {
-    /// A buffer before this view.
+    /// A buffer of a few mebibytes before this view.
     pub fn new(below: S) -> Self {
+        Self::within(below, SHORT)
+    }
+
+    /// A buffer that holds up to 160 MiB for up to a minute: for long values that change again and again, of
+    /// which the disk then sees the last alone.
+    pub fn write_back(below: S) -> Self {
+        Self::within(below, LONG)
+    }
+
+    fn within(below: S, bounds: Bounds) -> Self {
         let shared = Arc::new(Shared {
             below,
+            bounds,
             tables: RwLock::default(),
             signal: Mutex::default(),
             changed: Condvar::new(),
@@ -130,16 +165,16 @@ impl<S: OnDisk> Buffered<S> {
     /// Waits until there is room, unless the view has failed.
     fn wait_for_room(&self) -> Result<(), StoreError> {
         loop {
-            let mut signal = self.shared.signal();
+            let signal = self.shared.signal();
             if let Some(error) = &signal.failed {
                 return Err(error.clone());
             }
-            if self.shared.read().bytes < MAX_BYTES {
+            let tables = self.shared.read();
+            if tables.bytes + tables.frozen_bytes < self.shared.bounds.most {
                 return Ok(());
             }
-            signal.wanted = true;
-            self.shared.changed.notify_all();
-            let waited = self.shared.changed.wait_timeout(signal, ROUND);
+            drop(tables);
+            let waited = self.shared.changed.wait_timeout(signal, LOOK);
             drop(waited.unwrap_or_else(PoisonError::into_inner));
             if self.thread.is_none() {
                 self.shared.drain()?;
@@ -198,21 +233,15 @@ impl<S: OnDisk> Store for Buffered<S> {
         self.apply_owned(changes.clone())
     }
 
-    fn apply_owned(&self, mut changes: Changes) -> Result<(), StoreError> {
+    fn apply_owned(&self, changes: Changes) -> Result<(), StoreError> {
         self.wait_for_room()?;
         let mut tables = self.shared.write();
-        tables.bytes +=
-            changes.iter().map(|(key, value)| key.len() + value.as_ref().map_or(0, Vec::len)).sum::<usize>();
-        // Joining two maps costs as much as both are long.
-        if changes.len() > tables.active.len() / JOINED {
-            tables.active.append(&mut changes);
-        } else {
-            tables.active.extend(changes);
-        }
-        let enough = tables.bytes >= ENOUGH;
+        tables.add(changes);
+        let enough = tables.bytes >= self.shared.bounds.enough;
         drop(tables);
         if enough {
-            self.shared.signal().wanted = true;
+            // The thread has either seen the new bytes, or waits by now.
+            drop(self.shared.signal());
             self.shared.changed.notify_all();
         }
         Ok(())
@@ -262,6 +291,8 @@ impl<S: OnDisk> Store for Buffered<S> {
 
 impl<S: OnDisk + Freeze> Freeze for Buffered<S> {
     fn freeze(&self, prefix: &[u8]) -> Result<Pairs, StoreError> {
+        // Readers go on meanwhile.
+        self.shared.drain()?;
         let _one = self.shared.writing.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(error) = self.shared.signal().failed.clone() {
             return Err(error);
@@ -328,6 +359,29 @@ mod tests {
     fn a_buffer_makes_no_difference() {
         compare_with_memory::<SledStore>();
         compare_with_memory::<LsmStore>();
+    }
+
+    #[test]
+    fn a_key_that_is_written_again_counts_once() {
+        let some = |keys: u8, length| (0..keys).map(|key| (vec![key], Some(vec![0; length]))).collect();
+        let mut tables = Tables::default();
+        for (changes, bytes) in [(some(100, 9), 1000), (some(50, 19), 1500), (some(1, 4), 1485)] {
+            tables.add(changes);
+            assert_eq!(tables.bytes, bytes);
+        }
+    }
+
+    #[test]
+    fn writers_that_outrun_the_engine_stay_within_the_bound() {
+        let folder = tempfile::tempdir().unwrap();
+        let below = LsmStore::create_anew(&folder.path().join("view")).unwrap();
+        let buffered = Buffered::within(below, Bounds { enough: 800, most: 1000, ..LONG });
+        for n in 0..2000u32 {
+            buffered.apply_owned([(format!("{n:04}").into(), Some(vec![1; 96]))].into()).unwrap();
+            let tables = buffered.shared.read();
+            assert!(tables.active.len() + tables.frozen.len() <= 10);
+        }
+        assert_eq!(buffered.scan(b"", None, 3000).unwrap().len(), 2000);
     }
 
     /// One random history on both, with the buffer written out at random moments.

@@ -11,6 +11,7 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use lsm_tree::compaction::Leveled;
+use lsm_tree::config::PinningPolicy;
 use lsm_tree::{AbstractTree, AnyTree, Cache, Config, Guard, SeqNo, SequenceNumberCounter};
 use wmall_kv::{Changes, Freeze, Pair, Pairs, Store, StoreError};
 
@@ -21,11 +22,8 @@ use crate::boot::boot_id;
 const CACHE_BYTES: u64 = 24 << 20;
 /// Bytes of a table that others were merged into.
 const TABLE_BYTES: u64 = 16 << 20;
-/// Bytes of changes in memory that are written out as a table, unless the owner lets more of them wait
-/// ([`LsmStore::letting_wait`]). So much is replayed after a kill.
+/// Bytes of changes in memory that are written out as a table. So much is replayed after a kill.
 const ENOUGH: u64 = 8 << 20;
-/// Then a quarter of the tree's own bytes may wait.
-const PART: u64 = 4;
 /// Changes are written out after so long at the latest, so that a quiet view stays near the end of its log.
 const WRITTEN_EVERY: Duration = Duration::from_secs(60);
 /// Tables that may wait to be merged; with more of them writers merge as well.
@@ -46,8 +44,6 @@ pub struct LsmStore {
     /// The tree that [`Store::beside`] made.
     beside: Mutex<Option<Arc<Tree>>>,
     trust: Trust,
-    /// Bytes of changes that may wait in memory.
-    most_waiting: u64,
 }
 
 struct Tree {
@@ -119,6 +115,10 @@ impl Tree {
         check_list(&folder.join(name))?;
         let (seqno, visible) = (SequenceNumberCounter::default(), SequenceNumberCounter::default());
         let config = Config::new(folder.join(name), seqno.clone(), visible.clone());
+        // A whole filter or index that has left the cache would be read again for one key.
+        let in_parts = || PinningPolicy::new([false, true]);
+        let config =
+            config.filter_block_partitioning_policy(in_parts()).index_block_partitioning_policy(in_parts());
         let tree = config.use_cache(cache.clone()).open()?;
         let next = tree.get_highest_seqno().map_or(0, |highest| highest + 1);
         seqno.fetch_max(next);
@@ -137,9 +137,13 @@ impl Tree {
         Ok(self.get(TURN)?.and_then(|bytes| bytes.try_into().ok()).map(u64::from_le_bytes))
     }
 
-    /// Changes are in one table together, or in none.
-    fn apply(&self, changes: &Changes, most_waiting: u64) -> lsm_tree::Result<()> {
+    /// Changes reach the disk together, or not at all.
+    fn apply(&self, changes: &Changes) -> lsm_tree::Result<()> {
         let mut written = self.written.lock().unwrap_or_else(PoisonError::into_inner);
+        if changes.values().flatten().map(|value| value.len() as u64).sum::<u64>() >= ENOUGH {
+            self.ingest(changes)?;
+            return self.write_out(&mut written);
+        }
         let seqno = self.seqno.next();
         let mut unwritten = 0;
         for (key, value) in changes {
@@ -148,11 +152,23 @@ impl Tree {
                 None => self.tree.remove(key.as_slice(), seqno),
             };
         }
-        let enough = (self.tree.disk_space() / PART).min(most_waiting).max(ENOUGH);
-        if unwritten >= enough || written.elapsed() >= WRITTEN_EVERY {
+        if unwritten >= ENOUGH || written.elapsed() >= WRITTEN_EVERY {
             self.write_out(&mut written)?;
         }
         Ok(())
+    }
+
+    /// Writes changes as tables of their own, without a copy of them in memory. The engine writes earlier
+    /// changes out first.
+    fn ingest(&self, changes: &Changes) -> lsm_tree::Result<()> {
+        let mut tables = self.tree.ingestion()?;
+        for (key, value) in changes {
+            match value {
+                Some(value) => tables.write(key.as_slice(), value.as_slice())?,
+                None => tables.write_tombstone(key.as_slice())?,
+            }
+        }
+        tables.finish()
     }
 
     /// Writes what is in memory as a table, durably.
@@ -184,13 +200,13 @@ impl OnDisk for LsmStore {
                 Some((_, tree)) => Ok(tree),
                 None => {
                     let tree = Tree::open(folder, NAMES[0], &cache, &trust)?;
-                    tree.apply(&turn_is(0), ENOUGH)?;
+                    tree.apply(&turn_is(0))?;
                     Ok::<_, lsm_tree::Error>(tree)
                 }
             }
         })?;
         let (folder, map) = (folder.to_path_buf(), RwLock::new(Arc::new(map)));
-        Ok(Self { folder, cache, map, beside: Mutex::default(), trust, most_waiting: ENOUGH })
+        Ok(Self { folder, cache, map, beside: Mutex::default(), trust })
     }
 }
 
@@ -199,13 +215,6 @@ fn turn_is(turn: u64) -> Changes {
 }
 
 impl LsmStore {
-    /// Lets more changes wait in memory as the tree grows, at most so many bytes. Fewer and larger tables are
-    /// merged less often.
-    pub fn letting_wait(mut self, bytes: u64) -> Self {
-        self.most_waiting = bytes;
-        self
-    }
-
     fn map(&self) -> Arc<Tree> {
         self.map.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
@@ -238,7 +247,7 @@ impl Store for LsmStore {
     }
 
     fn apply(&self, changes: &Changes) -> Result<(), StoreError> {
-        self.trust.guard("writing", || self.map().apply(changes, self.most_waiting))
+        self.trust.guard("writing", || self.map().apply(changes))
     }
 
     fn clear(&self) -> Result<(), StoreError> {
@@ -254,8 +263,8 @@ impl Store for LsmStore {
         let tree = self.trust.guard("opening", open)?;
         *self.beside() = Some(tree.clone());
         let (folder, cache, trust) = (self.folder.clone(), self.cache.clone(), self.trust.clone());
-        let (map, most_waiting) = (RwLock::new(tree), self.most_waiting);
-        let beside = Self { folder, cache, map, beside: Mutex::default(), trust, most_waiting };
+        let map = RwLock::new(tree);
+        let beside = Self { folder, cache, map, beside: Mutex::default(), trust };
         beside.mark_boot(&boot_id())?;
         Ok(Box::new(beside))
     }
@@ -265,7 +274,7 @@ impl Store for LsmStore {
         let nothing = || StoreError("there is nothing to swap in".into());
         let tree = self.beside().take().ok_or_else(nothing)?;
         self.trust.guard("swapping", || {
-            tree.apply(&turn_is(self.map().turn()?.unwrap_or_default() + 1), ENOUGH)?;
+            tree.apply(&turn_is(self.map().turn()?.unwrap_or_default() + 1))?;
             tree.flush()
         })?;
         *self.map.write().unwrap_or_else(PoisonError::into_inner) = tree;
@@ -396,5 +405,28 @@ mod tests {
         assert!(store.scan(b"", None, 10).unwrap().is_empty());
         // One round has 200 kB.
         assert!(map.tree.disk_space() < 4 * 200_000, "{} bytes", map.tree.disk_space());
+    }
+
+    #[test]
+    fn large_batches_keep_their_order_among_small_ones_through_merges_and_starts() {
+        let folder = tempfile::tempdir().unwrap();
+        let (path, model) = (folder.path().join("view"), wmall_kv::MemoryStore::default());
+        let mut store = LsmStore::create_anew(&path).unwrap();
+        for round in 0..12usize {
+            let (length, step) = if round % 3 == 1 { (9, 2) } else { (ENOUGH as usize / 50, 1) };
+            let value = |n: usize| (n % 5 != round % 5).then(|| vec![round as u8; length]);
+            let keys = changes(80).into_keys().enumerate().skip(round).step_by(step);
+            let batch: Changes = keys.map(|(n, key)| (key, value(n))).collect();
+            let (frozen, before) = (store.freeze(b"k").unwrap(), model.scan(b"k", None, 99).unwrap());
+            store.apply(&batch).unwrap();
+            model.apply(&batch).unwrap();
+            assert!(frozen.map(Result::unwrap).eq(before), "round {round}");
+            if round % 4 == 0 {
+                drop(store);
+                store = LsmStore::open(&path).unwrap();
+            }
+            let is_same = |key: &Vec<u8>| store.get(key).unwrap() == model.get(key).unwrap();
+            assert!(changes(80).keys().all(is_same), "round {round}");
+        }
     }
 }
