@@ -1,35 +1,43 @@
 #!/usr/bin/env bash
 # Runs every test and ends with the time of each test binary. WMALL_BIN names the program under test.
 #
-# Clusters wait a lot. Beside them runs, with the processor time that they leave, all that moves little data:
-# the simulator of consensus, then the tests of the crates, of the chain and of the documents.
+# Clusters wait a lot, so two test binaries run at once, or WMALL_LANES. The simulator of consensus has no
+# deadlines, and takes the processor time that they leave.
 set -euo pipefail
 cd "$(dirname "$0")/.."
+export logs=target/test-logs
+rm -rf $logs
+mkdir -p $logs
 
-# A shell has its background jobs ignore SIGINT, which some tests send.
-run() { env --default-signal=INT "${CARGO:-cargo}" test --profile ci --workspace --no-fail-fast "$@" 2>&1; }
-beside=(rbft chain readme)
-tests=()
-for file in tests/tests/*.rs; do
-  name=$(basename "$file" .rs)
-  [[ " ${beside[*]} " == *" $name "* ]] || tests+=(--test "$name")
-done
-
-others() {
-  failed=0
-  nice -n 19 bash -c "run --test rbft" || failed=1
-  nice -n 10 bash -c "run --lib --bins --test chain" || failed=1
-  run --test readme || failed=1
-  # To look through all crates for examples takes a minute.
-  if grep -rqE '^ *//[/!] ```' --include='*.rs' --exclude-dir=target .; then run --doc || failed=1; fi
+# Runs the tests of a name, and prints their output in one piece.
+run() {
+  case $1 in
+    crates) set -- "$1" --lib --bins ;;
+    doc) set -- "$1" --doc ;;
+    *) set -- "$1" --test "$1" ;;
+  esac
+  local failed=0
+  # A shell has its background jobs ignore SIGINT, which some tests send.
+  env --default-signal=INT "${CARGO:-cargo}" test --profile ci --workspace --no-fail-fast "${@:2}" \
+    >"$logs/$1.log" 2>&1 || failed=1
+  cat "$logs/$1.log"
   return $failed
 }
 export -f run
-others >target/test-beside.log &
-other=$!
+
+# The longest begin, so that all lanes end together.
+names=(crates monitoring archive survive chain scrub)
+for file in tests/tests/*.rs; do
+  name=$(basename "$file" .rs)
+  [[ " ${names[*]} " == *" $name "* ]] || names+=("$name")
+done
+# To look through all crates for examples takes a minute.
+if grep -rqE '^ *//[/!] ```' --include='*.rs' --exclude-dir=target .; then names+=(doc); fi
+
+nice -n 19 bash -c 'run rbft' &
+simulator=$!
 failed=0
-run "${tests[@]}" | tee target/test.log || failed=1
-wait $other || failed=1
-cat target/test-beside.log
-cat target/test{,-beside}.log | awk -f tests/times.awk
+printf '%s\n' "${names[@]}" | xargs -P "${WMALL_LANES:-2}" -I NAME bash -c 'run NAME' || failed=1
+wait $simulator || failed=1
+awk -f tests/times.awk $logs/*.log
 exit $failed

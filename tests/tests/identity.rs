@@ -245,7 +245,7 @@ fn certificates_renew_themselves_and_no_request_is_dropped() {
         let identity = cluster.folder().join("nodes").join(node).join("identity").display().to_string();
         let net = cluster.folder().display().to_string();
         let issue = ["cluster", "issue", "--dir", &net, "--role", role, "--name", node, "--out", &identity];
-        assert!(wmall(&[&issue[..], &["--lifetime", "60s"]].concat()).status.success());
+        assert!(wmall(&[&issue[..], &["--lifetime", "36s"]].concat()).status.success());
         cluster.devnet("stop", node, &[]);
         cluster.devnet("start", node, &[]);
     }
