@@ -127,6 +127,7 @@ impl Config {
             let files = [&mut access.certificate, &mut access.key, &mut access.tokens];
             files.into_iter().for_each(|relative| config::beside(path, relative));
         }
+        raw.ops.iter_mut().for_each(|ops| ops.beside(path));
         raw.validate().map_err(|why| ConfigError::Invalid { path: path.display().to_string(), why })
     }
 }
@@ -165,6 +166,12 @@ impl RawConfig {
         if self.pool_transactions == 0 {
             return Err("`pool_transactions` is 0; no transaction would be taken".into());
         }
+        let mut dialled = self.advertise.iter().chain(self.moved.iter().map(|moved| &moved.address));
+        if let Some(address) = dialled.find(|address| !address.can_be_dialled()) {
+            return Err(format!(
+                "no validator reaches {address}; `advertise` and `moved` take the address that others use"
+            ));
+        }
         match &self.rpc {
             Some(rpc) if !rpc.listen.ip().is_loopback() && rpc.access.is_none() => Err(format!(
                 "`rpc.listen` is {}, which others reach; `[rpc.access]` says who may use it \
@@ -173,5 +180,24 @@ impl RawConfig {
             )),
             _ => Ok(Config { raw: self }),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn paths_go_by_the_file_and_a_wildcard_is_not_advertised() {
+        let folder = tempfile::tempdir().unwrap();
+        let load = |more: &str| {
+            let path = folder.path().join("validator.toml");
+            std::fs::write(&path, format!("name = 'v'\nlisten = '[::]:7600'\n{more}")).unwrap();
+            Config::load(&path)
+        };
+        let ops = load("[ops]\nlisten = '127.0.0.1:7601'\ntoken = 'token'").unwrap().raw.ops.unwrap();
+        assert_eq!(ops.token, Some(folder.path().join("token")));
+        assert!(load("advertise = 'v.example:7600'").is_ok());
+        assert!(load("advertise = '[::]:7600'").unwrap_err().to_string().contains("no validator reaches"));
     }
 }

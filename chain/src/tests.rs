@@ -314,9 +314,9 @@ async fn four_validators_agree_and_come_back() {
     for at in 3..=height {
         assert_eq!(following.next().await.unwrap().unwrap().height, at);
     }
-    // One has moved, and tells the others where it is.
+    // One has moved to IPv6, and tells the others where it is.
     chain.stop(3).await;
-    let moved = free(1)[0];
+    let moved = SocketAddr::from((std::net::Ipv6Addr::LOCALHOST, free(1)[0].port()));
     (chain.configs[3].raw.listen, chain.configs[3].raw.advertise) = (moved, Some(moved.into()));
     chain.start(3);
     chain.wait(0, "it is reached again", |s| s.connected == 4).await;
@@ -324,11 +324,11 @@ async fn four_validators_agree_and_come_back() {
     for i in 0..4 {
         chain.stop(i).await;
     }
-    // All have moved at once: until there is a quorum, they go by what their configurations say.
+    // All have moved at once: until there is a quorum, they go by the names in their configurations.
     let addresses = free(4);
     let moved = |i: usize| MovedValidator {
         key: Hex(KeyFile::load(&chain.configs[i].raw.key).unwrap().public()),
-        address: addresses[i].into(),
+        address: format!("localhost:{}", addresses[i].port()).parse().unwrap(),
     };
     let all: Vec<MovedValidator> = (0..4).map(moved).collect();
     for (config, address) in chain.configs.iter_mut().zip(&addresses) {

@@ -342,8 +342,7 @@ impl RawConfig {
     /// The text of a new configuration.
     pub fn to_text(&self) -> Result<String, ConfigError> {
         let head = [
-            "A metadata node. Other keys have their defaults: docs/configuration.md.",
-            "`wmall metadata-node check-config` says if the file is good.",
+            "A metadata node; `wmall metadata-node check-config` checks it. Other keys: docs/configuration.md.",
         ];
         config::to_text(self, &head, &["down_after", "condemned_grace"])
     }

@@ -15,8 +15,6 @@ use crate::members::Members;
 
 /// Between looks, and between tries.
 const PAUSE: Duration = Duration::from_secs(1);
-/// How long after the members know this one the others are compared with the configuration.
-const SETTLED: Duration = Duration::from_secs(30);
 /// How long a try may take.
 const TRY: Duration = Duration::from_secs(15);
 
@@ -27,8 +25,14 @@ pub(crate) async fn announce(config: Config, members: Members, endpoint: Endpoin
     let own = MetadataAddress { name: config.raw.name.clone(), address: config.address.clone() };
     // Where this member leads, the others name it at the address that they know.
     endpoint.also_at(&[Target::metadata(&own.name, &own.address)]);
+    let mut is_compared = false;
     loop {
         let agreed = members.agreed();
+        // A new member's log names none yet.
+        if !is_compared && agreed.iter().any(|member| member.name == own.name) {
+            compare(&config, &agreed);
+            is_compared = true;
+        }
         let leads = {
             let metrics = members.raft.metrics();
             let metrics = metrics.borrow();
@@ -54,9 +58,6 @@ pub(crate) async fn announce(config: Config, members: Members, endpoint: Endpoin
         }
         tokio::time::sleep(PAUSE).await;
     }
-    // Others may be moving as well.
-    tokio::time::sleep(SETTLED).await;
-    compare(&config, &members.agreed());
 }
 
 async fn forward_change(
@@ -68,8 +69,8 @@ async fn forward_change(
     members.call_until(&MetadataRequest::Member(command).into(), Instant::now() + TRY).await
 }
 
-/// Warns where the file and the members disagree on others: the members are right, and the file misleads its
-/// readers.
+/// Warns where the file and this member's log disagree on others. Either they have moved and will say so, or
+/// the file misleads its readers.
 fn compare(config: &Config, agreed: &[MetadataAddress]) {
     for configured in config.raw.members.iter().filter(|m| m.name != config.raw.name) {
         match agreed.iter().find(|member| member.name == configured.name) {

@@ -143,7 +143,7 @@ impl Parts {
             enrollment,
             dashboard: None,
         };
-        let mut settings = config.raw.dashboard.clone();
+        let mut settings = config.raw.dashboard.clone().map(|own| own.of_member(&config.address));
         if let Some(tls) = settings.as_mut().and_then(|settings| settings.tls.as_mut()) {
             tls.callers = Some(config.raw.identity_dir.join("ca.pem"));
         }

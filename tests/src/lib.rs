@@ -2,6 +2,7 @@
 //! user would. The binary is the one that `WMALL_BIN` names, which `make` sets.
 
 pub mod beside;
+pub mod bridge;
 pub mod byzantine;
 pub mod calls;
 pub mod chain;

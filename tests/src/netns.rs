@@ -1,8 +1,7 @@
 //! A cluster whose metadata nodes live in network namespaces of their own, so that they can be cut off from
 //! each other as switches and cables do it. Takes root and `ip` (iproute2).
 //!
-//! A bridge in this namespace, a pair of virtual cables to each metadata node's; data nodes and clients stay
-//! here.
+//! Data nodes and clients stay in this namespace.
 
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -12,6 +11,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use tempfile::TempDir;
 
+use crate::bridge::Bridge;
 use crate::{binary, role_of, wait_until, wmall};
 
 /// Metadata nodes.
@@ -21,9 +21,7 @@ const DATA: usize = 3;
 /// The cluster; what it made of the network goes with it.
 pub struct Namespaces {
     folder: TempDir,
-    /// Tells this run's bridge and namespaces from those of another.
-    tag: String,
-    subnet: String,
+    bridge: Bridge,
     nodes: Vec<(String, Option<Child>)>,
     /// The highest Raft id that was ever used.
     last_id: u64,
@@ -39,31 +37,11 @@ pub enum Cut {
     FromMembers,
 }
 
-fn run(command: &str) -> Result<(), String> {
-    let mut words = command.split_whitespace();
-    let output = Command::new(words.next().unwrap_or_default())
-        .args(words)
-        .stdin(Stdio::null())
-        .output()
-        .map_err(|e| format!("{command}: {e}"))?;
-    match output.status.success() {
-        true => Ok(()),
-        false => Err(format!("{command}: {}", String::from_utf8_lossy(&output.stderr))),
-    }
-}
-
-fn must(command: &str) {
-    run(command).unwrap_or_else(|e| panic!("{e}"));
-}
-
 impl Namespaces {
     /// Makes network and cluster, starts all nodes, and a pool of three copies.
     pub fn up() -> Self {
-        let id = std::process::id();
-        let (tag, subnet) = (format!("wm{}", id % 100_000), format!("10.{}.{}", 64 + id % 64, id / 64 % 250));
-        let folder = tempfile::tempdir().unwrap();
-        let mut cluster = Self { folder, tag, subnet, nodes: Vec::new(), last_id: MEMBERS as u64 };
-        cluster.make_network();
+        let (folder, bridge) = (tempfile::tempdir().unwrap(), Bridge::up(MEMBERS));
+        let mut cluster = Self { folder, bridge, nodes: Vec::new(), last_id: MEMBERS as u64 };
         cluster.make_nodes();
         for i in 0..cluster.nodes.len() {
             let name = cluster.nodes[i].0.clone();
@@ -79,32 +57,16 @@ impl Namespaces {
         cluster
     }
 
-    fn make_network(&self) {
-        let Self { tag, subnet, .. } = self;
-        must(&format!("ip link add {tag} type bridge"));
-        must(&format!("ip addr add {subnet}.1/24 dev {tag}"));
-        must(&format!("ip link set {tag} up"));
-        for i in 1..=MEMBERS {
-            let (space, cable) = (format!("{tag}-{i}"), format!("{tag}v{i}"));
-            must(&format!("ip netns add {space}"));
-            must(&format!("ip link add {cable} type veth peer name eth0 netns {space}"));
-            must(&format!("ip link set {cable} master {tag} up"));
-            must(&format!("ip -n {space} addr add {subnet}.{}/24 dev eth0", 10 + i));
-            must(&format!("ip -n {space} link set eth0 up"));
-            must(&format!("ip -n {space} link set lo up"));
-        }
-    }
-
     fn make_nodes(&mut self) {
         let net = self.root().display().to_string();
         let mut args: Vec<String> =
             ["cluster", "init", "--dir", &net, "--disk-bytes", "1G"].map(String::from).into();
         for i in 1..=MEMBERS {
-            args.extend(["--metadata".into(), format!("metadata-{i}={}.{}:7400", self.subnet, 10 + i)]);
+            args.extend(["--metadata".into(), format!("metadata-{i}={}:7400", self.bridge.v4(10 + i))]);
             self.nodes.push((format!("metadata-{i}"), None));
         }
         for i in 1..=DATA {
-            args.extend(["--data".into(), format!("data-{i}={}.1:{}@zone-{i}", self.subnet, 7500 + i)]);
+            args.extend(["--data".into(), format!("data-{i}={}:{}@zone-{i}", self.bridge.v4(1), 7500 + i)]);
             self.nodes.push((format!("data-{i}"), None));
         }
         let args: Vec<&str> = args.iter().map(String::as_str).collect();
@@ -161,12 +123,7 @@ impl Namespaces {
         let config = self.config_of(name);
         let log = std::fs::File::options().create(true).append(true).open(self.log(name)).unwrap();
         let mut command = match member(name) {
-            // `ip netns exec` becomes the program, so signals go to it.
-            Some(i) => {
-                let mut command = Command::new("ip");
-                command.args(["netns", "exec", &format!("{}-{i}", self.tag)]).arg(binary());
-                command
-            }
+            Some(i) => self.bridge.command(i, binary()),
             None => Command::new(binary()),
         };
         command.args(["--config", &config, role_of(name), "run"]).stdin(Stdio::null());
@@ -229,34 +186,19 @@ impl Namespaces {
     pub fn cut(&self, name: &str, cut: Cut) {
         let own = member(name).unwrap();
         match cut {
-            Cut::Alone => must(&format!("ip link set {}v{own} down", self.tag)),
+            Cut::Alone => self.bridge.unplug(own),
             Cut::FromMembers => {
                 for other in (1..=MEMBERS).filter(|i| *i != own) {
-                    self.block(own, other);
-                    self.block(other, own);
+                    self.bridge.block(own, other);
+                    self.bridge.block(other, own);
                 }
             }
         }
     }
 
-    fn block(&self, from: usize, to: usize) {
-        must(&format!("ip -n {}-{from} route add blackhole {}.{}/32", self.tag, self.subnet, 10 + to));
-    }
-
     /// Mends every cut.
     pub fn heal(&self) {
-        for i in 1..=MEMBERS {
-            must(&format!("ip link set {}v{i} up", self.tag));
-            for other in (1..=MEMBERS).filter(|o| *o != i) {
-                // Most are not there.
-                let _ = run(&format!(
-                    "ip -n {}-{i} route del blackhole {}.{}/32",
-                    self.tag,
-                    self.subnet,
-                    10 + other
-                ));
-            }
-        }
+        self.bridge.heal();
     }
 
     /// Where the logs are.
@@ -273,10 +215,6 @@ impl Drop for Namespaces {
                 let _ = child.wait();
             }
         }
-        for i in 1..=MEMBERS {
-            let _ = run(&format!("ip netns del {}-{i}", self.tag));
-        }
-        let _ = run(&format!("ip link del {}", self.tag));
     }
 }
 

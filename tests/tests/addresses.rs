@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 use tempfile::TempDir;
+use wmall_tests::bridge::Bridge;
 use wmall_tests::{Cluster, binary, bytes, role_of, wait_until, wmall};
 
 const LONG: Duration = Duration::from_secs(60);
@@ -15,22 +16,28 @@ const MEMBERS: [&str; 3] = ["metadata-1", "metadata-2", "metadata-3"];
 const DATA: [&str; 3] = ["data-1", "data-2", "data-3"];
 /// Runs a program that finds this file in the place of `/etc/hosts`.
 const WITH_HOSTS: &str = "mount --bind \"$0\" /etc/hosts && exec \"$@\"";
+const PORT: u16 = 7400;
 
-/// A cluster of which every file names hosts, and no file an IP address but those that are bound.
+/// A node on a machine of its own.
+struct Node {
+    machine: usize,
+    /// Its place in the network. Its name leads to IPv6 if that is even, else to IPv4.
+    host: usize,
+    process: Option<Child>,
+}
+
+/// A cluster of which every file names hosts, and none an IP address.
 struct Named {
     folder: TempDir,
-    /// Where each node is, and its process.
-    nodes: BTreeMap<&'static str, (String, u16, Option<Child>)>,
+    bridge: Bridge,
+    nodes: BTreeMap<&'static str, Node>,
 }
 
 impl Named {
     fn up() -> Self {
-        let place = |(i, &name): (usize, &&'static str)| {
-            (name, (ip(i + 1), wmall_runtime::ports::free().unwrap().port(), None))
-        };
-        let nodes = MEMBERS.iter().chain(&DATA).enumerate().map(place).collect();
-        let mut this = Self { folder: tempfile::tempdir().unwrap(), nodes };
-        let address = |name: &str| format!("{name}={name}.wmall.test:{}", this.nodes[name].1);
+        let node = |(name, machine)| (name, Node { machine, host: 10 + machine, process: None });
+        let nodes: BTreeMap<_, _> = MEMBERS.into_iter().chain(DATA).zip(1..).map(node).collect();
+        let mut this = Self { folder: tempfile::tempdir().unwrap(), bridge: Bridge::up(nodes.len()), nodes };
         let net = this.net().display().to_string();
         let mut args = vec!["cluster".to_string(), "init".into(), "--dir".into(), net];
         args.extend(MEMBERS.iter().flat_map(|name| ["--metadata".into(), address(name)]));
@@ -39,7 +46,6 @@ impl Named {
         assert!(made.status.success(), "{}", String::from_utf8_lossy(&made.stderr));
         this.write_hosts("");
         for name in MEMBERS.iter().chain(&DATA) {
-            this.bind(name);
             let made = this.run(&["--config", &this.config_of(name), role_of(name), "init"]);
             assert!(made.status.success(), "{}", String::from_utf8_lossy(&made.stderr));
         }
@@ -59,31 +65,26 @@ impl Named {
 
     /// The addresses of names, with more lines before them.
     fn write_hosts(&self, first: &str) {
-        let line = |(name, (ip, _, _)): (&&str, &(String, u16, _))| format!("{ip} {name}.wmall.test\n");
+        let ip =
+            |host: usize| if host.is_multiple_of(2) { self.bridge.v6(host) } else { self.bridge.v4(host) };
+        let line = |(name, node): (&&str, &Node)| format!("{} {name}.wmall.test\n", ip(node.host));
         let lines: String = self.nodes.iter().map(line).collect();
         // In place: it is mounted in every process.
         std::fs::write(self.folder.path().join("hosts"), format!("127.0.0.1 localhost\n{first}{lines}"))
             .unwrap();
     }
 
-    /// Has a node bind its present IP address alone, so that it is reached nowhere else.
-    fn bind(&self, name: &str) {
-        let path = self.config_of(name);
-        let mut config: toml::Table = std::fs::read_to_string(&path).unwrap().parse().unwrap();
-        let (ip, port, _) = &self.nodes[name];
-        config.insert("listen".into(), format!("{ip}:{port}").into());
-        std::fs::write(&path, config.to_string()).unwrap();
-    }
-
-    fn process(&self, args: &[&str]) -> Command {
-        let mut command = Command::new("unshare");
+    /// A process on a machine, or on this one.
+    fn process(&self, machine: Option<usize>, args: &[&str]) -> Command {
+        let mut command =
+            machine.map_or_else(|| Command::new("unshare"), |on| self.bridge.command(on, "unshare"));
         command.args(["--mount", "sh", "-c", WITH_HOSTS]).arg(self.folder.path().join("hosts"));
         command.arg(binary()).args(args).stdin(Stdio::null());
         command
     }
 
     fn run(&self, args: &[&str]) -> Output {
-        self.process(args).output().unwrap()
+        self.process(None, args).output().unwrap()
     }
 
     fn command(&self, args: &[&str]) -> String {
@@ -103,28 +104,39 @@ impl Named {
         let log = self.folder.path().join(format!("{name}.log"));
         let log = std::fs::File::options().create(true).append(true).open(log).unwrap();
         let config = self.config_of(name);
-        let mut command = self.process(&["--config", &config, role_of(name), "run"]);
+        let mut command =
+            self.process(Some(self.nodes[name].machine), &["--config", &config, role_of(name), "run"]);
         let child = command.stdout(log.try_clone().unwrap()).stderr(log).spawn().unwrap();
-        self.nodes.get_mut(name).unwrap().2 = Some(child);
+        self.nodes.get_mut(name).unwrap().process = Some(child);
     }
 
     fn kill(&mut self, name: &str) {
-        let mut child = self.nodes.get_mut(name).unwrap().2.take().unwrap();
+        let mut child = self.nodes.get_mut(name).unwrap().process.take().unwrap();
         child.kill().unwrap();
         child.wait().unwrap();
     }
 
-    /// Gives a node that is off another IP address.
-    fn renumber(&mut self, name: &str, last: usize) {
-        self.nodes.get_mut(name).unwrap().0 = ip(last);
-        self.bind(name);
+    /// Gives the machine of a node other addresses.
+    fn renumber(&mut self, name: &str, host: usize) {
+        let node = self.nodes.get_mut(name).unwrap();
+        node.host = host;
+        self.bridge.renumber(node.machine, host);
         self.write_hosts("");
+    }
+
+    fn leader(&self) -> String {
+        let mut found = None;
+        wait_until("a member leads", LONG, || {
+            found = self.status().and_then(|status| leader(&status));
+            found.is_some()
+        });
+        found.unwrap()
     }
 
     /// Kills whoever leads until this member does.
     fn have_lead(&mut self, name: &str) {
         let deadline = Instant::now() + LONG * 2;
-        while let Some(other) = self.status().and_then(|s| leader(&s)).filter(|other| other != name) {
+        while let Some(other) = Some(self.leader()).filter(|other| other != name) {
             assert!(Instant::now() < deadline, "{name} never leads");
             let other = MEMBERS.into_iter().find(|member| *member == other).unwrap();
             self.kill(other);
@@ -137,23 +149,27 @@ impl Named {
     }
 
     /// Has a member leave for good, and another one of its name come, with this id and at another address.
-    fn replace_member(&mut self, name: &'static str, (old, new): (u64, u64), last: usize) {
+    fn replace_member(&mut self, name: &'static str, (old, new): (u64, u64), host: usize) {
         self.kill(name);
         self.command(&["meta", "member", "rm", &old.to_string()]);
         std::fs::remove_dir_all(self.net().join("nodes").join(name).join("data")).unwrap();
-        self.renumber(name, last);
+        self.renumber(name, host);
         let path = self.config_of(name);
         let mut config: toml::Table = std::fs::read_to_string(&path).unwrap().parse().unwrap();
         config.insert("join".into(), true.into());
         let members = config["members"].as_array_mut().unwrap();
         let own = members.iter_mut().find(|member| member["name"].as_str() == Some(name)).unwrap();
         own.as_table_mut().unwrap().insert("id".into(), (new as i64).into());
+        // At another port as well, so that the old files of others lead nowhere.
+        let elsewhere = format!("{name}.wmall.test:{}", PORT + 50);
+        own["address"] = elsewhere.clone().into();
+        config.remove("advertise");
+        config["listen"] = format!("[::]:{}", PORT + 50).into();
         std::fs::write(&path, config.to_string()).unwrap();
         let made = self.run(&["--config", &path, role_of(name), "init"]);
         assert!(made.status.success(), "{}", String::from_utf8_lossy(&made.stderr));
         self.start(name);
-        let address = format!("{name}={name}.wmall.test:{}", self.nodes[name].1);
-        self.command(&["meta", "member", "add", &address, "--id", &new.to_string()]);
+        self.command(&["meta", "member", "add", &format!("{name}={elsewhere}"), "--id", &new.to_string()]);
     }
 
     fn wait_up(&self) {
@@ -177,8 +193,8 @@ impl Named {
 
 impl Drop for Named {
     fn drop(&mut self) {
-        for (_, _, child) in self.nodes.values_mut() {
-            if let Some(mut child) = child.take() {
+        for node in self.nodes.values_mut() {
+            if let Some(mut child) = node.process.take() {
                 let _ = child.kill();
                 let _ = child.wait();
             }
@@ -186,9 +202,9 @@ impl Drop for Named {
     }
 }
 
-/// An address of this machine alone.
-fn ip(last: usize) -> String {
-    format!("127.77.0.{last}")
+/// A node and its address, as commands take them.
+fn address(name: &str) -> String {
+    format!("{name}={name}.wmall.test:{PORT}")
 }
 
 fn leader(status: &Value) -> Option<String> {
@@ -200,13 +216,11 @@ fn leader(status: &Value) -> Option<String> {
 fn names_lead_to_nodes_wherever_they_are_by_now() {
     let mut cluster = Named::up();
     cluster.works(1);
-    // One of each kind moves while the others run, and the member leads in the end.
-    for (name, last) in [("data-2", 52), ("metadata-2", 42)] {
-        cluster.kill(name);
-        cluster.renumber(name, last);
-        cluster.start(name);
+    // One of each kind moves to the other address family while it runs, and the member leads in the end.
+    for (name, host) in [("data-2", 52), ("metadata-2", 41)] {
+        cluster.renumber(name, host);
         cluster.wait_up();
-        cluster.works(last as u64);
+        cluster.works(host as u64);
     }
     cluster.have_lead("metadata-2");
     cluster.works(3);
@@ -222,7 +236,7 @@ fn names_lead_to_nodes_wherever_they_are_by_now() {
     cluster.wait_up();
     cluster.works(4);
     // Names that lead to a dead address as well, which is tried first.
-    let dead = |name: &&'static str| format!("{} {name}.wmall.test\n", ip(200));
+    let dead = |name: &&'static str| format!("{} {name}.wmall.test\n", cluster.bridge.v6(200));
     cluster.write_hosts(&all.iter().map(dead).collect::<String>());
     cluster.works(5);
     // Names that lead nowhere.
@@ -271,6 +285,8 @@ fn a_network_that_was_renumbered_while_it_was_off_comes_up_by_its_files() {
     wait_until("the members have agreed on their new addresses", LONG, || {
         MEMBERS.iter().zip(&after).all(|(member, now)| address_of(&cluster, member) == *now)
     });
+    let log = std::fs::read_to_string(cluster.folder().join("logs/metadata-1.log")).unwrap();
+    assert!(log.contains("another address than the members have agreed on"));
     files.iter().for_each(|(cid, content)| cluster.assert_content(cid, content));
     cluster.put(&cluster.write("in", &bytes(5, 300_000)), &["--ack", "all"]);
     // A client's file with one member that is right is enough, whoever leads.

@@ -383,7 +383,7 @@ fn the_council_replaces_a_machine_under_load() {
         assert_eq!((&signed["needed"], signed["signed_by"].as_array().unwrap().len()), (&Value::from(1), 1));
         assert_eq!(cluster.json(&["--timeout", "120s", "chain", "submit", &file])["code"], 0);
     };
-    decide(&["parameters", "--set", "max_batches=8", "--set", "max_batch_bytes=4194304"]);
+    decide(&["parameters", "--set", "max_batches=8", "--set", "max_batch_bytes=4MiB"]);
     let (ready, key) = (cluster.path("ready"), home.join("validator.key").display().to_string());
     cluster.run(&["chain", "ready", "--key", &key, "--address", &address, "--out", &ready]);
     let leaving = cluster.json(&["chain", "status"])["validators"][0]["key"].as_str().unwrap().to_string();

@@ -138,12 +138,15 @@ impl Link {
         let resolving = tokio::time::timeout(DIAL_TIMEOUT, tokio::net::lookup_host(address)).await;
         let resolved =
             resolving.map_err(|_| "its name is not resolved in time")?.map_err(|e| e.to_string())?;
-        let resolved = Vec::from_iter(resolved);
-        let local = socket.endpoint.local_addr().map_err(|e| e.to_string())?;
-        let reaches = |at: &&std::net::SocketAddr| local.is_ipv6() || at.is_ipv4();
-        let mut last = format!("{address} leads to no address that is reached from here");
-        for at in resolved.iter().filter(reaches) {
-            let connecting = socket.connect(*at)?;
+        let mut last = format!("{address} leads to no address");
+        for at in Vec::from_iter(resolved) {
+            let connecting = match socket.connect(at) {
+                Ok(connecting) => connecting,
+                Err(why) => {
+                    last = why;
+                    continue;
+                }
+            };
             let connected = match tokio::time::timeout(DIAL_TIMEOUT, connecting).await {
                 Ok(Ok(connection)) => {
                     let peer = own.dial(&connection).await.inspect_err(|_| self.record_end(&connection));

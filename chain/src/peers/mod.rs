@@ -162,7 +162,7 @@ impl Peers {
 
     /// Bytes of the smaller buffer of the socket.
     pub(crate) fn buffer_bytes(&self) -> u64 {
-        self.socket.buffer_bytes as u64
+        self.socket.udp.buffer_bytes as u64
     }
 
     /// Messages that wait for the engine, by class: its name, how many they are, and how many may wait.
@@ -216,7 +216,7 @@ impl Peers {
 
     /// Answers until the endpoint is closed.
     pub(crate) async fn serve(self: Arc<Self>) {
-        while let Some(incoming) = self.socket.endpoint.accept().await {
+        while let Some(incoming) = self.socket.udp.main.accept().await {
             let Some((incoming, introducing)) = admit(incoming, &self.introductions) else { continue };
             let this = self.clone();
             tokio::spawn(async move {
@@ -238,8 +238,7 @@ impl Peers {
     /// Closes all connections.
     pub(crate) async fn close(&self) {
         lock(&self.links).clear();
-        self.socket.endpoint.close(VarInt::from_u32(0), b"closing");
-        let _ = tokio::time::timeout(Duration::from_secs(2), self.socket.endpoint.wait_idle()).await;
+        let _ = tokio::time::timeout(Duration::from_secs(2), self.socket.udp.close()).await;
     }
 
     /// Whether this validator dials the peer by itself.

@@ -4,17 +4,15 @@
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
-use quinn::{ClientConfig, Connecting, Endpoint, Incoming, ServerConfig};
-use wmall_transport::{open_socket, tune_path};
+use quinn::{ClientConfig, Connecting, Incoming, ServerConfig};
+use wmall_transport::{Sockets, tune_path};
 
 use super::tls;
 
 /// The socket, with the settings of both sides.
 #[derive(Clone)]
 pub(super) struct Socket {
-    pub(super) endpoint: Endpoint,
-    /// Bytes of the smaller of its two buffers.
-    pub(super) buffer_bytes: usize,
+    pub(super) udp: Arc<Sockets>,
     server: ServerConfig,
     client: ClientConfig,
 }
@@ -23,22 +21,23 @@ impl Socket {
     /// Binds an address. Needs a tokio runtime around it.
     pub(super) fn bind(address: SocketAddr) -> Result<Self, String> {
         let (server, client) = tls::configs()?;
-        let (endpoint, buffer_bytes) = open_socket(address).map_err(|e| e.to_string())?;
-        endpoint.set_server_config(Some(server.clone()));
-        Ok(Self { endpoint, buffer_bytes, server, client })
+        let udp = Arc::new(Sockets::open(address).map_err(|e| e.to_string())?);
+        udp.serve(server.clone());
+        Ok(Self { udp, server, client })
     }
 
     fn transport(&self, peer: IpAddr) -> Arc<quinn::TransportConfig> {
         let mut config = tls::transport();
-        tune_path(&mut config, peer, self.buffer_bytes);
+        tune_path(&mut config, peer, self.udp.buffer_bytes);
         Arc::new(config)
     }
 
-    /// Dials a peer.
+    /// Dials a peer, in either address family.
     pub(super) fn connect(&self, peer: SocketAddr) -> Result<Connecting, String> {
         let mut config = self.client.clone();
         config.transport_config(self.transport(peer.ip()));
-        self.endpoint.connect_with(config, peer, tls::SERVER_NAME).map_err(|e| e.to_string())
+        let endpoint = self.udp.for_peer(peer.ip()).map_err(|e| e.to_string())?;
+        endpoint.connect_with(config, peer, tls::SERVER_NAME).map_err(|e| e.to_string())
     }
 
     /// Lets a peer in.

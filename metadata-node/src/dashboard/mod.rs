@@ -69,6 +69,15 @@ impl DashboardConfig {
         Ok(())
     }
 
+    /// Has a dashboard that listens on all addresses be reached at the host of its member, unless `url` is
+    /// set.
+    pub(crate) fn of_member(mut self, member: &wmall_proto::Address) -> Self {
+        if self.url.is_none() && self.listen.ip().is_unspecified() {
+            self.url = Some(format!("https://{}", member.at_port(self.listen.port())));
+        }
+        self
+    }
+
     fn url(&self) -> String {
         let scheme = if self.tls.is_some() { "https" } else { "http" };
         self.url.clone().unwrap_or_else(|| format!("{scheme}://{}", self.listen))

@@ -17,7 +17,8 @@ pub(crate) struct Txn<'a> {
     store: &'a dyn Store,
     kept: Changes,
     pending: Changes,
-    /// Values of the store, which stays as it is meanwhile. A command reads a key to judge, and again to write.
+    /// Values of the store, which stays as it is meanwhile. A command reads a key to judge, and again to
+    /// write.
     read: RefCell<Changes>,
 }
 

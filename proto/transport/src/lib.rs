@@ -56,6 +56,6 @@ pub use rate::{Rate, Rates};
 pub use renewal::{RenewBy, Renewal};
 pub use room::{Reservation, Room};
 pub use serve::{Handler, Incoming, Replier, admit};
-pub use sockets::open_socket;
+pub use sockets::Sockets;
 pub use target::Target;
 pub use tuning::tune_path;

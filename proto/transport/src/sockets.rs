@@ -11,20 +11,15 @@ use crate::reset::ResetSecret;
 use crate::socket::Compact;
 use crate::tuning;
 
-pub(crate) struct Sockets {
+/// The sockets of one endpoint.
+pub struct Sockets {
     /// Calls are answered here.
-    pub(crate) main: quinn::Endpoint,
+    pub main: quinn::Endpoint,
     /// Bytes of the smaller of its two buffers.
-    pub(crate) buffer_bytes: usize,
+    pub buffer_bytes: usize,
     other: Mutex<Option<quinn::Endpoint>>,
     /// None for a process without an identity.
     resets: Option<ResetSecret>,
-}
-
-/// Binds a socket for connections that are not of this crate, with the buffers and datagrams of its own ones.
-/// Returns the bytes of the smaller buffer as well. Needs a tokio runtime around it.
-pub fn open_socket(address: SocketAddr) -> io::Result<(quinn::Endpoint, usize)> {
-    open(address, None)
 }
 
 /// Binds an endpoint. Needs a tokio runtime around it.
@@ -45,6 +40,12 @@ fn reaches(bound: IpAddr, peer: IpAddr) -> bool {
 }
 
 impl Sockets {
+    /// Binds an address for connections that are not of this crate, with the buffers and datagrams of its own
+    /// ones. Needs a tokio runtime around it.
+    pub fn open(address: SocketAddr) -> io::Result<Self> {
+        Self::bind(address, None)
+    }
+
     pub(crate) fn bind(address: SocketAddr, resets: Option<ResetSecret>) -> io::Result<Self> {
         let (main, buffer_bytes) = open(address, resets)?;
         Ok(Self { main, buffer_bytes, other: Mutex::default(), resets })
@@ -56,12 +57,12 @@ impl Sockets {
     }
 
     /// Answers calls from now on.
-    pub(crate) fn serve(&self, config: ServerConfig) {
+    pub fn serve(&self, config: ServerConfig) {
         self.main.set_server_config(Some(config));
     }
 
     /// The endpoint that reaches this peer.
-    pub(crate) fn for_peer(&self, peer: IpAddr) -> io::Result<quinn::Endpoint> {
+    pub fn for_peer(&self, peer: IpAddr) -> io::Result<quinn::Endpoint> {
         if reaches(self.main.local_addr()?.ip(), peer) {
             return Ok(self.main.clone());
         }
@@ -75,7 +76,7 @@ impl Sockets {
     }
 
     /// Closes all connections and waits until the peers have heard.
-    pub(crate) async fn close(&self) {
+    pub async fn close(&self) {
         let other = self.other.lock().unwrap_or_else(PoisonError::into_inner).clone();
         for endpoint in std::iter::once(&self.main).chain(&other) {
             endpoint.close(0u32.into(), b"closing");

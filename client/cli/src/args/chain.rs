@@ -156,7 +156,7 @@ pub(crate) enum ChainCommand {
         #[arg(long, value_name = "FILE")]
         key: PathBuf,
         /// Where the others will reach it.
-        #[arg(long, value_name = "HOST:PORT")]
+        #[arg(long, value_name = "HOST:PORT", value_parser = wmall_proto::Address::parse_dialled)]
         address: wmall_proto::Address,
         /// The file to write.
         #[arg(long, value_name = "FILE")]
@@ -364,7 +364,7 @@ pub(crate) enum GenesisCommand {
         #[arg(long, value_name = "FILE")]
         key: PathBuf,
         /// Where the others reach it.
-        #[arg(long, value_name = "HOST:PORT")]
+        #[arg(long, value_name = "HOST:PORT", value_parser = wmall_proto::Address::parse_dialled)]
         address: wmall_proto::Address,
     },
     /// Check all files, and print the chain's id: every member must see the same one.

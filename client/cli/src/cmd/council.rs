@@ -118,7 +118,10 @@ fn change(mut parameters: ParametersView, text: &String) -> Result<ParametersVie
     let malformed =
         || Failure::usage(format!("{text:?} is not NAME=NUMBER, with a name that is shown without --set"));
     let (name, number) = text.split_once('=').ok_or_else(malformed)?;
-    let number: u64 = number.parse().map_err(|_| malformed())?;
+    let number = match name {
+        "max_batch_bytes" => wmall_runtime::human::parse_bytes(number).map_err(Failure::usage)?,
+        _ => number.parse().map_err(|_| malformed())?,
+    };
     let small = u32::try_from(number).map_err(|_| malformed());
     let fees = &mut parameters.fees;
     match name {

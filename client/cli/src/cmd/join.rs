@@ -76,7 +76,12 @@ pub(super) async fn data_node(args: DataJoinArgs) -> Result<(), Failure> {
         name: NodeName::new("disk-1").map_err(Failure::usage)?,
         path: match disk {
             // As the shell understands it, and not relative to the configuration.
-            Some(path) => std::path::absolute(path).map_err(|e| Failure::local("the disk's folder", &e))?,
+            Some(path) => {
+                let path = std::path::absolute(path).map_err(|e| Failure::local("the disk's folder", &e))?;
+                // One within the node's folder moves with it.
+                let within = path.strip_prefix(&joining.dir).ok().filter(|rest| rest.file_name().is_some());
+                within.unwrap_or(&path).into()
+            }
             None => "disk-1".into(),
         },
         max_bytes: disk_bytes,
