@@ -16,17 +16,19 @@ run() {
     doc) set -- "$1" --doc ;;
     *) set -- "$1" --test "$1" ;;
   esac
-  local failed=0
+  local failed=0 turn=()
+  # A new namespace copies all mounts, and would keep a file system alive whose power is cut (tests/src/power.rs).
+  case $1 in power | addresses | linearizable) turn=(flock --close "$logs/mounts") ;; esac
   # A shell has its background jobs ignore SIGINT, which some tests send.
-  env --default-signal=INT "${CARGO:-cargo}" test --profile ci --workspace --no-fail-fast "${@:2}" \
+  "${turn[@]}" env --default-signal=INT "${CARGO:-cargo}" test --profile ci --workspace --no-fail-fast "${@:2}" \
     >"$logs/$1.log" 2>&1 || failed=1
   cat "$logs/$1.log"
   return $failed
 }
 export -f run
 
-# The longest begin, so that all lanes end together.
-names=(crates monitoring archive survive chain scrub)
+# The longest begin, so that all lanes end together. Those that take turns are far apart.
+names=(crates power monitoring archive survive chain scrub)
 for file in tests/tests/*.rs; do
   name=$(basename "$file" .rs)
   [[ " ${names[*]} " == *" $name "* ]] || names+=("$name")

@@ -5,7 +5,7 @@
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use wmall_chain::UpperPages;
 use wmall_kv::{Changes, Store};
 use wmall_ledger::{Key, PageId, Pages, StateError, Writes, encode, update};
@@ -70,13 +70,21 @@ fn changed(round: u64, leaves: u64, key: Numbered) -> impl Iterator<Item = Key> 
 
 /// The cost of changes.
 struct Cost {
-    /// Microseconds for each changed key, and bytes of pages written for each.
+    /// Microseconds for each changed key, and bytes of changed pages for each.
     micros: f64,
     bytes: f64,
+    /// Bytes that went to files for each, with merges of tables.
+    written: f64,
     /// Bytes that the process has resident behind the last change.
     memory: u64,
     /// From opening the folder until the root is known.
     restart: Duration,
+}
+
+/// Bytes that this process has written so far.
+fn written() -> Result<f64> {
+    let io = std::fs::read_to_string("/proc/self/io")?;
+    Ok(io.lines().find_map(|line| line.strip_prefix("wchar: ")).context("no count of bytes")?.parse()?)
 }
 
 fn pages(folder: &Path, leaves: u64, key: Numbered) -> Result<Cost> {
@@ -95,7 +103,7 @@ fn pages(folder: &Path, leaves: u64, key: Numbered) -> Result<Cost> {
         change(&mut some.iter().copied(), 0)?;
     }
     disk.0.flush();
-    let (started, mut bytes) = (Instant::now(), 0);
+    let (started, written_before, mut bytes) = (Instant::now(), written()?, 0);
     for round in 0..ROUNDS {
         bytes += change(&mut changed(round, leaves, key), round as u8 + 1)?;
     }
@@ -104,12 +112,13 @@ fn pages(folder: &Path, leaves: u64, key: Numbered) -> Result<Cost> {
     disk.0.flush();
     let count = (CHANGES * ROUNDS) as f64;
     let micros = started.elapsed().as_secs_f64() * 1e6 / count;
+    let written = (written()? - written_before) / count;
     let root = update(&disk, &Writes::new())?.root;
     drop(disk);
     let started = Instant::now();
     let disk = Disk(Buffered::write_back(LsmStore::open(folder)?));
     ensure!(update(&disk, &Writes::new())?.root == root, "the state is another one after a restart");
-    Ok(Cost { micros, bytes: bytes as f64 / count, memory, restart: started.elapsed() })
+    Ok(Cost { micros, bytes: bytes as f64 / count, written, memory, restart: started.elapsed() })
 }
 
 /// Measures a Jellyfish Merkle tree (the crate `jmt`) in memory, with the same keys and the same hash:
@@ -163,12 +172,16 @@ fn jellyfish(leaves: u64) -> Result<f64> {
 /// All of it.
 pub(crate) fn run(folder: &Path, report: &mut Report) -> Result<()> {
     let leaves = asked("WMALL_LEAVES", 1_000_000);
-    let Cost { micros, bytes, memory, restart } = pages(&folder.join("state"), leaves, key)?;
+    let Cost { micros, bytes, written, memory, restart } = pages(&folder.join("state"), leaves, key)?;
     let of_account = pages(&folder.join("accounts"), leaves, key_of_account)?.micros;
     let what = format!("a changed key of {leaves}, 10,000 for each checkpoint");
     report.at_most(&what, micros, 8.0, "µs");
     report.at_most("likewise, of accounts with one asset", of_account, 8.0, "µs");
-    report.plain("likewise, bytes of pages written", &format!("{bytes:.0} B"), "");
+    report.plain(
+        "likewise, bytes of changed pages",
+        &format!("{bytes:.0} B"),
+        &format!("{written:.0} B written"),
+    );
     report.plain("likewise, memory", &format!("{:.0} MiB", mib(memory)), "");
     report.plain("the state opened again", &format!("{:.1} ms", restart.as_secs_f64() * 1e3), "");
     // The other tree is all in memory, and takes minutes to fill beyond that.

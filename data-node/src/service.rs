@@ -308,13 +308,12 @@ impl Service {
             return Ok(None);
         }
         let [cached, length] = [CACHED_PART, READ_PART].map(|part| part.min((end - at) as usize));
-        let room = answers.room(cached).await?;
+        let room = answers.room(length).await?;
+        // A look at the page cache takes a turn too: where it misses, the kernel begins to read ahead.
+        let turn = turn(&self.rooms.reads, holder).await?;
         if let Some(bytes) = disk.read_cached(&located, at, cached) {
             return Ok(Some((to_send(bytes), room)));
         }
-        drop(room);
-        let room = answers.room(length).await?;
-        let turn = turn(&self.rooms.reads, holder).await?;
         let (store, key) = (disk.clone(), *key);
         let reading = tokio::task::spawn_blocking(move || {
             let read = store.read(&located, at, length).or_else(|error| match store.locate(&key) {

@@ -1,5 +1,5 @@
-//! Machines on one switch: a bridge in this network namespace, and a virtual cable from it to the namespace of
-//! each machine. All have IPv4 and IPv6. Takes root and `ip` (iproute2); a process has one at a time.
+//! Machines on one switch: a bridge in this network namespace, and a virtual cable from it to the namespace
+//! of each machine. All have IPv4 and IPv6. Takes root and `ip` (iproute2); a process has one at a time.
 
 use std::ffi::OsStr;
 use std::process::{Command, Stdio};

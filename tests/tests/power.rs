@@ -130,7 +130,7 @@ fn a_cluster_that_loses_its_power_has_all_that_it_acknowledged() {
     let disk = LoopDisk::new(1800);
     let (there, here) = (cluster.folder().join("nodes"), disk.path().join("nodes"));
     assert!(std::process::Command::new("cp").arg("-a").args([&there, &here]).status().unwrap().success());
-    assert!(std::process::Command::new("sync").status().unwrap().success());
+    assert!(std::process::Command::new("sync").arg("-f").arg(&here).status().unwrap().success());
     std::fs::remove_dir_all(&there).unwrap();
     std::os::unix::fs::symlink(&here, &there).unwrap();
     nodes.iter().for_each(|node| cluster.devnet("start", node, &[]));

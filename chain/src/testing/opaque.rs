@@ -23,7 +23,9 @@ use crate::start::real_disks;
 pub const OPAQUE_AT_ONCE: usize = 126;
 const OPAQUE_BYTES: usize = 512;
 /// Envelopes of a validator that are in no block yet.
-const UNDER_WAY: usize = 46;
+const UNDER_WAY: usize = 44;
+/// Envelopes that fill a batch. They are submitted together.
+const OF_A_BATCH: usize = 4;
 
 /// Runs a validator until it fails. `ordered` hears of each envelope how long it took from the pool into a
 /// durable block.
@@ -43,8 +45,15 @@ pub async fn run_with_opaque_load(config: Config, ordered: fn(Duration)) -> Outc
 async fn load(shared: &Shared, ordered: fn(Duration)) -> Outcome<()> {
     let (mut heights, mut open) = (shared.heights.subscribe(), VecDeque::new());
     loop {
-        while open.len() < UNDER_WAY {
-            open.push_back((Instant::now(), submit(shared)?));
+        while open.len() + OF_A_BATCH <= UNDER_WAY {
+            let since = Instant::now();
+            let envelopes = (0..OF_A_BATCH).map(|_| envelope(shared)).collect::<Outcome<Vec<_>>>()?;
+            for answer in shared.submit(&envelopes, &Source::default()) {
+                match (answer.id, answer.refused) {
+                    (Some(id), None) => open.push_back((since, TransactionId(id.0))),
+                    (_, why) => return Err(why.unwrap_or_default().into()),
+                }
+            }
         }
         heights.changed().await?;
         while let Some((since, _)) = open.pop_front_if(|(_, id)| shared.tracker().place(id).is_some()) {
@@ -54,13 +63,8 @@ async fn load(shared: &Shared, ordered: fn(Duration)) -> Outcome<()> {
 }
 
 /// Each envelope has a sender of its own, so none waits for the nonce of another.
-fn submit(shared: &Shared) -> Outcome<TransactionId> {
+fn envelope(shared: &Shared) -> Outcome<Vec<u8>> {
     let body = Body { module: u16::MAX, payload: vec![7; OPAQUE_AT_ONCE * OPAQUE_BYTES] };
     let (key, until) = (KeyFile::generate()?, shared.clock.now().0 + 600_000);
-    let envelope = encode(&key.sign(Unsigned::new(&shared.chain, key.account(), 0, until, body)));
-    let answer = shared.submit(&[envelope], &Source::default()).pop().ok_or("no answer")?;
-    match (answer.id, answer.refused) {
-        (Some(id), None) => Ok(TransactionId(id.0)),
-        (_, why) => Err(why.unwrap_or_default().into()),
-    }
+    Ok(encode(&key.sign(Unsigned::new(&shared.chain, key.account(), 0, until, body))))
 }

@@ -39,8 +39,8 @@ pub trait DiskFile: Send + Sync {
         self.read_at(&mut buffer, offset)?;
         Ok(buffer)
     }
-    /// Reads `length` bytes if all of them are in the page cache. It never waits for the disk, and leaves
-    /// errors to a usual read.
+    /// Reads `length` bytes if all of them are in the page cache. It does not wait for those that are
+    /// missing, and leaves errors to a usual read.
     fn read_cached(&self, _offset: u64, _length: usize) -> Option<Vec<u8>> {
         None
     }

@@ -5,7 +5,7 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::sync::mpsc::{SyncSender, sync_channel};
+use std::sync::mpsc::{SyncSender, TryRecvError, sync_channel};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
@@ -65,7 +65,17 @@ impl Merger {
     fn start(tree: AnyTree, seqno: SequenceNumberCounter, trust: Trust) -> std::io::Result<Self> {
         let (wake, woken) = sync_channel(1);
         let run = move || {
-            while woken.recv().is_ok() && trust.guard("merging", || merge(&tree, &seqno)).is_ok() {}
+            // One large batch gives rise to many merges, so the thread rests only when a pass changes
+            // nothing.
+            let mut has_merged = false;
+            let is_open = || woken.try_recv() != Err(TryRecvError::Disconnected);
+            while (has_merged && is_open()) || woken.recv().is_ok() {
+                let before = tree.current_version().id();
+                if trust.guard("merging", || merge(&tree, &seqno)).is_err() {
+                    return;
+                }
+                has_merged = tree.current_version().id() != before;
+            }
         };
         let thread = std::thread::Builder::new().name("view-merge".into()).spawn(run)?;
         Ok(Self { wake: Some(wake), thread: Some(thread) })
