@@ -10,6 +10,7 @@ rm -rf $logs
 mkdir -p $logs
 
 # Runs the tests of a name, and prints their output in one piece.
+# shellcheck disable=SC2317 # Other shells call it.
 run() {
   case $1 in
     crates) set -- "$1" --lib --bins ;;
@@ -23,7 +24,7 @@ run() {
   "${turn[@]}" env --default-signal=INT "${CARGO:-cargo}" test --profile ci --workspace --no-fail-fast "${@:2}" \
     >"$logs/$1.log" 2>&1 || failed=1
   cat "$logs/$1.log"
-  return $failed
+  return "$failed"
 }
 export -f run
 
