@@ -410,11 +410,13 @@ mod tests {
             store.apply(&all.map(|key| (key, (round != 39).then(|| vec![round; 99]))).collect()).unwrap();
             store.flush();
         }
-        let map = store.map();
-        merge(&map.tree, &map.seqno).unwrap();
+        let (map, deadline) = (store.map(), Instant::now() + Duration::from_secs(60));
         assert!(store.scan(b"", None, 10).unwrap().is_empty());
         // One round has 200 kB.
-        assert!(map.tree.disk_space() < 4 * 200_000, "{} bytes", map.tree.disk_space());
+        while map.tree.disk_space() >= 4 * 200_000 {
+            assert!(Instant::now() < deadline, "{} bytes are not merged", map.tree.disk_space());
+            std::thread::sleep(Duration::from_millis(10));
+        }
     }
 
     #[test]
