@@ -8,7 +8,7 @@ use std::time::Instant;
 
 use anyhow::{Context, Result, ensure};
 use wmall_manifest::Manifest;
-use wmall_proto::chunk::MIN_CHUNK_SIZE;
+use wmall_proto::chunk::DEFAULT_CHUNK_SIZE;
 use wmall_proto::rpc::{Ack, Condition, DiskRegistration, Query, Registration};
 use wmall_proto::{ChunkId, DiskId, FileId, Incarnation, PoolId, Release, UploadId, codec};
 use wmall_runtime::view::{Buffered, LsmStore, OnDisk};
@@ -65,7 +65,7 @@ fn register(n: u8) -> Result<Command> {
 /// The file of a number, and its one chunk.
 fn file(n: u64) -> Result<(FileId, ChunkId)> {
     let chunk = ChunkId::of(&n.to_le_bytes());
-    Ok((Manifest::new(LENGTH.into(), MIN_CHUNK_SIZE, vec![chunk])?.id(), chunk))
+    Ok((Manifest::new(LENGTH.into(), DEFAULT_CHUNK_SIZE, vec![chunk])?.id(), chunk))
 }
 
 fn commit(n: u64) -> Result<Command> {
@@ -79,7 +79,7 @@ fn commit(n: u64) -> Result<Command> {
         pool: PoolId(1),
         id,
         size: LENGTH.into(),
-        chunk_size: MIN_CHUNK_SIZE,
+        chunk_size: DEFAULT_CHUNK_SIZE,
         object: None,
         condition: Condition::None,
         parts: 0,

@@ -10,12 +10,17 @@ use wmall_chain::{Config, OPAQUE_AT_ONCE, run_with_opaque_load};
 use wmall_devnet::{Devnet, NodeKind};
 
 use crate::child::{Child, answer};
-use crate::median;
 use crate::report::Report;
+use crate::{asked, median};
 
 /// The argument with which this program is such a validator.
 pub(crate) const ROLE: &str = "opaque-validator";
 const WARM_UP: Duration = Duration::from_secs(5);
+/// Times that the warm-up is repeated until the first envelope is ordered.
+const WARM_UPS: usize = 12;
+/// Copies of envelopes under way on this machine: each validator has those of all. `WMALL_ENVELOPES` sets the
+/// envelopes of one validator instead.
+const COPIES: u64 = 704;
 const MEASURED: Duration = Duration::from_secs(20);
 
 /// Milliseconds of the envelopes that were ordered since the last question.
@@ -25,9 +30,11 @@ static ORDERED: Mutex<Vec<f64>> = Mutex::new(Vec::new());
 pub(crate) fn validate(runtime: &Runtime, config: &Path) -> Result<()> {
     wmall_runtime::memory::use_small_pages();
     let config = Config::load(config)?;
-    runtime.spawn(async {
-        let ended =
-            run_with_opaque_load(config, |took| ORDERED.lock().unwrap().push(took.as_secs_f64() * 1e3));
+    let under_way = asked("WMALL_ENVELOPES", COPIES / asked("WMALL_VALIDATORS", 4).pow(2)) as usize;
+    runtime.spawn(async move {
+        let ended = run_with_opaque_load(config, under_way, |took| {
+            ORDERED.lock().unwrap().push(took.as_secs_f64() * 1e3)
+        });
         eprintln!("a validator has ended: {:?}", ended.await);
         std::process::exit(1)
     });
@@ -51,7 +58,11 @@ pub(crate) fn run(devnet: &mut Devnet, report: &mut Report) -> Result<()> {
         std::thread::sleep(time);
         anyhow::Ok(validators.iter_mut().map(Child::ask).collect::<Result<Vec<_>>>()?.concat())
     };
-    ordered_within(WARM_UP)?;
+    for _ in 0..WARM_UPS {
+        if !ordered_within(WARM_UP)?.is_empty() {
+            break;
+        }
+    }
     let started = Instant::now();
     let times = ordered_within(MEASURED)?;
     ensure!(!times.is_empty(), "nothing was ordered");

@@ -22,19 +22,17 @@ use crate::start::real_disks;
 /// Opaque transactions of an envelope.
 pub const OPAQUE_AT_ONCE: usize = 126;
 const OPAQUE_BYTES: usize = 512;
-/// Envelopes of a validator that are in no block yet.
-const UNDER_WAY: usize = 44;
 /// Envelopes that fill a batch. They are submitted together.
 const OF_A_BATCH: usize = 4;
 
-/// Runs a validator until it fails. `ordered` hears of each envelope how long it took from the pool into a
-/// durable block.
-pub async fn run_with_opaque_load(config: Config, ordered: fn(Duration)) -> Outcome<()> {
+/// Runs a validator until it fails, with so many envelopes in no block yet, and those of a batch at least.
+/// `ordered` hears of each how long it took from the pool into a durable block.
+pub async fn run_with_opaque_load(config: Config, under_way: usize, ordered: fn(Duration)) -> Outcome<()> {
     let ((inside, parts), disks) = (oneshot::channel(), real_disks(&config.raw.data_dir));
     let running = run_on(config, disks, Shutdown::new(), inside);
     let loading = tokio::spawn(async move {
         let shared = parts.await?.upgrade().ok_or("the validator has ended")?;
-        load(&shared, ordered).await
+        load(&shared, under_way.max(OF_A_BATCH), ordered).await
     });
     tokio::select! {
         ended = running => Ok(ended?),
@@ -42,10 +40,10 @@ pub async fn run_with_opaque_load(config: Config, ordered: fn(Duration)) -> Outc
     }
 }
 
-async fn load(shared: &Shared, ordered: fn(Duration)) -> Outcome<()> {
+async fn load(shared: &Shared, under_way: usize, ordered: fn(Duration)) -> Outcome<()> {
     let (mut heights, mut open) = (shared.heights.subscribe(), VecDeque::new());
     loop {
-        while open.len() + OF_A_BATCH <= UNDER_WAY {
+        while open.len() + OF_A_BATCH <= under_way {
             let since = Instant::now();
             let envelopes = (0..OF_A_BATCH).map(|_| envelope(shared)).collect::<Outcome<Vec<_>>>()?;
             for answer in shared.submit(&envelopes, &Source::default()) {
