@@ -103,8 +103,8 @@ impl DiskFile for InjectedFile {
         self.0.read_vec(offset, length)
     }
 
-    fn read_cached(&self, offset: u64, length: usize) -> Option<Vec<u8>> {
-        self.0.read_cached(offset, length)
+    fn read_cached(&self, buffer: &mut [u8], offset: u64) -> bool {
+        self.0.read_cached(buffer, offset)
     }
 
     fn forget_cached(&self, offset: u64, length: u64) {

@@ -24,6 +24,7 @@ mod metrics;
 mod node;
 mod ops;
 mod put;
+mod read_buffers;
 mod relay;
 mod room;
 mod service;

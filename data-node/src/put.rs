@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use wmall_manifest::Stripe;
+use wmall_manifest::{PartHasher, Stripe};
 use wmall_proto::chunk::{MAX_CHUNK_SIZE, Shard};
 use wmall_proto::clock::UPLOAD_SKEW_MS;
 use wmall_proto::receipt::SignedReceipt;
@@ -171,7 +171,7 @@ async fn receive(
     berth: &Berth,
 ) -> Result<Received, RpcError> {
     let _frame = Frame::enter("receiving");
-    let mut hasher = blake3::Hasher::new();
+    let mut hasher = PartHasher::default();
     let (mut crc, mut held) = (0, None::<Bytes>);
     let receiving = take_in(body, request.length as usize, berth, |part: &Bytes| {
         hasher.update(part);
@@ -184,7 +184,7 @@ async fn receive(
     let late = |_| RpcError::new(ErrorCode::Timeout, "the bytes of the chunk come too slowly");
     let parts = tokio::time::timeout(RECEIVE_TIMEOUT, receiving).await.map_err(late)??;
     let digest = request.shard.map_or(request.chunk.0, |s| s.digest);
-    if *hasher.finalize().as_bytes() != digest {
+    if hasher.finish() != digest {
         return Err(RpcError::new(ErrorCode::HashMismatch, "the bytes are not those of the chunk"));
     }
     held.iter().for_each(|last| relays.feed_all(last));

@@ -30,6 +30,7 @@ use crate::foreground::ForegroundLoad;
 use crate::integrity::challenge;
 use crate::inventory;
 use crate::put::PutHandler;
+use crate::read_buffers::{CACHED_PART, ReadBuffers};
 
 /// Parts that are read at once.
 const READS: Bounds = Bounds { room: 64, most: 40, kept: 24, first: 4, reserve: 16 };
@@ -41,19 +42,19 @@ const TURN: Duration = Duration::from_secs(10);
 const DOUBTS: Rate = Rate { a_second: 5, burst: 100 };
 /// Bytes that are read from the disk and sent at once.
 const READ_PART: usize = 1 << 20;
-/// Likewise from the page cache: so many are copied in about the time that waking a thread takes.
-const CACHED_PART: usize = 256 << 10;
 
 /// Turns at the disks.
 pub(crate) struct ReadRooms {
     reads: Room<Holder>,
     checks: Room<Holder>,
     doubts: Mutex<Rates<()>>,
+    buffers: ReadBuffers,
 }
 
 impl ReadRooms {
     pub(crate) fn new() -> Self {
-        Self { reads: Room::new(READS), checks: Room::new(CHECKS), doubts: Mutex::default() }
+        let (doubts, buffers) = Default::default();
+        Self { reads: Room::new(READS), checks: Room::new(CHECKS), doubts, buffers }
     }
 }
 
@@ -311,7 +312,8 @@ impl Service {
         let room = answers.room(length).await?;
         // A look at the page cache takes a turn too: where it misses, the kernel begins to read ahead.
         let turn = turn(&self.rooms.reads, holder).await?;
-        if let Some(bytes) = disk.read_cached(&located, at, cached) {
+        if let Some(bytes) = self.rooms.buffers.fill(cached, |buffer| disk.read_cached(&located, at, buffer))
+        {
             return Ok(Some((to_send(bytes), room)));
         }
         let (store, key) = (disk.clone(), *key);
@@ -322,7 +324,7 @@ impl Service {
                 _ => Err(error),
             });
             drop(turn);
-            read.map(|bytes| (to_send(bytes), room))
+            read.map(|bytes| (to_send(bytes.into()), room))
         });
         let failed = |why: String| RpcError::new(ErrorCode::Corrupt, format!("disk {}: {why}", disk.name));
         let read = reading.await.map_err(|e| failed(e.to_string()))?;
@@ -338,14 +340,14 @@ impl Service {
 }
 
 /// The bytes of an answer. A node that lies, as only tests have one, spoils them.
-fn to_send(bytes: Vec<u8>) -> Bytes {
+fn to_send(bytes: Bytes) -> Bytes {
     #[cfg(feature = "testing")]
     if crate::injected::active().wrong_bytes
         && let Some((first, rest)) = bytes.split_first()
     {
         return [&[first ^ 1], rest].concat().into();
     }
-    bytes.into()
+    bytes
 }
 
 impl Handler for Service {

@@ -5,11 +5,11 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use futures_util::stream::{FuturesUnordered, StreamExt};
+use wmall_manifest::PartHasher;
 use wmall_proto::rpc::{CheckRequest, DataRequest, ReadRequest};
 use wmall_proto::{ChunkId, DiskId, ErrorCode, PoolId, RpcError};
 use wmall_transport::collect;
 
-use super::hasher::PartHasher;
 use crate::map::SlotTarget;
 use crate::store::ClientInner;
 

@@ -3,7 +3,6 @@
 //!
 //! Bounds: [`WINDOW_BYTES`] of chunks are in memory at once.
 
-mod hasher;
 mod hedge;
 mod shards;
 

@@ -39,10 +39,10 @@ pub trait DiskFile: Send + Sync {
         self.read_at(&mut buffer, offset)?;
         Ok(buffer)
     }
-    /// Reads `length` bytes if all of them are in the page cache. It does not wait for those that are
-    /// missing, and leaves errors to a usual read.
-    fn read_cached(&self, _offset: u64, _length: usize) -> Option<Vec<u8>> {
-        None
+    /// Fills the buffer if all of its bytes are in the page cache, and says whether it has. It does not wait for
+    /// those that are missing, and leaves errors to a usual read.
+    fn read_cached(&self, _buffer: &mut [u8], _offset: u64) -> bool {
+        false
     }
     /// Lets go of copies of this range in memory, so that the next read is one of the disk. Bytes that were
     /// written and not synced stay.

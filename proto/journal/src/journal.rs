@@ -126,9 +126,9 @@ impl Journal {
         }
     }
 
-    /// Reads so many bytes if that takes no wait for the disk ([`crate::DiskFile::read_cached`]).
-    pub fn read_cached(&self, segment: u64, offset: u64, length: usize) -> Option<Vec<u8>> {
-        self.segments.get(segment)?.read_cached(offset, length)
+    /// Fills the buffer if that takes no wait for the disk ([`crate::DiskFile::read_cached`]).
+    pub fn read_cached(&self, segment: u64, offset: u64, buffer: &mut [u8]) -> bool {
+        self.segments.get(segment).is_some_and(|file| file.read_cached(buffer, offset))
     }
 
     /// Has the next read of a range be one of the disk, not of the page cache.

@@ -161,11 +161,9 @@ impl DiskFile for RealFile {
         Ok(buffer)
     }
 
-    fn read_cached(&self, offset: u64, length: usize) -> Option<Vec<u8>> {
-        let mut buffer = vec![0; length];
-        let parts = &mut [IoSliceMut::new(&mut buffer)];
-        let read = rustix::io::preadv2(&self.file, parts, offset, ReadWriteFlags::NOWAIT);
-        (read == Ok(length)).then_some(buffer)
+    fn read_cached(&self, buffer: &mut [u8], offset: u64) -> bool {
+        let (length, parts) = (buffer.len(), &mut [IoSliceMut::new(buffer)]);
+        rustix::io::preadv2(&self.file, parts, offset, ReadWriteFlags::NOWAIT) == Ok(length)
     }
 
     fn forget_cached(&self, offset: u64, length: u64) {

@@ -145,8 +145,8 @@ impl DiskFile for TimedFile {
     }
 
     /// Such a read says nothing of the disk, and is not timed.
-    fn read_cached(&self, offset: u64, length: usize) -> Option<Vec<u8>> {
-        self.file.read_cached(offset, length)
+    fn read_cached(&self, buffer: &mut [u8], offset: u64) -> bool {
+        self.file.read_cached(buffer, offset)
     }
 
     fn forget_cached(&self, offset: u64, length: u64) {

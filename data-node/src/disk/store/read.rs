@@ -36,10 +36,10 @@ impl DiskStore {
         self.journal.read_vec(located.position.segment, start, length)
     }
 
-    /// Reads a range of a piece if the page cache has it.
-    pub(crate) fn read_cached(&self, located: &PieceLocation, offset: u32, length: usize) -> Option<Vec<u8>> {
+    /// Fills the buffer with a range of a piece, if the page cache has it.
+    pub(crate) fn read_cached(&self, located: &PieceLocation, offset: u32, buffer: &mut [u8]) -> bool {
         let start = located.payload_offset() + u64::from(offset);
-        self.journal.read_cached(located.position.segment, start, length)
+        self.journal.read_cached(located.position.segment, start, buffer)
     }
 
     /// Chunks of which this slot's piece is here and committed, from one id to another, both inclusive.

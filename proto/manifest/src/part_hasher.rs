@@ -8,14 +8,15 @@ const STRIDE: usize = 16 << 10;
 
 /// Hashes parts in their order.
 #[derive(Default)]
-pub(super) struct PartHasher {
+pub struct PartHasher {
     hasher: blake3::Hasher,
     /// Bytes behind the last whole stride.
     ragged: Vec<u8>,
 }
 
 impl PartHasher {
-    pub(super) fn update(&mut self, mut part: &[u8]) {
+    /// Takes the next part.
+    pub fn update(&mut self, mut part: &[u8]) {
         if !self.ragged.is_empty() {
             let (head, rest) = part.split_at(part.len().min(STRIDE - self.ragged.len()));
             self.ragged.extend_from_slice(head);
@@ -31,7 +32,8 @@ impl PartHasher {
         self.ragged.extend_from_slice(ragged);
     }
 
-    pub(super) fn finish(mut self) -> [u8; 32] {
+    /// The BLAKE3 of all parts.
+    pub fn finish(mut self) -> [u8; 32] {
         self.hasher.update(&self.ragged).finalize().into()
     }
 }

@@ -1,0 +1,77 @@
+//! Buffers for reads from the page cache. One comes back once the caller has acknowledged its bytes, so a large
+//! get neither zeroes memory nor has the kernel map it anew.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use bytes::Bytes;
+
+/// Bytes that are read from the page cache at once: so many are copied in about the time that waking a thread
+/// takes.
+pub(crate) const CACHED_PART: usize = 256 << 10;
+/// Buffers that are kept while nobody needs them.
+const KEPT: usize = 48;
+
+/// Those that are not in use, each of [`CACHED_PART`] bytes.
+#[derive(Clone, Default)]
+pub(crate) struct ReadBuffers(Arc<Mutex<Vec<Vec<u8>>>>);
+
+/// A buffer in use.
+struct Lent {
+    bytes: Vec<u8>,
+    home: ReadBuffers,
+}
+
+impl ReadBuffers {
+    fn free(&self) -> MutexGuard<'_, Vec<Vec<u8>>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// So many bytes, if `read` fills all of them: the buffer may hold those of another caller before.
+    pub(crate) fn fill(&self, length: usize, read: impl FnOnce(&mut [u8]) -> bool) -> Option<Bytes> {
+        // A short answer must not hold more memory than it has room for.
+        if length != CACHED_PART {
+            let mut bytes = vec![0; length];
+            return read(&mut bytes).then(|| bytes.into());
+        }
+        let kept = self.free().pop();
+        let mut lent = Lent { bytes: kept.unwrap_or_else(|| vec![0; length]), home: self.clone() };
+        read(&mut lent.bytes).then(|| Bytes::from_owner(lent))
+    }
+}
+
+impl AsRef<[u8]> for Lent {
+    fn as_ref(&self) -> &[u8] {
+        &self.bytes
+    }
+}
+
+impl Drop for Lent {
+    fn drop(&mut self) {
+        let mut free = self.home.free();
+        if free.len() < KEPT {
+            free.push(std::mem::take(&mut self.bytes));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_buffer_is_used_again_once_all_its_bytes_are_let_go_and_few_are_kept() {
+        let buffers = ReadBuffers::default();
+        let filled = |byte| {
+            buffers.fill(CACHED_PART, |buffer| {
+                buffer.fill(byte);
+                true
+            })
+        };
+        let unacknowledged = filled(1).unwrap().slice(..2);
+        drop(filled(2));
+        assert_eq!(unacknowledged, [1, 1][..]);
+        assert_eq!(buffers.fill(CACHED_PART, |buffer| buffer[0] != 2), None, "it is the second one again");
+        drop((0..100).map(filled).collect::<Vec<_>>());
+        assert_eq!(buffers.free().len(), KEPT);
+    }
+}
