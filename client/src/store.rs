@@ -284,6 +284,7 @@ impl ClientInner {
                 let topology = self.map.topology();
                 self.endpoint.set_revoked(&topology.revoked);
                 self.members.learn(&topology.members);
+                self.members.compare_seeds(&topology.members);
                 Ok(is_of_leader)
             }
             _ => Err(unexpected()),

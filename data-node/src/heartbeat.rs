@@ -76,8 +76,6 @@ pub(crate) struct HeartbeatLoop {
     /// Whether the staged pieces are to be looked through, and when they were last.
     sweep: bool,
     swept: Instant,
-    /// Whether the configuration's metadata nodes were held against the map's.
-    compared: bool,
     /// Tells this process from another of its name.
     process: [u8; 16],
     /// The epoch of the metadata that answered last.
@@ -146,7 +144,6 @@ impl HeartbeatLoop {
             gauges,
             work,
             ready,
-            compared: false,
         }
     }
 
@@ -291,9 +288,7 @@ impl HeartbeatLoop {
         let topology = self.map.get().topology;
         self.endpoint.set_revoked(&topology.revoked);
         self.metadata.learn(&topology.members);
-        if !std::mem::replace(&mut self.compared, true) {
-            self.compare_members(&topology);
-        }
+        self.metadata.compare_seeds(&topology.members);
         self.keep_map();
         self.report_rotten().await?;
         self.sweep |= self.swept.elapsed() >= SWEEP_EVERY;
@@ -326,20 +321,6 @@ impl HeartbeatLoop {
         // Comes last, so that no piece is fetched that the feed has yet to take away.
         self.work.send_replace(work);
         Ok(more || walking)
-    }
-
-    /// Says where the file misleads about a metadata node. The map is right.
-    fn compare_members(&self, topology: &wmall_proto::Topology) {
-        for configured in &self.config.metadata {
-            let known = topology.members.iter().find(|member| member.name == configured.name);
-            if known != Some(configured) {
-                tracing::warn!(
-                    member = %configured,
-                    known = known.map_or_else(|| "no member".into(), ToString::to_string),
-                    "`metadata` in the configuration is not what the metadata nodes have agreed on"
-                );
-            }
-        }
     }
 
     /// The most bytes that each disk can have, by what is known of its file system.

@@ -87,4 +87,7 @@ fn compare(config: &Config, agreed: &[MetadataAddress]) {
             ),
         }
     }
+    for known in agreed.iter().filter(|known| config.raw.members.iter().all(|m| m.name != known.name)) {
+        tracing::warn!(member = %known, "`members` in the configuration lacks a member");
+    }
 }

@@ -177,17 +177,25 @@ impl Cluster {
 
     /// Likewise, with these variables in the environment of all its processes.
     pub fn up_in(environment: &[(&str, &str)], options: &[&str]) -> Self {
-        let place = ClusterPermit::take();
-        let cluster = Self { dir: tempfile::tempdir().unwrap(), _place: place };
-        let net = cluster.net();
-        let mut args = [&["devnet", "up", "--detach", "--dir", &net], options].concat();
         let data =
             options.iter().position(|o| *o == "--data").and_then(|at| options[at + 1].parse::<u32>().ok());
+        let mut options = options.to_vec();
         if !options.contains(&"--scheme") && data.unwrap_or(5) >= 3 {
-            args.extend(["--scheme", "3x"]);
+            options.extend(["--scheme", "3x"]);
         }
+        Self::up_exactly(environment, &options)
+    }
+
+    /// With these variables and these options, and no others.
+    pub fn up_exactly(environment: &[(&str, &str)], options: &[&str]) -> Self {
+        let place = ClusterPermit::take();
+        let cluster = Self { dir: tempfile::tempdir().unwrap(), _place: place };
         let mut command = Command::new(binary());
-        command.args(&args).envs(environment.iter().copied()).stdin(Stdio::null());
+        command
+            .args(["devnet", "up", "--detach", "--dir", &cluster.net()])
+            .args(options)
+            .envs(environment.iter().copied())
+            .stdin(Stdio::null());
         let output = command.output().expect("wmall does not start");
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
         cluster

@@ -37,22 +37,37 @@ impl Named {
     fn up() -> Self {
         let node = |(name, machine)| (name, Node { machine, host: 10 + machine, process: None });
         let nodes: BTreeMap<_, _> = MEMBERS.into_iter().chain(DATA).zip(1..).map(node).collect();
+        let [founders @ .., joiner] = DATA;
         let mut this = Self { folder: tempfile::tempdir().unwrap(), bridge: Bridge::up(nodes.len()), nodes };
         let net = this.net().display().to_string();
         let mut args = vec!["cluster".to_string(), "init".into(), "--dir".into(), net];
         args.extend(MEMBERS.iter().flat_map(|name| ["--metadata".into(), address(name)]));
-        args.extend(DATA.iter().flat_map(|name| ["--data".into(), format!("{}@{name}", address(name))]));
+        args.extend(founders.iter().flat_map(|name| ["--data".into(), format!("{}@{name}", address(name))]));
         let made = wmall(&args.iter().map(String::as_str).collect::<Vec<_>>());
         assert!(made.status.success(), "{}", String::from_utf8_lossy(&made.stderr));
         this.write_hosts("");
-        for name in MEMBERS.iter().chain(&DATA) {
+        for name in MEMBERS.iter().chain(&founders) {
             let made = this.run(&["--config", &this.config_of(name), role_of(name), "init"]);
             assert!(made.status.success(), "{}", String::from_utf8_lossy(&made.stderr));
         }
-        MEMBERS.iter().chain(&DATA).for_each(|name| this.start(name));
+        MEMBERS.iter().chain(&founders).for_each(|name| this.start(name));
+        this.join(joiner);
         this.wait_up();
         this.command(&["pool", "create", "3x", "--scheme", "3x", "--pgs", "64"]);
         this
+    }
+
+    /// Has a data node join by a token, which names hosts as well.
+    fn join(&mut self, name: &'static str) {
+        let made = self.command(&["node", "token", "create", "--role", "data"]);
+        let home = self.net().join("nodes").join(name).display().to_string();
+        let (listen, advertise) = (format!("[::]:{PORT}"), format!("{name}.wmall.test:{PORT}"));
+        let init = ["data-node", "init", "--join", made.lines().last().unwrap(), "--dir", &home];
+        let own = ["--name", name, "--zone", name, "--listen", &listen, "--advertise", &advertise];
+        let joined =
+            self.process(Some(self.nodes[name].machine), &[&init[..], &own].concat()).output().unwrap();
+        assert!(joined.status.success(), "{}", String::from_utf8_lossy(&joined.stderr));
+        self.start(name);
     }
 
     fn net(&self) -> PathBuf {
@@ -235,6 +250,11 @@ fn names_lead_to_nodes_wherever_they_are_by_now() {
     all.iter().for_each(|name| cluster.start(name));
     cluster.wait_up();
     cluster.works(4);
+    let log = std::fs::read_to_string(cluster.folder.path().join("data-1.log")).unwrap();
+    assert!(
+        log.contains("is not what the metadata nodes have agreed on"),
+        "its file has the old port: {log}"
+    );
     // Names that lead to a dead address as well, which is tried first.
     let dead = |name: &&'static str| format!("{} {name}.wmall.test\n", cluster.bridge.v6(200));
     cluster.write_hosts(&all.iter().map(dead).collect::<String>());

@@ -100,6 +100,20 @@ fn configurations_and_folders() {
     let twice = cluster.write("twice.toml", format!("name = \"data-9\"\n{text}").as_bytes());
     let failed = wmall_fails(&["--config", &twice, "data-node", "check-config"]);
     assert!(failed.expect(78, "bad_config").stderr.contains("duplicate key"), "{}", failed.stderr);
+    // A wildcard can be bound, and tells others of no address.
+    for (config, role) in [(&data_config, "data-node"), (&meta_config, "metadata-node")] {
+        let mut table: toml::Table = std::fs::read_to_string(config).unwrap().parse().unwrap();
+        table["listen"] = "0.0.0.0:7400".into();
+        table.remove("advertise");
+        // A member is reached where its own list says.
+        table
+            .get_mut("members")
+            .into_iter()
+            .for_each(|members| members[0]["address"] = "0.0.0.0:7400".into());
+        let wildcard = cluster.write("wildcard.toml", table.to_string().as_bytes());
+        let failed = wmall_fails(&["--config", &wildcard, role, "check-config"]);
+        assert!(failed.expect(78, "bad_config").stderr.contains("0.0.0.0:7400"), "{}", failed.stderr);
+    }
     // A second start on the same folders, and a start on a port that is taken.
     let failed = wmall_fails(&["--config", &data_config, "data-node", "run"]);
     assert!(failed.stderr.contains("in use by another process"), "{}", failed.stderr);

@@ -51,7 +51,7 @@ const EDGES: &[(&str, &[&str])] = &[
             "wmall-runtime",
         ],
     ),
-    ("wmall-chain-api", &["wmall-rbft", "wmall-ledger"]),
+    ("wmall-chain-api", &["wmall-rbft", "wmall-ledger", "wmall-runtime"]),
     (
         "wmall-chain",
         &[

@@ -26,10 +26,9 @@ fn rot(cluster: &Cluster, node: &str, step: usize) {
     }
 }
 
-/// Six data nodes, just enough for `rs:4+2`, with a pool of each kind.
+/// Six data nodes, just enough for `rs:4+2`: a devnet then has a pool of each kind by itself.
 fn six_nodes() -> Cluster {
-    let nodes = ["--metadata", "1", "--data", "6", "--pgs", "64"];
-    Cluster::up_with(&[&nodes[..], &["--scheme", "3x", "--scheme", "rs:4+2"]].concat())
+    Cluster::up_exactly(&[], &["--metadata", "1", "--data", "6", "--pgs", "64"])
 }
 
 #[test]

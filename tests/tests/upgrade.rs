@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use serde_json::Value;
+use wmall_runtime::human;
 use wmall_tests::chain::ChainUsers;
 use wmall_tests::status::{self, is_at_rest};
 use wmall_tests::{Cluster, bytes, role_of, wait_until, wmall};
@@ -131,6 +132,19 @@ fn under_load(replace: impl FnOnce(&Cluster, &dyn Fn())) -> Cluster {
     cluster
 }
 
+/// Writes a `chain.toml` as releases did that knew no units there. It stays the same chain.
+fn drop_units(path: &std::path::Path) {
+    let plain = |line: &str| match line.trim_end_matches('"').split_once(" = \"") {
+        Some(("segment_age", age)) => format!("segment_ms = {}\n", human::parse_ms(age).unwrap()),
+        Some((key, size)) if key.ends_with("_bytes") => {
+            format!("{key} = {}\n", human::parse_bytes(size).unwrap())
+        }
+        _ => format!("{line}\n"),
+    };
+    std::fs::write(path, std::fs::read_to_string(path).unwrap().lines().map(plain).collect::<String>())
+        .unwrap();
+}
+
 /// The real program of an earlier release takes each node's place, on the node's own folder, until it runs
 /// all of them. Then the cluster is upgraded as operators do it, put back, upgraded again and finalized.
 #[test]
@@ -139,6 +153,7 @@ fn a_cluster_of_the_last_release_is_upgraded_under_load() {
     let program = std::env::var("WMALL_OLD_BIN").expect("WMALL_OLD_BIN names the earlier program");
     under_load(|cluster, goes_on| {
         let nodes = cluster.nodes();
+        drop_units(&cluster.folder().join("genesis/chain.toml"));
         for _ in 0..2 {
             let mut older = Vec::new();
             for node in &nodes {

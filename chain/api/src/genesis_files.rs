@@ -11,10 +11,12 @@ use wmall_ledger::{
     Parameters, Predecessor, encode,
 };
 use wmall_rbft::{Checker, Signer, Time, Zip215};
+use wmall_runtime::human;
 
 use crate::encoded::{Bytes, Hex};
 use crate::files::{FileError, at, malformed, read, write_new};
 use crate::key_file::KeyFile;
+use crate::units::{ParametersEntry, WrittenRule};
 use crate::views::{FeeView, ParametersView};
 
 const CHAIN: &str = "chain.toml";
@@ -76,16 +78,27 @@ pub enum ArchiveEntry {
 /// The first of the segment's bounds that is reached since the last one was sealed, and the next checkpoint,
 /// end a segment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
+#[serde(try_from = "WrittenRule")]
 pub struct ArchiveRuleEntry {
     /// Bytes of a segment.
+    #[serde(with = "human::size")]
     pub segment_bytes: u64,
     /// Blocks of one.
     pub segment_blocks: u64,
     /// Block time that it covers, in milliseconds.
+    #[serde(rename = "segment_age", with = "human::duration")]
     pub segment_ms: u64,
     /// Blocks from one snapshot of the state to the next.
     pub snapshot_blocks: u64,
+}
+
+impl TryFrom<WrittenRule> for ArchiveRuleEntry {
+    type Error = String;
+
+    fn try_from(rule: WrittenRule) -> Result<Self, String> {
+        let WrittenRule { segment_bytes, segment_blocks, snapshot_blocks, .. } = rule;
+        Ok(Self { segment_bytes, segment_blocks, segment_ms: rule.age_ms()?, snapshot_blocks })
+    }
 }
 
 impl Default for ArchiveRuleEntry {
@@ -131,6 +144,7 @@ pub struct ChainFile {
     #[serde(default)]
     pub archive: ArchiveEntry,
     /// The parameters of the chain.
+    #[serde(with = "ParametersEntry")]
     pub parameters: ParametersView,
     /// Its council.
     pub council: CouncilEntry,
@@ -253,11 +267,13 @@ impl GenesisFiles {
 
     /// Begins a folder that has none yet.
     pub fn create(&self, chain: &ChainFile) -> Result<(), FileError> {
+        self.begin(&toml::to_string(chain).map_err(|e| malformed(&self.folder.join(CHAIN), e))?)
+    }
+
+    fn begin(&self, chain: &str) -> Result<(), FileError> {
         let validators = self.folder.join(VALIDATORS);
         fs::create_dir_all(&validators).map_err(at(&validators))?;
-        let path = self.folder.join(CHAIN);
-        let text = toml::to_string(chain).map_err(|e| malformed(&path, e))?;
-        write_new(&path, &text, 0o644)
+        write_new(&self.folder.join(CHAIN), chain, 0o644)
     }
 
     fn chain(&self) -> Result<ChainFile, FileError> {
@@ -283,7 +299,7 @@ impl GenesisFiles {
         if part.exists() {
             fs::remove_dir_all(&part).map_err(at(&part))?;
         }
-        Self::new(&part).create(&self.chain()?)?;
+        Self::new(&part).begin(&read(&self.folder.join(CHAIN))?)?;
         for path in self.validator_files()? {
             let name = path.file_name().unwrap_or_default();
             write_new(&part.join(VALIDATORS).join(name), &read(&path)?, 0o644)?;
@@ -334,6 +350,25 @@ mod tests {
                 balances: vec![BalanceEntry { account: keys[1].account().into(), units: 5 }],
             }],
         }
+    }
+
+    #[test]
+    fn sizes_and_durations_have_units_and_a_file_without_them_is_the_same_chain() {
+        let keys = [(); 2].map(|()| KeyFile::generate().unwrap());
+        let file = ChainFile { archive: ArchiveEntry::Store(ArchiveRuleEntry::default()), ..chain(&keys) };
+        let text = toml::to_string(&file).unwrap();
+        let read = |text: &str| toml::from_str::<ChainFile>(text).map_err(|e| e.to_string());
+        assert_eq!(read(&text), Ok(file.clone()));
+        for (written, former) in [
+            ("segment_bytes = \"64MiB\"", "segment_bytes = 67108864"),
+            ("segment_age = \"1h\"", "segment_ms = 3600000"),
+            ("max_batch_bytes = \"256KiB\"", "max_batch_bytes = 262144"),
+        ] {
+            assert!(text.contains(written), "{text}");
+            assert_eq!(read(&text.replace(written, former)), Ok(file.clone()));
+        }
+        assert!(read(&text.replace("256KiB", "4GiB")).unwrap_err().contains("4GiB is too much"));
+        assert!(read(&text.replace("\"1h\"", "3600")).is_err(), "seconds would pass for milliseconds");
     }
 
     #[test]

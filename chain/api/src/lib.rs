@@ -14,6 +14,7 @@ mod openrpc;
 mod rpc;
 mod sealed_key;
 mod token;
+mod units;
 mod views;
 
 pub use encoded::{Bytes, Hex};

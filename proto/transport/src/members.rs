@@ -8,7 +8,7 @@
 //! that brought no answer.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::{Arc, Once, PoisonError, RwLock};
 use std::time::{Duration, Instant};
 
 use wmall_proto::rpc::{Request, Response};
@@ -47,6 +47,7 @@ impl KnownMembers {
 pub struct Members {
     endpoint: Endpoint,
     seeds: Vec<Target>,
+    seeds_compared: Once,
     known: RwLock<Arc<KnownMembers>>,
     /// The member that led last.
     leader: AtomicUsize,
@@ -77,7 +78,8 @@ impl Members {
         // Where the map leads astray, the configuration may still be right.
         endpoint.also_at(&seeds);
         let known = RwLock::new(Arc::new(KnownMembers::new(seeds.clone())));
-        Self { endpoint, seeds, known, leader: AtomicUsize::new(0), next: AtomicUsize::new(0) }
+        let (leader, next) = Default::default();
+        Self { endpoint, seeds, seeds_compared: Once::new(), known, leader, next }
     }
 
     fn known(&self) -> Arc<KnownMembers> {
@@ -96,6 +98,27 @@ impl Members {
             *self.known.write().unwrap_or_else(PoisonError::into_inner) =
                 Arc::new(KnownMembers::new(members));
         }
+    }
+
+    /// Warns once where the configuration misleads about a member, by a map that the members have just sent.
+    /// Seeds may be fewer than the members.
+    pub fn compare_seeds(&self, members: &[MetadataAddress]) {
+        if members.is_empty() {
+            return;
+        }
+        self.seeds_compared.call_once(|| {
+            for seed in &self.seeds {
+                let known = members.iter().find(|member| member.name == seed.node);
+                if known.is_none_or(|known| known.address != seed.address) {
+                    tracing::warn!(
+                        member = %seed.node,
+                        configured = %seed.address,
+                        known = known.map_or_else(|| "no member".into(), ToString::to_string),
+                        "`metadata` in the configuration is not what the metadata nodes have agreed on"
+                    );
+                }
+            }
+        });
     }
 
     /// Takes one member in, or its new address; the others keep their places.

@@ -1,0 +1,56 @@
+//! Sizes and durations of `chain.toml`, as people write them: `"64MiB"`, `"1h"`.
+//!
+//! A chain keeps its file for good, so the plain numbers of earlier releases are read as well. The chain's id is
+//! made of the values, whatever their spelling.
+
+use serde::de::Error;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use wmall_runtime::human;
+
+use crate::views::{FeeView, ParametersView};
+
+/// The parameters as the file has them. Calls have plain numbers.
+#[derive(Serialize, Deserialize)]
+#[serde(remote = "ParametersView")]
+pub(crate) struct ParametersEntry {
+    checkpoint_interval: u64,
+    archive_bound: u64,
+    max_batches: u32,
+    #[serde(serialize_with = "write_size", deserialize_with = "read_size")]
+    max_batch_bytes: u32,
+    fees: FeeView,
+}
+
+fn write_size<S: Serializer>(bytes: &u32, serializer: S) -> Result<S::Ok, S::Error> {
+    human::size::serialize(&u64::from(*bytes), serializer)
+}
+
+fn read_size<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u32, D::Error> {
+    let bytes = human::size::deserialize(deserializer)?;
+    u32::try_from(bytes).map_err(|_| D::Error::custom(format!("{} is too much", human::show_bytes(bytes))))
+}
+
+/// The rule for segments as a file may have it: with the age, or with milliseconds as earlier releases wrote.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct WrittenRule {
+    #[serde(with = "human::size")]
+    pub(crate) segment_bytes: u64,
+    pub(crate) segment_blocks: u64,
+    segment_age: Option<String>,
+    segment_ms: Option<u64>,
+    pub(crate) snapshot_blocks: u64,
+}
+
+impl WrittenRule {
+    /// The age in milliseconds.
+    pub(crate) fn age_ms(&self) -> Result<u64, String> {
+        match (&self.segment_age, self.segment_ms) {
+            (Some(age), None) => human::parse_ms(age),
+            (None, Some(ms)) => Ok(ms),
+            _ => {
+                Err("the archive has one `segment_age`, such as \"1h\", and no `segment_ms` beside it".into())
+            }
+        }
+    }
+}
