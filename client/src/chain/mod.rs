@@ -57,15 +57,24 @@ struct ProvenState {
 /// Transactions as they become final.
 pub struct Following {
     entries: Subscription<EntryView>,
+    next: PlaceView,
     /// The subscription ends with its connection.
     _client: WsClient,
 }
 
 impl Following {
-    /// The next one; none once the validator has closed the connection.
+    /// The next one; none once the validator has closed the connection, or has cut a slow reader off.
     pub async fn next(&mut self) -> Option<Result<EntryView, ChainError>> {
-        let next = self.entries.next().await?;
-        Some(next.map_err(|e| ChainError::Unreachable(e.to_string())))
+        let entry = self.entries.next().await?.map_err(|e| ChainError::Unreachable(e.to_string()));
+        if let Ok(EntryView { place, .. }) = &entry {
+            self.next = PlaceView { index: place.index.saturating_add(1), ..*place };
+        }
+        Some(entry)
+    }
+
+    /// The place from which [`ChainClient::follow`] goes on, without a gap and without an entry twice.
+    pub fn resume_at(&self) -> PlaceView {
+        self.next
     }
 }
 
@@ -134,7 +143,7 @@ impl ChainClient {
     pub async fn follow(&self, of: Subject, from: PlaceView) -> Result<Following, ChainError> {
         let client = self.any().await?;
         let entries = client.follow_history(of, from).await.map_err(failed)?;
-        Ok(Following { entries, _client: client })
+        Ok(Following { entries, next: from, _client: client })
     }
 
     /// The validators of the present epoch, as one of them has them.

@@ -95,15 +95,14 @@ async fn follow(
     from: PlaceView,
 ) -> Result<(), Failure> {
     let mut following = chain.follow(subject, from).await?;
-    let mut last = from.height;
     while let Some(entry) = following.next().await {
         let entry = Entry::new(&entry?)?;
-        last = entry.height;
         match context.format {
             Format::Table => line(&entry.row().join("  "))?,
             format => format.print(&entry, |_| String::new())?,
         }
     }
+    let last = following.resume_at().height;
     Err(Failure::check("cut_off", "the validator has closed the connection")
         .hint(format!("--first {last} goes on with the last block that was shown")))
 }
