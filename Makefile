@@ -3,7 +3,7 @@
 SHELL := /bin/bash
 .SHELLFLAGS := -eu -o pipefail -c
 .DEFAULT_GOAL := help
-.PHONY: help demo test test-real test-deploy quick check fix audit bench bench-chain soak fuzz dist tools test-tools deploy-tools peers
+.PHONY: help demo test test-real test-deploy quick check fix audit bench bench-chain soak vectors fuzz dist tools test-tools deploy-tools peers
 
 CARGO   ?= cargo
 PROFILE := --profile ci
@@ -89,6 +89,7 @@ bench-chain: ## All benchmarks of the ledger and its archive, in all sizes; abou
 	WMALL_VALIDATORS=7 WMALL_TRANSACTIONS=20000 $(MAKE) bench BENCH=ledger
 	WMALL_VALIDATORS=21 WMALL_TRANSACTIONS=4000 $(MAKE) bench BENCH=ledger
 	for count in 7 21; do WMALL_VALIDATORS=$$count $(MAKE) bench BENCH=opaque; done
+	WMALL_VALIDATORS=21 WMALL_ENVELOPES=44 WMALL_SECONDS=60 $(MAKE) bench BENCH=opaque
 	WMALL_SECONDS=300 $(MAKE) bench BENCH=archive
 
 peers: # The stores that `BENCH=peers` compares with. One that can't be installed is said to be missing.
@@ -97,7 +98,11 @@ peers: # The stores that `BENCH=peers` compares with. One that can't be installe
 	-command -v garage >/dev/null || test -x $(TOOLS)/bin/garage \
 	  || $(CARGO) install --locked garage@$(GARAGE) --root $(TOOLS)
 
-soak: test-tools ## The long versions of the tests; docs/soak.md keeps the figures
+vectors: ## The pinned bytes of docs/formats.md, by a second implementation
+	@test -d $(TOOLS)/vectors || python3 -m pip install -q --only-binary :all: --target $(TOOLS)/vectors -r tests/vectors/requirements.txt
+	for name in receipts consensus ledger; do PYTHONPATH=$(TOOLS)/vectors python3 -B tests/vectors/$$name.py; done
+
+soak: test-tools vectors ## The long versions of the tests; docs/soak.md keeps the figures
 	WMALL_HISTORIES=$(HISTORIES) $(CARGO) test $(PROFILE) -p wmall-state --lib histories
 	$(CARGO) build $(PROFILE) $(ALL)
 	WMALL_BIN=$(BIN) WMALL_ROUNDS=$(ROUNDS) \

@@ -140,7 +140,7 @@ mod tests {
         SigningKey::from([7u8; 32])
     }
 
-    /// Made by `proto/vectors.py`, which follows `docs/formats.md`.
+    /// Made by `tests/vectors/receipts.py`, which follows `docs/formats.md`.
     #[test]
     fn bytes_and_signatures_are_pinned() {
         let (cluster, receipt) = sample();

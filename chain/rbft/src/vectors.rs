@@ -1,13 +1,15 @@
-//! Signed and hashed bytes, held against `docs/formats.md`. The vectors there were made by a second
-//! implementation, from the table above them alone.
+//! Signed and hashed bytes, held against `docs/formats.md`. The vectors there are those of a second
+//! implementation, `tests/vectors/consensus.py`.
 
 use crate::certificate::Certificate;
-use crate::ids::{Digest, Epoch, Seat, Sequence, View};
-use crate::message::{NewView, Prepared, ViewChange};
+use crate::durable::Record;
+use crate::evidence::Evidence;
+use crate::ids::{Digest, Epoch, Nonce, Seat, Sequence, View};
+use crate::message::{Committed, NewView, Prepared, ViewChange};
 use crate::proposal::{Batch, Proposal};
 use crate::validators::ValidatorSet;
 use crate::vote::tests::{CHAIN, vote};
-use crate::vote::{Vote, VoteKind};
+use crate::vote::{SignedVote, Vote, VoteKind};
 
 const FORMATS: &str = include_str!("../../../docs/formats.md");
 
@@ -72,4 +74,30 @@ fn views_are_changed_as_the_formats_say() {
     let changes = vec![view_change(0, None, Vec::new()), view_change(1, None, Vec::new()), full];
     let new_view = NewView { epoch, view: View(6), changes, signature: [0; 64] };
     assert_eq!(hash(&new_view.signing_bytes(&CHAIN)), pinned("signed bytes of a new view"));
+}
+
+#[test]
+fn records_and_evidence_have_the_bytes_that_the_formats_say() {
+    let (epoch, view, sequence, signature) = (Epoch(3), View(6), Sequence(70), [0; 64]);
+    let [prepare, commit, checkpoint] = VoteKind::ALL.map(vote);
+    let cast = |vote| SignedVote { vote, seat: Seat(2), signature };
+    let proposal =
+        Proposal { epoch, sequence, time_ms: 1234, batches: vec![Digest([1; 32]), Digest([2; 32])] };
+    let prepared = Prepared { proposal: proposal.clone(), certificate: of(prepare) };
+    let changes = vec![view_change(2, Some(of(checkpoint)), vec![prepared.clone()])];
+    let set = ValidatorSet::new(epoch, (1..=4).map(|n| [n; 32]).collect()).unwrap();
+    let records = [
+        Record::View { epoch, view },
+        Record::Entered(NewView { epoch, view, changes, signature }),
+        Record::Accepted { proposal: proposal.clone(), vote: cast(prepare) },
+        Record::Prepared { prepared, vote: cast(commit) },
+        Record::Committed(Committed { proposal, certificate: of(commit) }),
+        Record::Stable(of(checkpoint)),
+        Record::Epoch { set, base: sequence, ended: Some(of(checkpoint)), rejoins: true },
+        Record::Amnesia(Nonce(7)),
+        Record::Archived(sequence),
+    ];
+    assert_eq!(hash(&records.map(|record| record.encode()).concat()), pinned("a record of each kind"));
+    let evidence = Evidence { seat: Seat(2), first: cast(prepare), second: cast(commit) };
+    assert_eq!(hash(&evidence.encode()), pinned("evidence: seat 2"));
 }

@@ -22,6 +22,7 @@ mod council;
 mod golden;
 mod light;
 mod statement;
+mod vectors;
 
 const POINTS: AssetId = AssetId(0);
 const NOW: u64 = 1_000_000;
@@ -369,26 +370,6 @@ fn a_proof_is_of_one_account_in_one_state_and_shows_all_of_it() {
         let passes = changed.is_ok_and(|proof| proof.verify(&root, &account(2)).is_ok());
         assert!(!passes, "byte {at} may be anything");
     }
-}
-
-/// Vectors that `vectors.py` computes as well, by the text of docs/formats.md: an old chain must replay to
-/// these.
-#[test]
-fn the_first_block_is_pinned() {
-    let mut chain = Chain::free();
-    let transaction = signed(chain.act(1, 0, transfer(2, 5)), &[1]);
-    let hex = |bytes: &[u8]| bytes.iter().map(|b| format!("{b:02x}")).collect::<String>();
-    let genesis = hex(&chain.id.0.0);
-    let id = hex(&transaction.unsigned.id().0);
-    let header = chain.run(vec![transaction]).header;
-    let found = [genesis, id, hex(&header.hash().0), hex(&state_root(&chain.state).0)];
-    let expected = [
-        "4109cbbed5de5d02c4805c1183af6ba9e7e0e4899dd86cd42b292fd102787a55",
-        "f6c8d9f6223e6d12690e7a9619d0692f2fccf460cc9869ddaa2c0a169409d18e",
-        "7e6d05c0be6532f650a51c8d54e98250ff152f50ef395f95fef88c536ac900e6",
-        "62ca9c25214e73bf28abcdb35e0589183220fd3e745228499ab9845377066e2d",
-    ];
-    assert_eq!(found, expected);
 }
 
 /// Changes pages as a validator does.

@@ -1,29 +1,14 @@
-"""The ledger's formats once more, by the text of docs/formats.md: prints the vectors that `src/tests.rs` pins.
-
-Needs the packages blake3 and cryptography. To be run by hand when a format changes.
-"""
-import struct
-
-from blake3 import blake3
+"""The ledger: a genesis, its first block and the checkpoint behind it, and the payloads of all modules."""
 from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
+
+from formats import check, derive, digest, leaf, listed, many, sized, tree, u8, u16, u32, u64
 
 NOW = 1_000_000
 
 
-def u8(n): return struct.pack("<B", n)
-def u16(n): return struct.pack("<H", n)
-def u32(n): return struct.pack("<I", n)
-def u64(n): return struct.pack("<Q", n)
-def sized(data): return u64(len(data)) + data
-def derive(context, data): return blake3(data, derive_key_context=context).digest()
-
-
-def public(who):
-    key = Ed25519PrivateKey.from_private_bytes(bytes([who + 1]) * 32).public_key()
-    return key.public_bytes(serialization.Encoding.Raw, serialization.PublicFormat.Raw)
-
-
+def secret(who): return Ed25519PrivateKey.from_private_bytes(many(who + 1))
+def public(who): return secret(who).public_key().public_bytes(serialization.Encoding.Raw, serialization.PublicFormat.Raw)
 def account(who): return derive("wmall 2026 account v1", public(who))
 
 
@@ -52,11 +37,11 @@ def state_root(leaves, depth=0):
     if not leaves:
         return bytes(32)
     if len(leaves) == 1:
-        node = bytearray(blake3(leaves[0][0] + leaves[0][1]).digest())
+        node = bytearray(digest(leaves[0][0] + leaves[0][1]))
         node[0] |= 128
         return bytes(node)
     halves = [[leaf for leaf in leaves if leaf[0][depth // 8] >> (7 - depth % 8) & 1 == bit] for bit in (0, 1)]
-    node = bytearray(blake3(b"".join(state_root(half, depth + 1) for half in halves)).digest())
+    node = bytearray(digest(b"".join(state_root(half, depth + 1) for half in halves)))
     node[0] &= 127
     return bytes(node)
 
@@ -97,10 +82,6 @@ holdings[2].change(1005, transaction, account(1))
 writes = {holding_key(account(who), 0): holdings[who].encode() for who in (1, 2)}
 writes[account(1)[:16] + bytes(16)] = account(1) + u64(1) + public(1) + u8(1) + u64(1) + u64(0) * 15
 
-
-def leaf(digest): return blake3(b"\0" + digest).digest()
-
-
 # The tree over all blocks has one leaf so far: what is before the first block.
 writes[entry(0, b"history", b"")] = u64(1) + u64(1) + leaf(chain)
 state |= writes
@@ -109,6 +90,34 @@ receipt = derive("wmall 2026 receipt v1", transaction + u16(0) + u64(0) + u64(0)
 written = u64(len(writes)) + b"".join(key + u8(1) + sized(writes[key]) for key in sorted(writes))
 header = (u64(1) + u64(0) + u64(NOW + 1) + chain + bytes([9]) * 32 + u32(1) + leaf(transaction) + leaf(receipt)
           + derive("wmall 2026 writes v1", written))
-root = state_root([(key, blake3(state[key]).digest()) for key in sorted(state)])
-for digest in (chain, transaction, derive("wmall 2026 block v1", header), root):
-    print(digest.hex())
+root = state_root([(key, digest(state[key])) for key in sorted(state)])
+block = derive("wmall 2026 block v1", header)
+history, _ = tree([leaf(chain), leaf(block)])
+checkpoint = (u64(1) + u64(0) + u64(NOW + 1) + block + history + root + u64(len(state)) + listed(list(addresses))
+              + u8(0) + parameters)
+
+ready = secret(24).sign(derive("wmall 2026 ready v1", chain + u64(3) + sized(b"v:1")))
+payloads = [
+    (1, u32(1) + sized(b"miles") + u8(2)),
+    (1, u32(2) + u32(1) + account(2) + u64(5)),
+    (1, u32(3) + u32(1) + u64(5)),
+    (1, u32(4) + u32(1) + account(2) + u64(5) + u64(NOW)),
+    (2, sized(b"topic") + sized(b"data")),
+    (3, listed([public(1)]) + u8(1)),
+    (4, u32(0) + listed([public(24)]) + listed([public(24) + u64(3) + sized(b"v:1") + ready])),
+    (4, u32(1) + u64(10) + u64(1000) + u32(64) + u32(256 << 10) + u32(1) + u64(2) + u64(3) + u64(4)),
+    (5, u32(0) + sized(b"v:1")),
+    (5, u32(1) + u64(7)),
+    (5, u32(2) + sized(b"evidence")),
+]
+check("chain/runtime/src/tests/vectors.rs", {
+    "chain": chain,
+    "transaction": transaction,
+    "signed transaction": digest(unsigned + listed([public(1) + secret(1).sign(transaction)])),
+    "block": block,
+    "state": root,
+    "checkpoint": derive("wmall 2026 checkpoint v1", checkpoint),
+    "payloads": digest(b"".join(u16(module) + sized(payload) for module, payload in payloads)),
+    "receipt": derive("wmall 2026 receipt v1", many(1) + u16(20) + u64(9) + listed([u16(2) + sized(b"t") + sized(b"d")])),
+    "history of seven": tree([leaf(many(n)) for n in range(7)])[0],
+})
