@@ -20,6 +20,10 @@ impl Child {
         Ok(Self { process, lines })
     }
 
+    pub(crate) fn pid(&self) -> u32 {
+        self.process.id()
+    }
+
     /// Ends it with SIGKILL.
     pub(crate) fn kill(mut self) -> Result<()> {
         Ok(self.process.kill()?)

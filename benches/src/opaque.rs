@@ -11,7 +11,7 @@ use wmall_devnet::{Devnet, NodeKind};
 
 use crate::child::{Child, answer};
 use crate::report::Report;
-use crate::{asked, median};
+use crate::{asked, median, memory, mib};
 
 /// The argument with which this program is such a validator.
 pub(crate) const ROLE: &str = "opaque-validator";
@@ -21,7 +21,8 @@ const WARM_UPS: usize = 12;
 /// Copies of envelopes under way on this machine: each validator has those of all. `WMALL_ENVELOPES` sets the
 /// envelopes of one validator instead.
 const COPIES: u64 = 704;
-const MEASURED: Duration = Duration::from_secs(20);
+/// Seconds that are measured, unless `WMALL_SECONDS` says otherwise.
+const MEASURED: u64 = 20;
 
 /// Milliseconds of the envelopes that were ordered since the last question.
 static ORDERED: Mutex<Vec<f64>> = Mutex::new(Vec::new());
@@ -64,14 +65,23 @@ pub(crate) fn run(devnet: &mut Devnet, report: &mut Report) -> Result<()> {
         }
     }
     let started = Instant::now();
-    let times = ordered_within(MEASURED)?;
+    let times = ordered_within(Duration::from_secs(asked("WMALL_SECONDS", MEASURED)))?;
     ensure!(!times.is_empty(), "nothing was ordered");
-    report.number(
-        &what,
-        (times.len() * OPAQUE_AT_ONCE) as f64 / started.elapsed().as_secs_f64(),
-        60_000.0,
-        "/s",
+    let (rate, p50) =
+        ((times.len() * OPAQUE_AT_ONCE) as f64 / started.elapsed().as_secs_f64(), median(times));
+    if validators.len() == 4 {
+        report.number(&what, rate, 60_000.0, "/s");
+        report.at_most("likewise, in a durable block (p50)", p50, 400.0, "ms");
+    } else {
+        report.plain(&what, &format!("{rate:.0}/s"), &format!("p50 {p50:.0} ms"));
+    }
+    let peaks =
+        validators.iter().map(|validator| memory::peak(validator.pid())).collect::<Result<Vec<_>>>()?;
+    report.at_most(
+        "likewise, memory of a validator",
+        mib(peaks.into_iter().max().unwrap_or(0)),
+        512.0,
+        "MiB",
     );
-    report.at_most("likewise, in a durable block (p50)", median(times), 400.0, "ms");
     Ok(())
 }

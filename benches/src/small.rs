@@ -19,6 +19,8 @@ const FILES: usize = 2000;
 /// Each file is got so often: a second of gets says little.
 const GETS: usize = 5;
 pub(crate) const CLIENTS: usize = 32;
+/// Puts before the clock starts: with so many, each client has its connections to nearly all nodes.
+const WARM: usize = CLIENTS * 12;
 pub(crate) const SIZE: usize = 16 << 10;
 
 /// The measurements.
@@ -43,7 +45,7 @@ pub(crate) fn in_turns(runtime: &Runtime, devnet: &Devnet) -> Result<()> {
         let before = seconds_of_all(devnet)?;
         turn += 1;
         let count = match turn {
-            1 => runtime.block_on(each(&clients, "warm", CLIENTS * 12, put)).map(|_| CLIENTS * 12)?,
+            1 => runtime.block_on(each(&clients, "warm", WARM, put)).map(|_| WARM)?,
             2 => runtime.block_on(each(&clients, "file", FILES, put)).map(|_| FILES)?,
             _ => runtime.block_on(each(&clients, "file", FILES * GETS, get)).map(|_| FILES * GETS)?,
         };
@@ -78,8 +80,7 @@ where
     P: Future<Output = Result<()>> + Send + 'static,
     G: Future<Output = Result<()>> + Send + 'static,
 {
-    // All connections are open before the clock starts.
-    each(clients, "warm", CLIENTS * 4, put).await?;
+    each(clients, "warm", WARM, put).await?;
     let at_first = switches()?;
     let puts = each(clients, "file", FILES, put).await?;
     let between = switches()?;

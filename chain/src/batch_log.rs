@@ -170,6 +170,16 @@ impl BatchLog {
         content.map_or_else(|| self.read(digest, place), |held| Some(held.batch.clone()))
     }
 
+    /// A batch that is on disk, if its content is in memory as well.
+    pub(crate) fn in_memory(&self, digest: &Digest) -> Option<Arc<HeldBatch>> {
+        self.stored(digest)?.content
+    }
+
+    /// The bytes that a batch has on disk.
+    pub(crate) fn length(&self, digest: &Digest) -> Option<usize> {
+        Some(self.stored(digest)?.place.length)
+    }
+
     fn stored(&self, digest: &Digest) -> Option<Stored> {
         lock(&self.table).stored.get(digest).cloned()
     }

@@ -3,12 +3,33 @@
 use std::time::Instant;
 
 use tokio::sync::OwnedSemaphorePermit;
+use tokio::sync::mpsc::{Receiver, Sender, channel};
 use wmall_journal::AppendError;
 use wmall_ledger::Transaction;
 use wmall_rbft::{Certificate, Digest, PublicKey, Sequence, Verified};
 
 use crate::error::RunError;
 use crate::extend::ExecutedBlock;
+
+/// Messages of peers that may wait for the engine.
+const WAITING_VOTES: usize = 4096;
+const WAITING_BATCHES: usize = 64;
+const WAITING_OF_FOLLOWERS: usize = 64;
+
+/// One end of the queues from peers to the engine, in the order in which it looks at them.
+pub(crate) struct Queues<T> {
+    pub(crate) votes: T,
+    pub(crate) batches: T,
+    /// All messages of peers without a seat.
+    pub(crate) followers: T,
+}
+
+/// Both ends of new queues.
+pub(crate) fn queues() -> (Queues<Sender<Hearing>>, Queues<Receiver<Hearing>>) {
+    let [votes, batches, followers] = [WAITING_VOTES, WAITING_BATCHES, WAITING_OF_FOLLOWERS].map(channel);
+    let senders = Queues { votes: votes.0, batches: batches.0, followers: followers.0 };
+    (senders, Queues { votes: votes.1, batches: batches.1, followers: followers.1 })
+}
 
 /// From this process.
 #[derive(Debug)]

@@ -8,7 +8,7 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 use wmall_chain_api::{FileError, Hex, KeyFile};
-use wmall_rbft::ChainId;
+use wmall_rbft::{ChainId, PublicKey};
 use wmall_runtime::folder::write_durably;
 
 use crate::config::Config;
@@ -104,7 +104,7 @@ impl Born {
         let shown = folder.display();
         let text = fs::read(folder.join(BORN))
             .map_err(|e| RunError::Folders(format!("{shown} is not the folder of a validator: {e}")))?;
-        let mut born: Self = serde_json::from_slice(&text)
+        let born: Self = serde_json::from_slice(&text)
             .map_err(|e| RunError::Folders(format!("{shown}/{BORN} makes no sense: {e}")))?;
         if born.key != Hex(key.public()) {
             return Err(RunError::Folders(format!("{shown} belongs to the validator {}", born.key)));
@@ -113,11 +113,18 @@ impl Born {
             Some(known) if known != Hex::from(chain.0) => Err(RunError::Folders(format!(
                 "{shown} belongs to the chain {known}, and the genesis is another's"
             ))),
-            _ => {
-                born.chain = Some(chain.0.into());
-                Ok(born)
-            }
+            _ => Ok(born),
         }
+    }
+
+    pub(crate) fn key(&self) -> PublicKey {
+        self.key.0
+    }
+
+    /// Whether this folder can have written a log of votes. A fresh one does so just before its first start is
+    /// noted, any other only behind that.
+    pub(crate) fn may_have_votes(&self) -> bool {
+        self.fresh || self.chain.is_some()
     }
 
     /// Whether the key can't have voted before.
@@ -126,7 +133,8 @@ impl Born {
     }
 
     /// Notes the first start: from now on the key may have voted. Returns whether it can't have voted before.
-    pub(crate) fn begin(&mut self, folder: &Path) -> Result<bool, RunError> {
+    pub(crate) fn begin(&mut self, folder: &Path, chain: &ChainId) -> Result<bool, RunError> {
+        self.chain = Some(chain.0.into());
         let fresh = std::mem::take(&mut self.fresh);
         let failed = |e| RunError::Folders(format!("{}: {e}", folder.display()));
         self.write(folder).map_err(failed)?;

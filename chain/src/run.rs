@@ -15,7 +15,7 @@ use crate::archive::{ArchiveSettings, Library, Recovery, archive, archive_snapsh
 use crate::config::Config;
 use crate::engine::{Engine, EngineParts, Events};
 use crate::error::RunError;
-use crate::event::Own;
+use crate::event::{Own, queues};
 use crate::execution::Executor;
 use crate::history::keep_index;
 use crate::metrics::EngineMetrics;
@@ -25,10 +25,6 @@ use crate::rpc;
 use crate::shared::Shared;
 use crate::snapshot_command::answers;
 use crate::start::{Disks, Opened, open, real_disks};
-
-/// Messages of peers that may wait for the engine: votes, and batches.
-const WAITING_VOTES: usize = 4096;
-const WAITING_BATCHES: usize = 64;
 
 /// Runs until a stop is asked for. The error tells why it can't go on.
 ///
@@ -64,10 +60,9 @@ pub(crate) async fn run_on(
     let _ = inside.send(Arc::downgrade(&shared));
 
     let (own, own_events) = mpsc::unbounded_channel();
-    let (vote, votes_heard) = mpsc::channel(WAITING_VOTES);
-    let (bulk, bulk_heard) = mpsc::channel(WAITING_BATCHES);
+    let (to_engine, heard) = queues();
     let address = config.raw.listen;
-    let peers = Peers::bind(address, key.clone(), shared.clone(), [vote, bulk]);
+    let peers = Peers::bind(address, key.clone(), shared.clone(), to_engine);
     let peers = peers.map_err(|why| RunError::Listen { address, why })?;
     let report = own.clone();
     let executor = Executor::start(shared.clone(), move |block| {
@@ -120,7 +115,7 @@ pub(crate) async fn run_on(
         moved: config.raw.moved.clone(),
         metrics: engine_metrics,
     };
-    let events = Events { own: own_events, votes: votes_heard, bulk: bulk_heard };
+    let events = Events { own: own_events, heard };
     shared.index.clone().map(|index| tasks.spawn(keep_index(index, shared.clone())));
     let outcome = tokio::select! {
         outcome = Engine::new(parts, replica).run(events, shutdown.clone()) => outcome,

@@ -21,7 +21,7 @@ use crate::ledger_state::LedgerState;
 use crate::pool::Pool;
 use crate::shared::{Contents, Shared};
 use crate::snapshots::{Inherited, Snapshots};
-use crate::vote_log::{self, VoteLog};
+use crate::vote_log::{self, Held, VoteLog};
 
 /// The last blocks whose transactions are found again at start, and the most bytes that are read for them.
 const RECALLED_BLOCKS: usize = 1000;
@@ -38,10 +38,14 @@ pub(crate) struct Opened {
 /// Opens the disk of a log, by the log's name.
 pub(crate) type Disks = Arc<dyn Fn(&'static str) -> std::io::Result<Arc<dyn Disk>> + Send + Sync>;
 
-/// Each log in a folder of its own, below that of the validator.
+/// Each log in a folder of its own, below that of the validator. Batches and blocks leave room for votes: on a
+/// full disk the validator stops at one of those, and can start again.
 pub(crate) fn real_disks(folder: &Path) -> Disks {
     let folder = folder.to_path_buf();
-    Arc::new(move |log| Ok(Arc::new(TimedDisk::new(RealDisk::open(folder.join(log))?, log))))
+    Arc::new(move |log| {
+        let reserve = if log == vote_log::FOLDER { 0 } else { vote_log::RESERVE_BYTES };
+        Ok(Arc::new(TimedDisk::new(RealDisk::open(folder.join(log))?.keeping_free(reserve), log)))
+    })
 }
 
 /// Opens the folder, and brings the state to where consensus begins.
@@ -57,13 +61,13 @@ pub(crate) fn open(
     let keys = genesis.validators.iter().map(|validator| validator.key).collect();
     let first = ValidatorSet::new(Epoch(0), keys).map_err(wmall_ledger::BadGenesis::from);
     let first = first.map_err(wmall_chain_api::GenesisError::from)?;
-    let (mut votes, known) = open_votes(folder, &disk, &chain, &first)?;
-    if known == 0 && born.is_fresh() {
+    let (mut votes, is_empty) = open_votes(folder, &disk, (&chain, &born), &first)?;
+    if is_empty && born.is_fresh() {
         // A log that holds something was not lost, though the chain may be silent for long yet.
         votes.append_and_wait(&[Record::Archived(Sequence(0))])?;
     }
-    let fresh = born.begin(folder)?;
-    if known == 0 && !fresh {
+    let fresh = born.begin(folder, &chain)?;
+    if is_empty && !fresh {
         tracing::warn!("this validator does not know its old votes; it stays silent until it has rejoined");
         let nonce = Nonce(u64::from_le_bytes(wmall_runtime::random::bytes()));
         votes.append_and_wait(&[Record::Amnesia(nonce)])?;
@@ -106,21 +110,27 @@ pub(crate) fn open(
     Ok(Opened { shared, votes, config })
 }
 
-/// A damaged log of votes is as good as none: the validator has forgotten.
+/// A log of votes that is damaged, or was brought here, is as good as none: the validator has forgotten.
+/// Returns the log, and whether it is empty.
 fn open_votes(
     folder: &Path,
     disk: &dyn Fn(&'static str) -> Result<Arc<dyn Disk>, RunError>,
-    chain: &ChainId,
+    (chain, born): (&ChainId, &Born),
     first: &ValidatorSet,
-) -> Result<(VoteLog, u64), RunError> {
-    match VoteLog::open(disk(vote_log::FOLDER)?, chain, first) {
+) -> Result<(VoteLog, bool), RunError> {
+    let open = || VoteLog::open(disk(vote_log::FOLDER)?, (chain, born.key()), first);
+    match open() {
         Err(RunError::Log { source: wmall_journal::OpenError::Corrupt { position, why }, .. }) => {
             tracing::error!(?position, why, "the log of votes is damaged");
-            put_votes_aside(folder).map_err(|e| RunError::Folders(format!("{}: {e}", folder.display())))?;
-            VoteLog::open(disk(vote_log::FOLDER)?, chain, first)
         }
-        opened => opened,
+        Ok((_, Held::Foreign)) => tracing::error!("the log of votes is another validator's"),
+        Ok((_, Held::Own)) if !born.may_have_votes() => {
+            tracing::error!("the log of votes is older than its folder, and may lack the last ones");
+        }
+        opened => return opened.map(|(log, held)| (log, held == Held::Nothing)),
     }
+    put_votes_aside(folder).map_err(|e| RunError::Folders(format!("{}: {e}", folder.display())))?;
+    Ok((open()?.0, true))
 }
 
 /// The state as the view has it; else that of the newest snapshot, or that of the genesis. One that is ahead

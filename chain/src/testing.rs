@@ -13,9 +13,9 @@ use bincode::{Decode, Encode};
 use jsonrpsee::Methods;
 use wmall_archive::StoredBlock;
 use wmall_chain_api::ChainApiServer;
-use wmall_ledger::{Genesis, decode, encode};
+use wmall_ledger::{Genesis, decode, encode, join_batch, read_batch};
 
-use crate::peers::{Answer, Question};
+use crate::peers::{Answer, Hello, Question};
 pub use empty::EmptyValidator;
 pub use execution::execute_blocks;
 pub use opaque::{OPAQUE_AT_ONCE, run_with_opaque_load};
@@ -32,8 +32,12 @@ fn reads<T: Encode + Decode<()>>(bytes: &[u8]) {
     }
 }
 
-/// Any bytes as a question, an answer, and a block of another validator.
+/// Any bytes as an introduction, a question, an answer, a batch's payload and a block of another validator.
 pub fn read_any_frame(bytes: &[u8]) {
+    if let Ok(transactions) = read_batch(bytes) {
+        assert_eq!(join_batch(&transactions), bytes, "a batch has one form");
+    }
+    reads::<Hello>(bytes);
     reads::<Question>(bytes);
     reads::<Answer>(bytes);
     reads::<StoredBlock>(bytes);

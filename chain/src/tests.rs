@@ -27,6 +27,7 @@ use crate::shared::Shared;
 use crate::start::{open, real_disks};
 use crate::{Config, InitOptions, MovedValidator, RawConfig, RpcConfig, RunError, init};
 
+mod amnesia;
 mod crash;
 mod interface;
 mod snapshots;
@@ -337,56 +338,6 @@ async fn four_validators_agree_and_come_back() {
     }
     (0..4).for_each(|i| chain.start(i));
     chain.put(1, 53..56).await;
-    for i in 0..4 {
-        chain.stop(i).await;
-    }
-}
-
-/// A validator that has lost everything but its key votes again once an epoch has begun in which its old
-/// votes are void.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_wiped_validator_rejoins() {
-    let mut chain = Chain::new(4);
-    (0..4).for_each(|i| chain.start(i));
-    chain.put(0, 0..10).await;
-    chain.stop(2).await;
-    std::fs::remove_dir_all(chain.data(2)).unwrap();
-    init(&chain.configs[2], InitOptions::default()).unwrap();
-    chain.start(2);
-    let rejoined = |s: &StatusView| s.state == "active" && s.epoch == 1;
-    chain.wait(2, "it votes again", rejoined).await;
-    chain.put(2, 10..15).await;
-    for i in 0..4 {
-        chain.wait(i, "all are in the new epoch", rejoined).await;
-    }
-    for i in 0..4 {
-        chain.stop(i).await;
-        // Views are built anew from the blocks, with the proof of who validates.
-        std::fs::remove_dir_all(chain.data(i).join("state")).unwrap();
-        std::fs::remove_dir_all(chain.data(i).join("index")).unwrap();
-    }
-    (0..4).for_each(|i| chain.start(i));
-    chain.put(1, 15..18).await;
-    for i in 0..4 {
-        chain.stop(i).await;
-    }
-}
-
-/// A log of votes with a rotten byte is as good as none: the validator has forgotten them, and rejoins.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_validator_with_a_damaged_log_of_votes_rejoins() {
-    let mut chain = Chain::new(4);
-    (0..4).for_each(|i| chain.start(i));
-    chain.put(0, 0..10).await;
-    chain.stop(2).await;
-    let segment = chain.data(2).join("votes/0000000000.seg");
-    let mut bytes = std::fs::read(&segment).unwrap();
-    bytes[100] ^= 1;
-    std::fs::write(&segment, bytes).unwrap();
-    chain.start(2);
-    chain.wait(2, "it votes again", |s| s.state == "active" && s.epoch == 1).await;
-    assert!(chain.data(2).join("votes.former").exists(), "the damaged log is kept for inquiry");
-    chain.put(2, 10..12).await;
     for i in 0..4 {
         chain.stop(i).await;
     }

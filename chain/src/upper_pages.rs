@@ -5,8 +5,9 @@ use std::sync::{PoisonError, RwLock};
 
 use wmall_ledger::{PageId, Pages, StateError, is_inner};
 
-/// Levels that are kept: at most 4,369 pages without leaves, of some 3 MiB.
-const LEVELS: u8 = 4;
+/// Levels that are kept: at most 69,905 pages without leaves, of some 50 MiB. A state of up to 30 million
+/// keys has its leaves right below them.
+const LEVELS: u8 = 5;
 
 /// Those of the state on disk that were read or written.
 #[derive(Default)]

@@ -3,12 +3,14 @@
 //! Once the log is long it is written anew as the fewest records that lead to the same memory, in one append.
 //! Only when all of them are durable, with the mark behind them, do the old ones go: a crash in between
 //! leaves the old records in force.
+//!
+//! Each record names the key whose promise it is, so another validator's log is never taken for this one's.
 
 use std::sync::Arc;
 
 use bytes::Bytes;
 use wmall_journal::{AppendError, Disk, Journal, Position, Record as Entry};
-use wmall_rbft::{ChainId, Durable, Record, ValidatorSet};
+use wmall_rbft::{ChainId, Durable, PublicKey, Record, ValidatorSet};
 
 use crate::block_log::{log_error, options, write_error};
 use crate::error::RunError;
@@ -21,6 +23,8 @@ const COMPACTED: u8 = 2;
 const END: u8 = 3;
 
 const SEGMENT_BYTES: u64 = 64 << 20;
+/// Bytes of the volume that the other logs leave free: the next segment of this one, and some for the views.
+pub(crate) const RESERVE_BYTES: u64 = SEGMENT_BYTES + (16 << 20);
 const QUEUE_BYTES: usize = 256 << 20;
 /// Bytes of records after which the log is compacted.
 const COMPACT_AFTER: u64 = 128 << 20;
@@ -28,9 +32,21 @@ const COMPACT_AFTER: u64 = 128 << 20;
 /// The log, and the sum of what it holds.
 pub(crate) struct VoteLog {
     journal: Arc<Journal>,
+    owner: PublicKey,
     durable: Durable,
     /// Bytes since the last compaction.
     written: u64,
+}
+
+/// What a log held when it was opened.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Held {
+    /// No record.
+    Nothing,
+    /// Promises of this key.
+    Own,
+    /// Promises of another key.
+    Foreign,
 }
 
 /// Reads records back, and finds the memory that they lead to.
@@ -40,12 +56,10 @@ struct Replay {
     durable: Durable,
     /// Records of a compacted log whose end has not come yet.
     compacted: Option<Durable>,
-    count: u64,
 }
 
 impl Replay {
     fn add(&mut self, kind: u8, payload: &[u8]) -> Result<(), String> {
-        self.count += 1;
         if kind == END {
             if let Some(compacted) = self.compacted.take() {
                 self.durable = compacted;
@@ -69,25 +83,27 @@ impl Replay {
 }
 
 impl VoteLog {
-    /// Opens the log. Returns it with the number of records that it held.
+    /// Opens the log of this key.
     pub(crate) fn open(
         disk: Arc<dyn Disk>,
-        chain: &ChainId,
+        (chain, owner): (&ChainId, PublicKey),
         first: &ValidatorSet,
-    ) -> Result<(Self, u64), RunError> {
+    ) -> Result<(Self, Held), RunError> {
         let options = options(chain, "votes", SEGMENT_BYTES, QUEUE_BYTES);
-        let durable = Durable::new(first.clone());
-        let mut replay = Replay { first: first.clone(), durable, compacted: None, count: 0 };
-        let mut written = 0;
+        let mut replay =
+            Replay { first: first.clone(), durable: Durable::new(first.clone()), compacted: None };
+        let (mut written, mut held) = (0, Held::Nothing);
         let reader = disk.clone();
         let journal = Journal::open(disk, options, |found| {
             let payload = found.read_payload(&*reader).map_err(|e| e.to_string())?;
             written += u64::from(found.payload_length);
+            // Records of earlier releases name no key.
+            let is_own = found.meta.is_empty() || found.meta == owner;
+            held = if is_own && held != Held::Foreign { Held::Own } else { Held::Foreign };
             replay.add(found.kind, &payload)
         });
         let journal = Arc::new(journal.map_err(|e| log_error("votes", e))?);
-        let Replay { durable, count, .. } = replay;
-        Ok((Self { journal, durable, written }, count))
+        Ok((Self { journal, owner, durable: replay.durable, written }, held))
     }
 
     /// The sum of all records, durable or on their way.
@@ -102,7 +118,7 @@ impl VoteLog {
         done: impl FnOnce(Result<Vec<Position>, AppendError>) + Send + 'static,
     ) {
         records.iter().for_each(|record| self.durable.apply(record));
-        let entries: Vec<Entry> = records.iter().map(|record| entry(VOTE, record.encode())).collect();
+        let entries: Vec<Entry> = records.iter().map(|record| self.entry(VOTE, record.encode())).collect();
         self.written += entries.iter().flat_map(|e| &e.payload).map(|part| part.len() as u64).sum::<u64>();
         self.journal.append(entries, done);
         if self.written >= COMPACT_AFTER {
@@ -114,7 +130,7 @@ impl VoteLog {
     /// waits.
     pub(crate) fn append_and_wait(&mut self, records: &[Record]) -> Result<(), RunError> {
         records.iter().for_each(|record| self.durable.apply(record));
-        let entries = records.iter().map(|record| entry(VOTE, record.encode())).collect();
+        let entries = records.iter().map(|record| self.entry(VOTE, record.encode())).collect();
         let written = self.journal.append_and_wait(entries);
         written.map(|_| ()).map_err(|e| write_error("votes", &e))
     }
@@ -123,8 +139,8 @@ impl VoteLog {
     fn compact(&mut self) {
         self.written = 0;
         let mut entries: Vec<Entry> =
-            self.durable.records().iter().map(|record| entry(COMPACTED, record.encode())).collect();
-        entries.push(entry(END, Vec::new()));
+            self.durable.records().iter().map(|record| self.entry(COMPACTED, record.encode())).collect();
+        entries.push(self.entry(END, Vec::new()));
         let journal = Arc::downgrade(&self.journal);
         self.journal.append(entries, move |written| {
             // A failure fences the journal, and the next append says so.
@@ -139,10 +155,10 @@ impl VoteLog {
             });
         });
     }
-}
 
-fn entry(kind: u8, payload: Vec<u8>) -> Entry {
-    Entry { kind, payload: vec![Bytes::from(payload)], ..Entry::default() }
+    fn entry(&self, kind: u8, payload: Vec<u8>) -> Entry {
+        Entry { kind, meta: self.owner.to_vec(), payload: vec![Bytes::from(payload)], ..Entry::default() }
+    }
 }
 
 #[cfg(test)]
@@ -163,7 +179,7 @@ mod tests {
         let set = ValidatorSet::new(Epoch(0), keys).unwrap();
         let mut disk = SimDisk::new();
         for round in 0..8 {
-            let (mut log, _) = VoteLog::open(Arc::new(disk.clone()), &CHAIN, &set).unwrap();
+            let (mut log, _) = VoteLog::open(Arc::new(disk.clone()), (&CHAIN, [1; 32]), &set).unwrap();
             assert_eq!(log.durable().view, View(round));
             // As if that many bytes had been written.
             log.written = COMPACT_AFTER;
@@ -176,9 +192,9 @@ mod tests {
             let before = log.durable().records();
             drop(log);
             disk = disk.crash(Crash::Tear, round);
-            let (log, count) = VoteLog::open(Arc::new(disk.clone()), &CHAIN, &set).unwrap();
+            let (log, held) = VoteLog::open(Arc::new(disk.clone()), (&CHAIN, [1; 32]), &set).unwrap();
             assert_eq!(log.durable().records(), before);
-            assert!(count > 0);
+            assert_eq!(held, Held::Own);
         }
     }
 }

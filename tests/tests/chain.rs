@@ -1,8 +1,10 @@
 //! A chain of real processes: validators killed at random under load, halted, wiped, put back to an older
 //! folder, and doubled.
 
+#[path = "chain/full_disk.rs"]
+mod full_disk;
+
 use std::collections::BTreeSet;
-use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -16,7 +18,6 @@ use wmall_client::{ChainClient, ClientConfig};
 use wmall_rbft_sim::Rng;
 use wmall_tests::beside::Beside;
 use wmall_tests::faketime::{Clocks, RIGHT, is_there};
-use wmall_tests::power::{LoopDisk, is_root};
 use wmall_tests::{Cluster, wait_until, wmall};
 
 const LONG: Duration = Duration::from_secs(180);
@@ -263,6 +264,8 @@ fn clocks_that_are_an_hour_off_stop_no_chain() {
     grows("it goes on with two clocks that were set");
     clocks.restart(VALIDATORS[0]);
     grows("it goes on with one that is wrong from the start");
+    let is_named = |health: &Value| health.to_string().contains("VALIDATOR_CLOCK_SKEW");
+    cluster.wait_answer(&["health"], "the wrong clock is a finding", LONG, is_named);
     clocks.set(VALIDATORS[0], RIGHT);
     clocks.restart(VALIDATORS[0]);
     let (_, acknowledged) = load.end();
@@ -291,55 +294,6 @@ fn let_in(cluster: &Cluster, home: &Path, validator: &mut toml::Table) -> String
     let config = cluster.folder().join("remote.toml");
     std::fs::write(&config, client.to_string()).unwrap();
     config.display().to_string()
-}
-
-/// A disk that is nearly full costs its validator the transactions of its own users, and nobody else
-/// anything.
-#[test]
-fn a_validator_with_a_full_disk_votes_on() {
-    if !is_root() {
-        return;
-    }
-    let (cluster, disk, victim) = (up(), LoopDisk::new(1000), VALIDATORS[3]);
-    let (home, data) = (home(&cluster, victim), disk.path().join("data"));
-    cluster.devnet("stop", victim, &[]);
-    copy(&home.join("data"), &data);
-    let config = home.join("validator.toml");
-    let text = std::fs::read_to_string(&config).unwrap();
-    std::fs::write(&config, format!("data_dir = '{}'\n{text}", data.display())).unwrap();
-    cluster.devnet("start", victim, &[]);
-    wait_for(&cluster, "it is back", is_active);
-    // Room for the next segment of a log or two, and no more.
-    let filler = disk.path().join("filler");
-    let mut file = std::fs::File::create(&filler).unwrap();
-    while wmall_runtime::volume::free_bytes(&disk.path()).unwrap() > 200 << 20 {
-        file.write_all(&[7; 1 << 20]).unwrap();
-    }
-
-    let config = ClientConfig::load(Path::new(&cluster.config())).unwrap().chain.unwrap();
-    let only = wmall_client::ChainConfig { validators: config.validators[3..].to_vec(), ..config };
-    let client = ChainClient::new(&only, Duration::from_secs(2)).unwrap();
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-    let body = Record { topic: "full".into(), data: Vec::new() }.body();
-    let key = KeyFile::generate().unwrap();
-    let refused = runtime.block_on(client.act(&key, body.clone())).unwrap_err().to_string();
-    assert!(refused.contains("disk is nearly full"), "{refused}");
-    // Without another one the chain goes on only if it votes.
-    cluster.devnet("kill", VALIDATORS[0], &[]);
-    let load = Load::begin(&cluster, 2);
-    let height = |validator: usize| {
-        cluster.json_any(&["chain", "status"])["validators"][validator]["final_height"].as_u64().unwrap_or(0)
-    };
-    let before = height(3);
-    wait_until("it goes on", LONG, || height(3) > before + 20);
-    cluster.devnet("start", VALIDATORS[0], &[]);
-    let (_, acknowledged) = load.end();
-    drop(file);
-    std::fs::remove_file(filler).unwrap();
-    let patient = ChainClient::new(&only, LONG).unwrap();
-    assert_eq!(runtime.block_on(patient.act(&key, body)).unwrap().receipt.code, 0);
-    assert_one_chain(&cluster, &acknowledged);
-    cluster.devnet("stop", victim, &[]);
 }
 
 #[test]

@@ -67,6 +67,8 @@ mod tests {
     fn the_layout_is_pinned() {
         let asked = Message::FetchPqc { from: Sequence(3), to: Sequence(258) };
         assert_eq!(asked.encode(), [14, 0, 0, 0, 3, 0, 0, 0, 0, 0, 0, 0, 2, 1, 0, 0, 0, 0, 0, 0]);
+        let batch = crate::Batch { origin: [1; 32], payload: vec![2; 9], signature: [3; 64] };
+        assert_eq!(Message::encode_batch(&batch), Message::Batch(batch).encode());
         let negotiate = Message::Negotiate { nonce: Nonce(1), epoch: Epoch(2), view: crate::View(3) };
         assert_eq!(
             negotiate.encode(),

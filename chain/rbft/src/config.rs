@@ -54,6 +54,9 @@ pub struct Config {
     /// How long an idle primary waits before it proposes nothing, where something waits for the next
     /// boundary.
     pub idle_ms: u64,
+    /// Proposals that a primary has under way before they are committed. Behind these it proposes full ones
+    /// alone, so that batches share the votes for a block.
+    pub pipeline: u64,
 }
 
 impl Config {
@@ -70,6 +73,7 @@ impl Config {
             ("max_batches", self.max_batches as u64),
             ("request_timeout_ms", self.request_timeout_ms),
             ("resend_ms", self.resend_ms),
+            ("pipeline", self.pipeline),
             ("batches_per_seat", self.batches_per_seat as u64),
         ];
         if let Some((name, _)) = least.into_iter().find(|(_, value)| *value == 0) {
@@ -132,6 +136,7 @@ impl Default for Config {
             resend_ms: 500,
             batches_per_seat: 128,
             idle_ms: 200,
+            pipeline: 2,
         }
     }
 }

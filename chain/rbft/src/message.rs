@@ -169,6 +169,12 @@ impl Message {
         codec::encode(self)
     }
 
+    /// The bytes of [`Message::Batch`], without a copy of the batch.
+    pub fn encode_batch(batch: &Batch) -> Vec<u8> {
+        // The number of the variant.
+        codec::encode(&(0u32, batch))
+    }
+
     /// The message that these bytes are, all of them.
     pub fn decode(bytes: &[u8]) -> Result<Self, CodecError> {
         codec::decode(bytes)

@@ -1,6 +1,7 @@
 //! Four replicas, real signatures, a network that loses nothing: what each input leads to, output by output.
 
 mod batches;
+mod load;
 mod views;
 
 use std::collections::{BTreeMap, VecDeque};

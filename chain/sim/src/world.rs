@@ -171,6 +171,8 @@ impl World {
             resend_ms: 400,
             batches_per_seat: rng.pick(&[4, 32, 32]),
             idle_ms: 100,
+            // A long one fills the window, which view changes and checkpoints have to cope with.
+            pipeline: [1, 2, 1000, 1000][(seed / SIZES.len() as u64 % 4) as usize],
         };
         let mix = Mix::draw(size, &mut rng);
         let config =

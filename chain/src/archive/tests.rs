@@ -3,13 +3,12 @@
 use curve25519_dalek::scalar::clamp_integer;
 use curve25519_dalek::{EdwardsPoint, Scalar};
 use sha2::{Digest, Sha512};
-use tokio::sync::mpsc;
 use wmall_chain_api::{ArchiveEntry, ArchiveRuleEntry, ChainApiClient, Hex, KeyFile, RefusalCode};
 use wmall_ledger::{decode, join_batch};
 use wmall_rbft::{Batch, Message, To};
 
 use super::*;
-use crate::peers::Class;
+use crate::event::queues;
 use crate::tests::{Chain, wait_until};
 
 fn archived_chain() -> Chain {
@@ -41,7 +40,7 @@ fn segment(chain: &Chain, shared: &Shared, last: Sequence) -> Vec<u8> {
 async fn an_origin_that_signs_a_batch_twice_leaves_segments_equal() {
     let mut chain = archived_chain();
     let key_of = |chain: &Chain, i: usize| KeyFile::load(&chain.configs[i].raw.key).unwrap();
-    let (key, heard) = (key_of(&chain, 3), [mpsc::channel(1).0, mpsc::channel(1).0]);
+    let (key, heard) = (key_of(&chain, 3), queues().0);
     let origin = Peers::bind(chain.configs[3].raw.listen, key.clone(), chain.parts_of(3), heard).unwrap();
     let payload = join_batch(&[decode(&chain.record(0).0).unwrap()]);
     let batch = Batch::sign(&chain.genesis.id(), key.public(), payload, &key.signer());
@@ -51,7 +50,7 @@ async fn an_origin_that_signs_a_batch_twice_leaves_segments_equal() {
         let (shared, to) = (chain.start_open(i).await, key_of(&chain, i).public());
         origin.keep(&[(to, vec![chain.configs[i].raw.listen.to_string()])]);
         wait_until("it has its copy", || {
-            origin.send(To::One(to), Class::Batches, &Message::Batch(copy.clone()).encode().into());
+            origin.send(To::One(to), &Message::Batch(copy.clone()).encode().into());
             shared.batches.has(&batch.digest())
         })
         .await;

@@ -14,7 +14,6 @@ use crate::archive::Distance;
 use crate::error::RunError;
 use crate::event::Own;
 use crate::execution::{Task, replay};
-use crate::peers::Class;
 use crate::start::adopt;
 use crate::sync::sync_to;
 
@@ -29,8 +28,8 @@ impl Engine {
     pub(super) fn perform(&mut self, output: Output) -> Result<(), RunError> {
         match output {
             Output::Persist(_) => {}
-            Output::Send { to, message } => self.send(to, Class::Votes, &message),
-            Output::SendBatch { to, digest } => self.send_batch(to, &digest),
+            Output::Send { to, message } => self.send(to, &message),
+            Output::SendBatch { to, digest } => self.send_batch(to, digest),
             Output::StoreBatch(digest, batch) => self.store(digest, batch),
             Output::Busy(digest) => {
                 self.gather_from = Instant::now() + BUSY_FOR;
@@ -67,29 +66,26 @@ impl Engine {
         Ok(())
     }
 
-    fn send(&self, to: To, class: Class, message: &Message) {
+    fn send(&self, to: To, message: &Message) {
         let bytes = Bytes::from(message.encode());
-        self.parts.peers.send(to, class, &bytes);
+        self.parts.peers.send(to, &bytes);
         // By these a follower learns how far the chain is.
         if matches!((to, message), (To::All, Message::Checkpoint { .. })) {
-            self.parts.peers.send_to_followers(class, &bytes);
+            self.parts.peers.send_to_followers(&bytes);
         }
     }
 
-    fn send_batch(&mut self, to: To, digest: &Digest) {
-        let now = Instant::now();
-        let charged = match to {
-            To::One(key) => Some(self.replica.set().seat_of(&key)),
-            To::All => None,
-        };
-        if charged.is_some_and(|seat| !self.quotas.allows(seat, now)) {
+    fn send_batch(&mut self, to: To, digest: Digest) {
+        let EngineParts { peers, shared, .. } = &self.parts;
+        let To::One(key) = to else {
+            peers.send_batch(to, digest);
             return;
+        };
+        let (seat, now) = (self.replica.set().seat_of(&key), Instant::now());
+        if self.quotas.allows(seat, now) {
+            let bytes = peers.send_batch(to, digest) * shared.batches.length(&digest).unwrap_or(0);
+            self.quotas.charge(seat, bytes, now);
         }
-        let Some(batch) = self.parts.shared.batches.batch(digest) else { return };
-        if let Some(seat) = charged {
-            self.quotas.charge(seat, batch.payload.len(), now);
-        }
-        self.send(to, Class::Batches, &Message::Batch(batch));
     }
 
     fn store(&mut self, digest: Digest, batch: Batch) {

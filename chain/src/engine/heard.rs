@@ -26,8 +26,10 @@ impl Engine {
                 {
                     self.drift.hear(Time(proposal.time_ms), self.parts.shared.clock.now());
                 }
-                if let Message::Commit(vote) = verified.message() {
-                    self.parts.metrics.hear_commit(vote.seat);
+                match verified.message() {
+                    Message::Commit(vote) => self.parts.metrics.hear_commit(vote.seat),
+                    Message::Stored(batches) => self.parts.peers.withdraw(verified.from(), batches),
+                    _ => {}
                 }
                 let key = self.parts.key.public();
                 if let Some(promise) = foreign_promise(self.parts.votes.durable(), &key, verified.message()) {

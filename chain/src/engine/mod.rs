@@ -37,7 +37,7 @@ use crate::archive::{Distance, Recovery};
 use crate::batch_log::HeldBatch;
 use crate::config::MovedValidator;
 use crate::error::RunError;
-use crate::event::{Hearing, Own};
+use crate::event::{Hearing, Own, Queues};
 use crate::execution::Task;
 use crate::extend::ExecutedBlock;
 use crate::metrics::EngineMetrics;
@@ -63,8 +63,7 @@ const BUSY_FOR: Duration = Duration::from_millis(100);
 /// Channels into the engine.
 pub(crate) struct Events {
     pub(crate) own: UnboundedReceiver<Own>,
-    pub(crate) votes: Receiver<Hearing>,
-    pub(crate) bulk: Receiver<Hearing>,
+    pub(crate) heard: Queues<Receiver<Hearing>>,
 }
 
 /// Parts that the engine drives.
@@ -195,21 +194,22 @@ impl Engine {
                 biased;
                 () = shutdown.requested() => return Ok(()),
                 Some(event) = events.own.recv() => self.own(event)?,
-                Some(event) = events.votes.recv() => self.heard(event)?,
+                Some(event) = events.heard.votes.recv() => self.heard(event)?,
                 () = tokio::time::sleep(wait) => self.step(Input::Tick),
                 () = gather => match has_ready {
                     true => self.submit(),
                     // Others may join the first one.
                     false => self.gather_from = gather_from.max(Instant::now() + GATHER),
                 },
-                Some(event) = events.bulk.recv(), if self.storing < MOST_STORING => self.heard(event)?,
+                Some(event) = events.heard.batches.recv(), if self.storing < MOST_STORING => self.heard(event)?,
+                Some(event) = events.heard.followers.recv() => self.heard(event)?,
                 else => return Err(RunError::Ended("a part of the validator")),
             }
             // One sync covers all that has come meanwhile.
             for _ in 0..AT_ONCE {
                 if let Ok(event) = events.own.try_recv() {
                     self.own(event)?;
-                } else if let Ok(event) = events.votes.try_recv() {
+                } else if let Ok(event) = events.heard.votes.try_recv() {
                     self.heard(event)?;
                 } else {
                     break;
@@ -219,15 +219,18 @@ impl Engine {
         }
     }
 
-    /// However many votes come, time goes on, and a batch of each kind gets its turn.
+    /// However many votes come, time goes on, and a batch of each kind and a follower get their turns.
     fn take_turns(&mut self, events: &mut Events) -> Result<(), RunError> {
         let now = self.parts.shared.clock.now();
         if self.replica.next_deadline().is_some_and(|at| at <= now) {
             self.step(Input::Tick);
         }
         if self.storing < MOST_STORING
-            && let Ok(event) = events.bulk.try_recv()
+            && let Ok(event) = events.heard.batches.try_recv()
         {
+            self.heard(event)?;
+        }
+        if let Ok(event) = events.heard.followers.try_recv() {
             self.heard(event)?;
         }
         let may_gather = self.under_way.len() < MOST_UNDER_WAY && self.parts.shared.pool().has_ready();

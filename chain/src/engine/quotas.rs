@@ -1,5 +1,5 @@
-//! Bytes of batches that single peers may be sent. A short question can ask for many megabytes, and the
-//! engine would read them while votes wait. Consensus asks again for a batch that has not come.
+//! Bytes of batches that single peers may be sent. A short question can ask for many megabytes, which
+//! would take the disk and the network from votes. Consensus asks again for a batch that has not come.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};

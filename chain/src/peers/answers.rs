@@ -3,6 +3,7 @@
 
 use std::fs::File;
 use std::io::{Read, Seek, SeekFrom};
+use std::net::IpAddr;
 use std::path::Path;
 
 use quinn::{RecvStream, SendStream};
@@ -26,7 +27,7 @@ const LAST: i32 = -(Class::ALL.len() as i32);
 impl Peers {
     pub(super) async fn answer(
         &self,
-        from: &PublicKey,
+        (from, address): (&PublicKey, IpAddr),
         (mut send, mut receive): (SendStream, RecvStream),
         turn: &Mutex<()>,
     ) {
@@ -36,28 +37,37 @@ impl Peers {
             let Ok(question) = read_question(&mut receive).await else { return };
             // Votes and batches overtake blocks and snapshots on the way.
             let _ = send.set_priority(LAST);
-            // Anybody may make a key. Those without a seat have a share of the pool and of the processor.
-            let is_stranger = !self.is_member(from);
-            let _share = match question {
-                Question::Submit(_) if is_stranger => self.strangers.acquire().await.ok(),
-                _ => None,
+            let Some(bytes) = self.make_answer(question, (!self.is_member(from)).then_some(address)).await
+            else {
+                return;
             };
-            let source = Source(is_stranger.then(|| "validators without a seat".into()));
-            let shared = self.shared.clone();
-            let answered = move || {
-                let answer = answer_to(&shared, question, &source);
-                #[cfg(any(test, feature = "testing"))]
-                let answer = super::lying::twist(&shared.folder, answer);
-                encode(&answer)
-            };
-            let found = tokio::task::spawn_blocking(answered).await;
-            let Ok(bytes) = found else { return };
-            if write_frame(&mut send, &bytes).await.is_ok() {
+            if write_frame(&mut send, bytes).await.is_ok() {
                 let _ = send.finish();
                 let _ = send.stopped().await;
             }
         };
         let _ = tokio::time::timeout(QUESTION_TIMEOUT, answered).await;
+    }
+
+    /// The bytes of an answer. `stranger` is the source address of a peer without a seat.
+    async fn make_answer(&self, question: Question, stranger: Option<IpAddr>) -> Option<Vec<u8>> {
+        let has_transactions = matches!(question, Question::Submit(_));
+        let is_long = matches!(question, Question::Blocks { .. } | Question::File { .. });
+        // Those without a seat have a share of the pool as well.
+        let (source, shared) =
+            (Source(stranger.map(|_| "validators without a seat".into())), self.shared.clone());
+        let make = move || {
+            let answer = answer_to(&shared, question, &source);
+            #[cfg(any(test, feature = "testing"))]
+            let answer = super::lying::twist(&shared.folder, answer);
+            encode(&answer)
+        };
+        let answer = async { tokio::task::spawn_blocking(make).await.ok() };
+        match stranger {
+            Some(_) if has_transactions => self.strangers.check(answer).await,
+            Some(address) if is_long => self.strangers.pace((address, QUESTION_TIMEOUT), answer).await,
+            _ => answer.await,
+        }
     }
 }
 

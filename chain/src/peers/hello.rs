@@ -32,7 +32,7 @@ pub(super) struct Peer {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-struct Hello {
+pub(crate) struct Hello {
     chain: [u8; 32],
     key: PublicKey,
     process: [u8; 16],
@@ -60,7 +60,7 @@ impl Introduction {
         let (chain, key, process) = (self.chain.0.0, self.key.public(), self.process);
         let mut hello = Hello { chain, key, process, signature: [0; 64] };
         hello.signature = self.key.signer().sign(&signed(connection, end, &hello)?);
-        write_frame(stream, &encode(&hello)).await.map_err(|e| e.to_string())
+        write_frame(stream, encode(&hello)).await.map_err(|e| e.to_string())
     }
 
     async fn hear(&self, connection: &Connection, end: End, stream: &mut RecvStream) -> Result<Peer, String> {

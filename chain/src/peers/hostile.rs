@@ -1,13 +1,12 @@
 //! A validator that lies, floods and asks without end: the others go on, and its two votes are noted on the
 //! chain.
 
-use tokio::sync::mpsc;
 use wmall_chain_api::{ChainApiClient, KeyFile, PlaceView, Subject};
 
 use super::Peers;
 use super::attack::attack;
 use super::hello::Introduction;
-use crate::event::Heard;
+use crate::event::{Heard, queues};
 use crate::tests::Chain;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -34,15 +33,15 @@ async fn a_hostile_validator_changes_nothing_and_is_noted() {
 #[tokio::test]
 async fn a_validator_that_dials_itself_is_no_second_process_with_its_key() {
     let chain = Chain::new(4);
-    let (raw, (votes, mut heard)) = (&chain.configs[0].raw, mpsc::channel(1));
+    let (raw, (to_engine, mut heard)) = (&chain.configs[0].raw, queues());
     let key = KeyFile::load(&raw.key).unwrap();
-    let peers = Peers::bind(raw.listen, key, chain.parts_of(0), [votes, mpsc::channel(1).0]).unwrap();
+    let peers = Peers::bind(raw.listen, key, chain.parts_of(0), to_engine).unwrap();
     tokio::spawn(peers.clone().serve());
     for (process, is_second) in [(peers.own.process, false), ([7; 16], true)] {
         let connection = peers.socket.connect(raw.listen).unwrap().await.unwrap();
         // The other end may close before its own words have arrived.
         let _ = Introduction { process, ..peers.own.clone() }.dial(&connection).await;
         connection.closed().await;
-        assert_eq!(matches!(heard.try_recv(), Ok((Heard::OwnKey(_), _))), is_second);
+        assert_eq!(matches!(heard.votes.try_recv(), Ok((Heard::OwnKey(_), _))), is_second);
     }
 }

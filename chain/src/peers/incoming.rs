@@ -3,27 +3,26 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use quinn::{Connection, RecvStream, VarInt};
+use quinn::{Connection, RecvStream};
 use tokio::sync::Semaphore;
 use wmall_ledger::split_batch;
 use wmall_rbft::{Message, PublicKey, Rejected, Rules, verify};
+use wmall_transport::source;
 
 use super::hello::Peer;
-use super::link::{FOLLOWER_QUEUE_BYTES, Link, TWIN};
+use super::link::{FOLLOWER_QUEUE_BYTES, Link};
 use super::wire::{Class, FrameError, read_message};
-use super::{Peers, REFUSED, Reached, lock};
+use super::{Peers, Reached, lock};
 use crate::event::Heard;
 use crate::shared::Shared;
 use crate::signatures::check_each;
 
-/// Peers without a seat that may be connected.
-const STRANGERS: usize = 16;
-/// Connections of one peer: an old one may linger when a new one is there.
-const EACH: usize = 4;
 /// Between messages of a peer without a seat: it has questions, which cost more to answer than to ask.
 const STRANGER_PAUSE: Duration = Duration::from_millis(20);
 /// Bytes of messages on one stream that may wait for the engine. One message may be longer.
 const WAITING_BYTES: usize = 4 << 20;
+/// Bytes of a message that is checked where it is read: its few signatures cost less than another thread.
+const SHORT: usize = 256;
 /// Messages that are no good before a peer is cut off.
 const MOST_REJECTED: u32 = 64;
 
@@ -35,18 +34,20 @@ impl Peers {
             // A validator dials itself when another one announces its address, by mistake or to stop it.
             if process != self.own.process {
                 let from = connection.remote_address().to_string();
-                let _ = self.heard[0].send((Heard::OwnKey(from), None)).await;
+                let _ = self.heard.votes.send((Heard::OwnKey(from), None)).await;
             }
             return;
         }
-        let admitted = self.admit(&peer);
-        if let Err(reason) = admitted {
-            return connection.close(reason, b"");
-        }
+        let from = source(connection.remote_address().ip());
+        let admitted = lock(&self.callers).admit((peer, from), |key| self.has_seat(key));
+        let caller = match admitted {
+            Ok(caller) => caller,
+            Err(reason) => return connection.close(reason, b""),
+        };
         // A peer that is not dialled, for want of a seat in this epoch, is answered where it came from.
         let is_member = self.is_member(&key);
         let visitor = (!is_member).then(|| {
-            let link = Arc::new(Link::new(key, FOLLOWER_QUEUE_BYTES));
+            let link = Arc::new(Link::new(key, self.shared.clone(), FOLLOWER_QUEUE_BYTES));
             let reached = Reached { link: link.clone(), addresses: None, task: None };
             let mut links = lock(&self.links);
             // An older connection of it may linger, on which nothing arrives any more.
@@ -66,6 +67,7 @@ impl Peers {
             () = self.read_streams(connection, key) => {}
             // It comes again, and is answered another way.
             () = self.change_of(&key, is_member) => {}
+            () = caller.evicted.cancelled() => {}
         }
         if let Some(link) = visitor {
             let mut links = lock(&self.links);
@@ -73,37 +75,11 @@ impl Peers {
                 links.remove(&key);
             }
         }
-        let mut callers = lock(&self.callers);
-        if let Some((_, count)) = callers.by_key.get_mut(&key).filter(|(known, _)| *known == process) {
-            *count -= 1;
-            if *count == 0 {
-                callers.by_key.remove(&key);
-            }
-        }
-    }
-
-    fn admit(&self, peer: &Peer) -> Result<(), VarInt> {
-        let mut callers = lock(&self.callers);
-        let strangers = callers.by_key.keys().filter(|key| !self.has_seat(key)).count();
-        if !self.has_seat(&peer.key) && strangers >= STRANGERS {
-            return Err(REFUSED);
-        }
-        match callers.by_key.get_mut(&peer.key) {
-            Some((process, _)) if *process != peer.process => Err(TWIN),
-            Some((_, count)) if *count >= EACH => Err(REFUSED),
-            Some((_, count)) => {
-                *count += 1;
-                Ok(())
-            }
-            None => {
-                callers.by_key.insert(peer.key, (peer.process, 1));
-                Ok(())
-            }
-        }
     }
 
     pub(super) async fn read_streams(self: &Arc<Self>, connection: &Connection, from: PublicKey) {
         let (mut tasks, turn) = (tokio::task::JoinSet::new(), Arc::new(tokio::sync::Mutex::new(())));
+        let address = source(connection.remote_address().ip());
         loop {
             let (this, turn) = (self.clone(), turn.clone());
             tokio::select! {
@@ -112,7 +88,7 @@ impl Peers {
                     Err(_) => return,
                 },
                 stream = connection.accept_bi() => match stream {
-                    Ok(stream) => drop(tasks.spawn(async move { this.answer(&from, stream, &turn).await; Ok(()) })),
+                    Ok(stream) => drop(tasks.spawn(async move { this.answer((&from, address), stream, &turn).await; Ok(()) })),
                     Err(_) => return,
                 },
                 // A peer that sends what is no good is cut off.
@@ -138,19 +114,25 @@ impl Peers {
                 Err(FrameError::Ended) => return Ok(()),
                 Err(error) => return Err(error.to_string()),
             };
-            // Followers wait behind all votes of those with a seat.
-            let class = if self.has_seat(&from) {
-                class
-            } else {
-                tokio::time::sleep(STRANGER_PAUSE).await;
-                Class::Batches
+            let queue = match class {
+                _ if !self.has_seat(&from) => {
+                    tokio::time::sleep(STRANGER_PAUSE).await;
+                    &self.heard.followers
+                }
+                Class::Votes => &self.heard.votes,
+                Class::Batches => &self.heard.batches,
             };
-            let shared = self.shared.clone();
             let share = u32::try_from(bytes.len().min(WAITING_BYTES)).unwrap_or(u32::MAX);
             let share = room.clone().acquire_many_owned(share).await.map_err(|e| e.to_string())?;
-            // Checking takes the processor for long enough to be in the way of other tasks.
-            let checked = tokio::task::spawn_blocking(move || check(&shared, from, &bytes)).await;
-            let heard = match checked.map_err(|e| e.to_string())? {
+            let checked = if bytes.len() <= SHORT {
+                check(&self.shared, from, &bytes)
+            } else {
+                // Checking takes the processor for long enough to be in the way of other tasks.
+                let shared = self.shared.clone();
+                let checking = tokio::task::spawn_blocking(move || check(&shared, from, &bytes));
+                checking.await.map_err(|e| e.to_string())?
+            };
+            let heard = match checked {
                 Ok(heard) => heard,
                 Err(why) => {
                     rejected += 1;
@@ -161,7 +143,7 @@ impl Peers {
                     Heard::Refused(from)
                 }
             };
-            if self.heard[class as usize].send((heard, Some(share))).await.is_err() {
+            if queue.send((heard, Some(share))).await.is_err() {
                 return Ok(());
             }
         }

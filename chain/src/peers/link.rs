@@ -1,24 +1,28 @@
-//! The way to one peer: queues of messages, and a task that keeps a connection and sends them.
+//! The way to one peer: queues of votes and of batches, and a task that keeps a connection and sends them.
 //!
-//! Bounds: [`QUEUE_BYTES`] for each class; beyond that the oldest messages go, which consensus sends again.
+//! Bounds: [`QUEUE_BYTES`] of votes; beyond that the oldest go, which consensus sends again. Of batches one
+//! body at a time is in memory (`batch_queue.rs`).
 
 use std::collections::VecDeque;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use quinn::{Connection, ConnectionError, SendStream, VarInt};
+use quinn::{Connection, ConnectionError, VarInt};
 use tokio::sync::{Notify, watch};
-use wmall_rbft::PublicKey;
+use wmall_rbft::{Digest, Message, PublicKey};
 use wmall_traces::Frame;
 
+use super::batch_queue::BatchQueue;
 use super::hello::Introduction;
+use super::lock;
 use super::socket::Socket;
 use super::wire::{Class, write_frame};
+use crate::shared::Shared;
 
-/// Bytes that may wait for a peer, in each class. One message may be longer.
+/// Bytes of votes that may wait for a peer. One message may be longer.
 pub(super) const QUEUE_BYTES: usize = 48 << 20;
-/// Bytes that may wait for a peer without a seat: anybody can be one, ask, and never read.
+/// Those that may wait for a peer without a seat: anybody can be one, ask, and never read.
 pub(super) const FOLLOWER_QUEUE_BYTES: usize = 8 << 20;
 /// Between attempts to reach a peer: the first, and the longest.
 const FIRST_PAUSE: Duration = Duration::from_millis(50);
@@ -27,51 +31,37 @@ const DIAL_TIMEOUT: Duration = Duration::from_secs(3);
 /// The reason by which a peer refuses a second process with one key.
 pub(super) const TWIN: VarInt = VarInt::from_u32(1);
 
-/// Messages that wait.
+/// Votes that wait, and their bytes.
 #[derive(Default)]
-struct Queue {
-    messages: Mutex<(VecDeque<Bytes>, usize)>,
-    added: Notify,
+struct VoteQueue {
+    messages: VecDeque<Bytes>,
+    bytes: usize,
 }
 
-impl Queue {
-    fn lock(&self) -> MutexGuard<'_, (VecDeque<Bytes>, usize)> {
-        self.messages.lock().unwrap_or_else(PoisonError::into_inner)
+impl VoteQueue {
+    fn push(&mut self, message: Bytes, most_bytes: usize) {
+        self.bytes += message.len();
+        self.messages.push_back(message);
+        while self.bytes > most_bytes && self.messages.len() > 1 {
+            self.pop();
+        }
     }
 
-    fn push(&self, message: Bytes, most_bytes: usize) {
-        let mut queue = self.lock();
-        let (messages, bytes) = &mut *queue;
-        *bytes += message.len();
-        messages.push_back(message);
-        while *bytes > most_bytes && messages.len() > 1 {
-            *bytes -= messages.pop_front().map_or(0, |oldest| oldest.len());
-        }
-        drop(queue);
-        self.added.notify_one();
-    }
-
-    async fn pop(&self) -> Bytes {
-        loop {
-            let next = {
-                let mut queue = self.lock();
-                let (messages, bytes) = &mut *queue;
-                messages.pop_front().inspect(|message| *bytes -= message.len())
-            };
-            match next {
-                Some(message) => return message,
-                None => self.added.notified().await,
-            }
-        }
+    fn pop(&mut self) -> Option<Bytes> {
+        self.messages.pop_front().inspect(|message| self.bytes -= message.len())
     }
 }
 
 /// The way to one peer.
 pub(super) struct Link {
     pub(super) key: PublicKey,
-    queues: [Queue; Class::ALL.len()],
-    /// Bytes that may wait in each queue.
+    shared: Arc<Shared>,
+    votes: Mutex<VoteQueue>,
+    /// Bytes of votes that may wait.
     most_bytes: usize,
+    batches: Mutex<BatchQueue>,
+    /// Told when something is queued, by class.
+    added: [Notify; Class::ALL.len()],
     /// The present connection, for questions.
     connection: watch::Sender<Option<Connection>>,
     /// The peer has refused this process, since another one with its key is connected.
@@ -79,14 +69,28 @@ pub(super) struct Link {
 }
 
 impl Link {
-    pub(super) fn new(key: PublicKey, most_bytes: usize) -> Self {
+    pub(super) fn new(key: PublicKey, shared: Arc<Shared>, most_bytes: usize) -> Self {
+        let (votes, batches, added, refused_as_twin) = Default::default();
         let connection = watch::Sender::new(None);
-        Self { key, queues: Default::default(), most_bytes, connection, refused_as_twin: Notify::new() }
+        Self { key, shared, votes, most_bytes, batches, added, connection, refused_as_twin }
     }
 
-    /// Queues a message. It may be lost.
-    pub(super) fn push(&self, class: Class, message: Bytes) {
-        self.queues[class as usize].push(message, self.most_bytes);
+    /// Queues a message that is no batch. It may be lost.
+    pub(super) fn push(&self, message: Bytes) {
+        lock(&self.votes).push(message, self.most_bytes);
+        self.added[Class::Votes as usize].notify_one();
+    }
+
+    /// Queues a batch that is on disk. Returns false if no copy of it is added.
+    pub(super) fn push_batch(&self, digest: Digest) -> bool {
+        let is_added = lock(&self.batches).push(digest, Instant::now());
+        self.added[Class::Batches as usize].notify_one();
+        is_added
+    }
+
+    /// Takes batches out of the queue that the peer has stored.
+    pub(super) fn withdraw(&self, stored: &[Digest]) {
+        lock(&self.batches).withdraw(stored);
     }
 
     /// The present connection, if there is one.
@@ -167,6 +171,7 @@ impl Link {
     /// Sends what is queued, until the connection ends.
     pub(super) async fn send_on(&self, connection: &Connection) {
         self.connection.send_replace(Some(connection.clone()));
+        lock(&self.batches).forget_sent();
         let [votes, batches] = Class::ALL.map(|class| self.drain(class, connection));
         tokio::select! {
             () = votes => {}
@@ -183,11 +188,33 @@ impl Link {
         }
         // Votes overtake bulk on the way.
         let _ = stream.set_priority(-(class as i32));
-        while self.send_next(class, &mut stream).await {}
+        loop {
+            let next = match class {
+                Class::Votes => lock(&self.votes).pop(),
+                Class::Batches => self.next_batch().await,
+            };
+            let Some(message) = next else {
+                self.added[class as usize].notified().await;
+                continue;
+            };
+            if write_frame(&mut stream, message).await.is_err() {
+                return;
+            }
+        }
     }
 
-    async fn send_next(&self, class: Class, stream: &mut SendStream) -> bool {
-        let message = self.queues[class as usize].pop().await;
-        write_frame(stream, &message).await.is_ok()
+    /// The next batch that waits and is still on disk, as a message.
+    async fn next_batch(&self) -> Option<Bytes> {
+        loop {
+            let digest = lock(&self.batches).pop(Instant::now())?;
+            if let Some(held) = self.shared.batches.in_memory(&digest) {
+                return Some(Message::encode_batch(&held.batch).into());
+            }
+            let shared = self.shared.clone();
+            if let Ok(Some(batch)) = tokio::task::spawn_blocking(move || shared.batches.batch(&digest)).await
+            {
+                return Some(Message::encode_batch(&batch).into());
+            }
+        }
     }
 }

@@ -7,6 +7,8 @@
 mod answers;
 #[cfg(any(test, feature = "testing"))]
 pub(crate) mod attack;
+mod batch_queue;
+mod callers;
 mod hello;
 #[cfg(test)]
 mod hostile;
@@ -15,6 +17,7 @@ mod link;
 #[cfg(any(test, feature = "testing"))]
 pub(crate) mod lying;
 mod socket;
+mod strangers;
 mod tls;
 mod wire;
 
@@ -26,25 +29,27 @@ use std::time::Duration;
 use bytes::Bytes;
 use quinn::VarInt;
 use tokio::sync::mpsc::Sender;
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use wmall_chain_api::KeyFile;
 use wmall_proto::share::Bounds;
-use wmall_rbft::{PublicKey, To};
+use wmall_rbft::{Digest, PublicKey, To};
 use wmall_transport::{Room, admit};
 
+use self::callers::Callers;
+#[cfg(any(test, feature = "testing"))]
+pub(crate) use self::hello::Hello;
 use self::hello::Introduction;
 use self::link::{Link, QUEUE_BYTES};
 use self::socket::Socket;
+use self::strangers::Strangers;
 use self::wire::ask;
-pub(crate) use self::wire::{Answer, Class, MAX_SUBMITTED, Question};
-use crate::event::{Heard, Hearing};
+pub(crate) use self::wire::{Answer, MAX_SUBMITTED, Question};
+use crate::event::{Heard, Hearing, Queues};
 use crate::shared::Shared;
 
 /// Connections whose ends have not introduced themselves yet, by source address.
 const INTRODUCTIONS: Bounds = Bounds { room: 256, most: 128, kept: 64, first: 16, reserve: 0 };
-/// Questions with transactions of peers without a seat that are answered at once.
-const CHECKED_AT_ONCE: usize = 2;
 /// How long a question may take.
 const QUESTION_TIMEOUT: Duration = Duration::from_secs(30);
 /// The reason by which connections are closed, beside [`TWIN`].
@@ -64,13 +69,6 @@ impl Drop for Reached {
     }
 }
 
-/// Peers that are connected to this validator, by the connections that they made.
-#[derive(Default)]
-struct Callers {
-    /// Connections of each key, and the process that has them.
-    by_key: BTreeMap<PublicKey, ([u8; 16], usize)>,
-}
-
 /// The validators.
 pub(crate) struct Peers {
     shared: Arc<Shared>,
@@ -81,10 +79,8 @@ pub(crate) struct Peers {
     changed: watch::Sender<u64>,
     callers: Mutex<Callers>,
     introductions: Room<IpAddr>,
-    /// Peers without a seat whose transactions are checked at once.
-    strangers: Semaphore,
-    /// Votes and bulk, each with a channel of its own.
-    heard: [Sender<Hearing>; Class::ALL.len()],
+    strangers: Strangers,
+    heard: Queues<Sender<Hearing>>,
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -97,15 +93,21 @@ impl Peers {
         address: SocketAddr,
         key: KeyFile,
         shared: Arc<Shared>,
-        heard: [Sender<Hearing>; Class::ALL.len()],
+        heard: Queues<Sender<Hearing>>,
     ) -> Result<Arc<Self>, String> {
         let socket = Socket::bind(address)?;
         let own = Introduction { chain: shared.chain, key, process: wmall_runtime::random::bytes() };
-        let (links, callers) = (Mutex::default(), Mutex::default());
-        let changed = watch::Sender::new(0);
-        let (introductions, strangers) = (Room::new(INTRODUCTIONS), Semaphore::new(CHECKED_AT_ONCE));
-        let this = Self { shared, own, socket, links, changed, callers, introductions, strangers, heard };
-        Ok(Arc::new(this))
+        Ok(Arc::new(Self {
+            shared,
+            own,
+            socket,
+            links: Mutex::default(),
+            changed: watch::Sender::new(0),
+            callers: Mutex::default(),
+            introductions: Room::new(INTRODUCTIONS),
+            strangers: Strangers::new(),
+            heard,
+        }))
     }
 
     /// Keeps links to these validators, each at the first of its addresses where it answers, and to no
@@ -119,7 +121,7 @@ impl Peers {
         });
         for (key, addresses) in members.iter().filter(|(key, _)| *key != own) {
             links.entry(*key).or_insert_with(|| {
-                let link = Arc::new(Link::new(*key, QUEUE_BYTES));
+                let link = Arc::new(Link::new(*key, self.shared.clone(), QUEUE_BYTES));
                 let (dialing, socket) = (link.clone(), self.socket.clone());
                 let (at, own, this) = (addresses.clone(), self.own.clone(), self.clone());
                 let task = tokio::spawn(async move {
@@ -141,7 +143,7 @@ impl Peers {
         loop {
             link.refused_as_twin.notified().await;
             // An engine that is gone needs no report.
-            let _ = self.heard[0].send((Heard::Twin(link.key), None)).await;
+            let _ = self.heard.votes.send((Heard::Twin(link.key), None)).await;
         }
     }
 
@@ -165,12 +167,12 @@ impl Peers {
         self.socket.udp.buffer_bytes as u64
     }
 
-    /// Messages that wait for the engine, by class: its name, how many they are, and how many may wait.
-    pub(crate) fn queues(&self) -> [(&'static str, u64, u64); Class::ALL.len()] {
-        Class::ALL.map(|class| {
-            let queue = &self.heard[class as usize];
+    /// Messages that wait for the engine, by queue: its name, how many they are, and how many may wait.
+    pub(crate) fn queues(&self) -> [(&'static str, u64, u64); 3] {
+        let Queues { votes, batches, followers } = &self.heard;
+        [("votes", votes), ("batches", batches), ("followers", followers)].map(|(name, queue)| {
             let (most, left) = (queue.max_capacity() as u64, queue.capacity() as u64);
-            (class.as_str(), most - left, most)
+            (name, most - left, most)
         })
     }
 
@@ -182,25 +184,39 @@ impl Peers {
         live.map(|reached| reached.link.key).collect()
     }
 
-    /// Sends a message. It may be lost.
-    pub(crate) fn send(&self, to: To, class: Class, message: &Bytes) {
+    fn each_link(&self, to: To, mut with: impl FnMut(&Link)) {
         let links = lock(&self.links);
         match to {
-            To::One(key) => {
-                links.get(&key).iter().for_each(|reached| reached.link.push(class, message.clone()));
-            }
+            To::One(key) => links.get(&key).iter().for_each(|reached| with(&reached.link)),
             To::All => {
                 let members = links.values().filter(|reached| reached.addresses.is_some());
-                members.for_each(|reached| reached.link.push(class, message.clone()));
+                members.for_each(|reached| with(&reached.link));
             }
         }
     }
 
+    /// Sends a message that is no batch. It may be lost.
+    pub(crate) fn send(&self, to: To, message: &Bytes) {
+        self.each_link(to, |link| link.push(message.clone()));
+    }
+
     /// Sends a message to those without a seat, who follow the chain.
-    pub(crate) fn send_to_followers(&self, class: Class, message: &Bytes) {
+    pub(crate) fn send_to_followers(&self, message: &Bytes) {
         let links = lock(&self.links);
         let followers = links.values().filter(|reached| reached.addresses.is_none());
-        followers.for_each(|reached| reached.link.push(class, message.clone()));
+        followers.for_each(|reached| reached.link.push(message.clone()));
+    }
+
+    /// Sends a batch that is on disk. Returns to how many peers: one that has it on its way gets no other copy.
+    pub(crate) fn send_batch(&self, to: To, digest: Digest) -> usize {
+        let mut copies = 0;
+        self.each_link(to, |link| copies += usize::from(link.push_batch(digest)));
+        copies
+    }
+
+    /// Sends a peer none of these batches any more: it has stored them.
+    pub(crate) fn withdraw(&self, peer: &PublicKey, stored: &[Digest]) {
+        self.each_link(To::One(*peer), |link| link.withdraw(stored));
     }
 
     /// Asks one of the connected peers.

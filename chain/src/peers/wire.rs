@@ -2,6 +2,7 @@
 //! in one never delays another.
 
 use bincode::{Decode, Encode};
+use bytes::Bytes;
 use quinn::{RecvStream, SendStream};
 use wmall_archive::{SegmentStart, StoredBlock};
 use wmall_ledger::{Checkpoint, decode, encode};
@@ -18,10 +19,12 @@ const MAX_QUESTION: usize = MAX_SUBMITTED + (16 << 10);
 const MAX_OF_FOLLOWER: usize = 64 << 10;
 /// The most bytes of an answer: a block of the largest size.
 const MAX_ANSWER: usize = 320 << 20;
+/// Bytes of a frame that room is taken for at once: a batch of the usual size is not copied as it grows.
+const FIRST_ROOM: usize = 272 << 10;
 
 /// Kinds of streams, by their first byte.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Class {
+pub(super) enum Class {
     /// Votes, views, and questions about them.
     Votes = 0,
     /// Batches of transactions.
@@ -30,14 +33,6 @@ pub(crate) enum Class {
 
 impl Class {
     pub(super) const ALL: [Self; 2] = [Self::Votes, Self::Batches];
-
-    /// The name, as metrics have it.
-    pub(super) fn as_str(self) -> &'static str {
-        match self {
-            Self::Votes => "votes",
-            Self::Batches => "batches",
-        }
-    }
 
     pub(super) fn of(byte: u8) -> Option<Self> {
         Self::ALL.into_iter().find(|class| *class as u8 == byte)
@@ -101,13 +96,15 @@ pub(super) enum FrameError {
     Malformed(String),
 }
 
-pub(super) async fn write_frame(stream: &mut SendStream, bytes: &[u8]) -> Result<(), FrameError> {
+/// Writes a frame. Its bytes are handed on, and not copied.
+pub(super) async fn write_frame(stream: &mut SendStream, bytes: impl Into<Bytes>) -> Result<(), FrameError> {
+    let bytes = bytes.into();
     let length = u32::try_from(bytes.len()).map_err(|e| FrameError::Malformed(e.to_string()))?;
-    stream.write_all(&length.to_le_bytes()).await.map_err(|_| FrameError::Ended)?;
-    stream.write_all(bytes).await.map_err(|_| FrameError::Ended)
+    let mut parts = [Bytes::copy_from_slice(&length.to_le_bytes()), bytes];
+    stream.write_all_chunks(&mut parts).await.map_err(|_| FrameError::Ended)
 }
 
-/// Reads a frame. Room is taken as its bytes come, not as its length claims.
+/// Reads a frame. Beyond [`FIRST_ROOM`], room is taken as its bytes come, not as its length claims.
 pub(super) async fn read_frame(stream: &mut RecvStream, most: usize) -> Result<Vec<u8>, FrameError> {
     let mut length = [0u8; 4];
     stream.read_exact(&mut length).await.map_err(|_| FrameError::Ended)?;
@@ -115,7 +112,7 @@ pub(super) async fn read_frame(stream: &mut RecvStream, most: usize) -> Result<V
     if length > most {
         return Err(FrameError::Malformed(format!("{length} bytes, where {most} are the most")));
     }
-    let mut bytes = Vec::new();
+    let mut bytes = Vec::with_capacity(length.min(FIRST_ROOM));
     while bytes.len() < length {
         let left = length - bytes.len();
         let chunk = stream.read_chunk(left, true).await.map_err(|_| FrameError::Ended)?;
@@ -138,7 +135,7 @@ pub(super) async fn ask(
     (mut send, mut receive): (SendStream, RecvStream),
     question: &Question,
 ) -> Result<Answer, FrameError> {
-    write_frame(&mut send, &encode(question)).await?;
+    write_frame(&mut send, encode(question)).await?;
     let _ = send.finish();
     let bytes = read_frame(&mut receive, MAX_ANSWER).await?;
     decode(&bytes).map_err(|e| FrameError::Malformed(e.to_string()))

@@ -3,7 +3,6 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use tokio::sync::mpsc;
 use wmall_chain_api::KeyFile;
 use wmall_client::ClientConfig;
 use wmall_ledger::{ArchiveRule, Genesis};
@@ -11,6 +10,7 @@ use wmall_rbft::Sequence;
 
 use super::Outcome;
 use crate::archive::Recovery;
+use crate::event::queues;
 use crate::peers::Peers;
 use crate::rpc::Api;
 use crate::shared::Shared;
@@ -34,8 +34,7 @@ impl EmptyValidator {
         init(&config, InitOptions::default())?;
         let key = KeyFile::load(&config.raw.key)?;
         let shared = open(&config, &real_disks(&config.raw.data_dir), &key, genesis)?.shared;
-        let peers =
-            Peers::bind(address, key.clone(), shared.clone(), [mpsc::channel(1).0, mpsc::channel(1).0])?;
+        let peers = Peers::bind(address, key.clone(), shared.clone(), queues().0)?;
         let api = Api::new(&config.raw, key.public(), shared.clone(), peers.clone());
         Ok(Self { api, shared, peers, rule: genesis.archive })
     }

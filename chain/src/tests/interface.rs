@@ -1,5 +1,6 @@
 //! The answers to users at the bounds of a validator, and while its chain stands.
 
+use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use wmall_chain_api::{ChainApiServer, RefusalCode};
 use wmall_chain_runtime::keys::SetKeys;
 
@@ -22,6 +23,35 @@ async fn connections_of_users_are_bounded() {
     drop(all.pop());
     late.await.status().await.unwrap();
     drop(all);
+    chain.stop(0).await;
+}
+
+/// The status of the answer to a call by plain HTTP, which claims a body of so many bytes.
+async fn status_of(address: SocketAddr, headers: &str, length: Option<usize>) -> String {
+    let body = r#"{"jsonrpc": "2.0", "id": 1, "method": "chain_status"}"#;
+    let length = length.unwrap_or(body.len());
+    let head = format!("host: {address}\r\ncontent-type: application/json\r\ncontent-length: {length}");
+    let mut stream = BufReader::new(tokio::net::TcpStream::connect(address).await.unwrap());
+    stream.write_all(format!("POST / HTTP/1.1\r\n{headers}{head}\r\n\r\n{body}").as_bytes()).await.unwrap();
+    let mut line = String::new();
+    tokio::time::timeout(LONG, stream.read_line(&mut line)).await.unwrap().unwrap();
+    line.split(' ').nth(1).unwrap().into()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn calls_beyond_the_limits_and_pages_in_a_browser_are_refused() {
+    let mut chain = Chain::new(4);
+    chain.start(0);
+    let (client, rpc) = (chain.client(0).await, chain.configs[0].raw.rpc.clone().unwrap());
+    assert_eq!(client.submit(vec![chain.record(0); 100]).await.unwrap().len(), 100);
+    let refused = client.submit(vec![chain.record(0); 101]).await.unwrap_err().to_string();
+    assert!(refused.contains("100 transactions at most"), "{refused}");
+    assert_eq!(status_of(rpc.listen, "", None).await, "200");
+    assert_eq!(status_of(rpc.listen, "", Some((10 << 20) + 1)).await, "413");
+    assert_eq!(status_of(rpc.listen, "origin: https://shop.example\r\n", None).await, "403");
+    let rpc = Some(RpcConfig { listen: "0.0.0.0:7700".parse().unwrap(), ..rpc });
+    let refused = RawConfig { rpc, ..chain.configs[0].raw.clone() }.validate().unwrap_err();
+    assert!(refused.contains("[rpc.access]"), "{refused}");
     chain.stop(0).await;
 }
 
@@ -66,8 +96,8 @@ async fn a_slow_reader_is_cut_off_with_the_height_to_resume_at() {
     let readers = || shared.heights.receiver_count();
     wait_until("the validator's own tasks have ended", || readers() == 0).await;
     // Without a socket, whose buffers would take thousands of blocks: this reader has room for two.
-    let heard = [(); 2].map(|()| tokio::sync::mpsc::channel(1).0);
-    let peers = Peers::bind(free(1)[0], chain.user.clone(), shared.clone(), heard).unwrap();
+    let peers =
+        Peers::bind(free(1)[0], chain.user.clone(), shared.clone(), crate::event::queues().0).unwrap();
     let methods = Api::new(&chain.configs[0].raw, chain.user.public(), shared.clone(), peers).into_rpc();
     let call = r#"{"jsonrpc": "2.0", "id": 1, "method": "chain_subscribeBlocks", "params": [3]}"#;
     let (_, mut messages) = methods.raw_json_request(call, 2).await.unwrap();

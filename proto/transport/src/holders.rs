@@ -181,7 +181,7 @@ impl Answers {
 }
 
 /// Source that an address stands for: in IPv6 everybody has a whole network of them.
-pub(crate) fn source(address: IpAddr) -> IpAddr {
+pub fn source(address: IpAddr) -> IpAddr {
     match address.to_canonical() {
         IpAddr::V6(v6) => IpAddr::V6((v6.to_bits() >> 64 << 64).into()),
         v4 => v4,

@@ -46,7 +46,7 @@ pub use body::{Body, check_length, collect};
 pub use endpoint::{BindError, Endpoint};
 pub use error::AuthorityError;
 pub use error::IdentityError;
-pub use holders::{Answers, Holder};
+pub use holders::{Answers, Holder, source};
 pub use identity::{Identity, Peer};
 pub use issuer::{Issuer, Subject, requested_key};
 pub use join::{JoinError, JoinHandler, JoinServer, join};

@@ -55,6 +55,10 @@ impl BatchHandler<'_> {
             Offered::Full if self.is_wanted(&digest) => self.batches.lend(digest),
             Offered::Full | Offered::Known => return,
         }
+        // A replica that is behind always lacks some. It would else have each of them from all holders.
+        if self.is_wanted(&digest) {
+            self.batches.reset_tries();
+        }
         self.member.push(Output::StoreBatch(digest, batch));
     }
 
@@ -168,10 +172,10 @@ impl BatchHandler<'_> {
         }
         let missing = self.missing();
         if missing.is_empty() {
-            return self.batches.lack_nothing();
+            return self.batches.reset_tries();
         }
         self.timers.fetch.set(self.member.now().plus(self.member.config().resend_ms));
-        let tries = self.batches.lack_again();
+        let (tries, round) = self.batches.lack_again();
         // Asks for all of them: one that cannot be had must not delay the others.
         let mut asked: BTreeMap<Option<Seat>, Vec<Digest>> = BTreeMap::new();
         for digest in missing {
@@ -181,7 +185,7 @@ impl BatchHandler<'_> {
             }
             // One of those that have it, by their word; twice as many each time that they do not answer.
             let count = 1usize.checked_shl(tries).unwrap_or(usize::MAX).min(known.len());
-            let from = usize::from(digest.0[0]).saturating_add(tries as usize);
+            let from = usize::from(digest.0[0]).wrapping_add(round);
             let first = from.checked_rem(known.len()).unwrap_or(0);
             for seat in known.iter().cycle().skip(first).take(count) {
                 asked.entry(Some(*seat)).or_default().push(digest);

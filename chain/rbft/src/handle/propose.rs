@@ -1,6 +1,7 @@
 //! Proposals (PBFT section 4.2: pre-prepare): the primary makes them, the others take them.
 
 use super::vote::VoteContext;
+use crate::config::Config;
 use crate::durable::Record;
 use crate::ids::{Digest, Sequence};
 use crate::io::To;
@@ -23,6 +24,8 @@ pub(crate) struct ProposeHandler<'a> {
     pub(crate) batches: &'a mut Batches,
     pub(crate) agenda: &'a Agenda,
     pub(crate) executed: Sequence,
+    /// Up to where all blocks are committed, and handed out for execution.
+    pub(crate) handed_out: Sequence,
     pub(crate) archived: Sequence,
     pub(crate) context: VoteContext,
 }
@@ -33,10 +36,13 @@ impl ProposeHandler<'_> {
         self.context.active && self.member.is_primary() && self.context.may_vote
     }
 
-    /// The primary proposes what enough others have, as long as the window has room.
+    /// The primary proposes what enough others have, as long as the window has room. A block costs N² votes
+    /// whatever it has, so batches gather while the pipeline is full.
     pub(crate) fn propose(&mut self) {
         // Also what the others have finished while this one recovered.
         self.proposer.skip_to(self.executed.max(self.context.floor).next());
+        // Not by execution: where that pauses, the others would blame the primary for batches that wait.
+        let done = self.handed_out.max(self.context.floor);
         while self.is_due() && self.proposer.next() <= self.context.high {
             let sequence = self.proposer.next();
             // Its proposal for this sequence and view from before a restart is repeated, and never changed.
@@ -45,7 +51,11 @@ impl ProposeHandler<'_> {
                 self.announce(proposal, vote);
                 continue;
             }
-            let batches = self.batches.choose(self.member.config().max_batches);
+            let Config { max_batches, pipeline, .. } = *self.member.config();
+            if sequence > done.plus(pipeline) && self.batches.ready() < max_batches {
+                return;
+            }
+            let batches = self.batches.choose(max_batches);
             if batches.is_empty() && !self.wants_nothing() {
                 return;
             }

@@ -34,6 +34,7 @@ impl Rbft {
             batches: &mut self.batches,
             agenda: &self.agenda,
             executed: self.execution.executed(),
+            handed_out: self.execution.handed_out(),
             archived: self.archive.own(),
             context,
         }

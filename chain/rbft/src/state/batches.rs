@@ -37,15 +37,18 @@ pub(crate) struct Batches {
     enough: usize,
     /// Where those are committed that are not on disk yet.
     late: BTreeMap<Digest, Sequence>,
-    /// How often in a row some were missing.
+    /// How often in a row missing ones were asked for, and none came.
     tries: u32,
+    /// How often any were asked for.
+    rounds: usize,
 }
 
 impl Batches {
     /// None yet. So many validators have to have a batch, by their own word, before it may be proposed.
     pub(crate) fn new(enough: usize) -> Self {
         let (held, tables, turns) = (BTreeMap::new(), Tables::default(), 0);
-        Self { held, tables, turns, reports: Reports::default(), enough, late: BTreeMap::new(), tries: 0 }
+        let (reports, late) = (Reports::default(), BTreeMap::new());
+        Self { held, tables, turns, reports, enough, late, tries: 0, rounds: 0 }
     }
 
     /// A batch has come. A new one for which there is room is to be put on disk.
@@ -172,6 +175,11 @@ impl Batches {
         self.reports.seats(digest)
     }
 
+    /// How many batches may be proposed.
+    pub(crate) fn ready(&self) -> usize {
+        self.tables.ready.values().map(BTreeMap::len).sum()
+    }
+
     /// Batches that may be proposed: on disk here and, by their reports, at enough in all; neither committed
     /// nor proposed. From each account in turn.
     pub(crate) fn choose(&self, limit: usize) -> Vec<Digest> {
@@ -236,16 +244,17 @@ impl Batches {
         self.reports.forget(digest);
     }
 
-    /// All proposed batches are here.
-    pub(crate) fn lack_nothing(&mut self) {
+    /// No batch is missing, or one of those has come: the next question goes to a single holder.
+    pub(crate) fn reset_tries(&mut self) {
         self.tries = 0;
     }
 
-    /// Something is missing. Returns how often in a row that was so before.
-    pub(crate) fn lack_again(&mut self) -> u32 {
-        let tries = self.tries;
-        self.tries = tries.saturating_add(1);
-        tries
+    /// Something is missing. Returns how often in a row nothing came, and the number of this round. Holders
+    /// take turns by that, so one that is silent is passed over also while other batches come.
+    pub(crate) fn lack_again(&mut self) -> (u32, usize) {
+        let before = (self.tries, self.rounds);
+        (self.tries, self.rounds) = (self.tries.saturating_add(1), self.rounds.wrapping_add(1));
+        before
     }
 
     /// Batches on disk that are not committed.

@@ -1,0 +1,113 @@
+//! The batches that are to go to one peer. Owned by its link.
+//!
+//! They wait as digests, and a body is read when the stream has room for it. Consensus says again what seems
+//! to be lost, and to a slow peer all of it seems so: a batch that waits, or is on its way, is not queued again.
+
+use std::collections::{HashMap, VecDeque};
+use std::time::{Duration, Instant};
+
+use wmall_rbft::Digest;
+
+/// Batches that are remembered, waiting or sent. Beyond that a new one is left to consensus to repeat.
+const MOST: usize = 4096;
+/// How long a batch that was sent counts as on its way: at first, and after doubling with each copy.
+const FIRST_HOLD: Duration = Duration::from_secs(1);
+const LONGEST_HOLD: Duration = Duration::from_secs(16);
+
+/// A batch that the peer has not reported as stored.
+#[derive(Debug, Clone, Copy)]
+struct Entry {
+    /// Until when it is on its way; none while it waits.
+    held_until: Option<Instant>,
+    /// How long its next copy counts as on its way.
+    hold: Duration,
+}
+
+/// The queue.
+#[derive(Debug, Default)]
+pub(super) struct BatchQueue {
+    waiting: VecDeque<Digest>,
+    known: HashMap<Digest, Entry>,
+}
+
+impl BatchQueue {
+    /// Adds a batch. Returns false if it waits already, is on its way, or finds no room.
+    pub(super) fn push(&mut self, digest: Digest, now: Instant) -> bool {
+        let hold = match self.known.get(&digest) {
+            Some(entry) if entry.held_until.is_none_or(|until| now < until) => return false,
+            Some(entry) => entry.hold,
+            None if self.waiting.len() >= MOST => return false,
+            None => FIRST_HOLD,
+        };
+        if self.known.len() >= MOST {
+            self.forget_sent();
+        }
+        self.known.insert(digest, Entry { held_until: None, hold });
+        self.waiting.push_back(digest);
+        true
+    }
+
+    /// The next batch to send. It is on its way from now on.
+    pub(super) fn pop(&mut self, now: Instant) -> Option<Digest> {
+        let digest = self.waiting.pop_front()?;
+        if let Some(entry) = self.known.get_mut(&digest) {
+            *entry = Entry { held_until: Some(now + entry.hold), hold: LONGEST_HOLD.min(2 * entry.hold) };
+        }
+        Some(digest)
+    }
+
+    /// Takes out batches that the peer has stored.
+    pub(super) fn withdraw(&mut self, stored: &[Digest]) {
+        let removed = stored.iter().filter_map(|digest| self.known.remove(digest));
+        if removed.filter(|entry| entry.held_until.is_none()).count() > 0 {
+            self.waiting.retain(|digest| self.known.contains_key(digest));
+        }
+    }
+
+    /// Forgets which batches are on their way: they may have been lost with a connection.
+    pub(super) fn forget_sent(&mut self) {
+        self.known.retain(|_, entry| entry.held_until.is_none());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn digest(n: usize) -> Digest {
+        Digest(*blake3::hash(&n.to_le_bytes()).as_bytes())
+    }
+
+    #[test]
+    fn a_batch_that_is_asked_for_without_end_goes_ever_more_rarely() {
+        let (mut queue, start) = (BatchQueue::default(), Instant::now());
+        let is_sent = |second: &u64| {
+            let now = start + Duration::from_secs(*second);
+            (0..3).for_each(|_| _ = queue.push(digest(0), now));
+            std::iter::from_fn(|| queue.pop(now)).count() == 1
+        };
+        assert_eq!((0..50).filter(is_sent).collect::<Vec<_>>(), [0, 1, 3, 7, 15, 31, 47]);
+        queue.forget_sent();
+        assert!(queue.push(digest(0), start), "a new connection has brought nothing yet");
+    }
+
+    #[test]
+    fn a_batch_that_the_peer_has_by_now_is_not_sent() {
+        let (mut queue, now) = (BatchQueue::default(), Instant::now());
+        assert!((0..4).all(|n| queue.push(digest(n), now)));
+        assert_eq!(queue.pop(now), Some(digest(0)));
+        queue.withdraw(&[0, 2, 9].map(digest));
+        assert!(queue.push(digest(0), now), "it may have dropped the batch since");
+        assert!(std::iter::from_fn(|| queue.pop(now)).eq([1, 3, 0].map(digest)));
+    }
+
+    #[test]
+    fn a_peer_that_reads_nothing_or_reports_nothing_takes_bounded_memory() {
+        let (mut queue, now) = (BatchQueue::default(), Instant::now());
+        assert_eq!((0..2 * MOST).filter(|n| queue.push(digest(*n), now)).count(), MOST);
+        for n in 2 * MOST..4 * MOST {
+            assert!(queue.pop(now).is_some() && queue.push(digest(n), now));
+            assert!(queue.known.len() <= MOST);
+        }
+    }
+}

@@ -1,0 +1,103 @@
+//! Validators that do not know their old votes: the log is gone, damaged, or from elsewhere.
+
+use wmall_chain_runtime::duties;
+use wmall_ledger::Transaction;
+use wmall_rbft::Nonce;
+
+use super::*;
+
+/// A validator that has lost everything but its key votes again once an epoch has begun in which its old
+/// votes are void.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_wiped_validator_rejoins() {
+    let mut chain = Chain::new(4);
+    (0..4).for_each(|i| chain.start(i));
+    chain.put(0, 0..10).await;
+    chain.stop(2).await;
+    std::fs::remove_dir_all(chain.data(2)).unwrap();
+    init(&chain.configs[2], InitOptions::default()).unwrap();
+    chain.start(2);
+    let rejoined = |s: &StatusView| s.state == "active" && s.epoch == 1;
+    chain.wait(2, "it votes again", rejoined).await;
+    chain.put(2, 10..15).await;
+    for i in 0..4 {
+        chain.wait(i, "all are in the new epoch", rejoined).await;
+    }
+    for i in 0..4 {
+        chain.stop(i).await;
+        // Views are built anew from the blocks, with the proof of who validates.
+        for view in ["state", "index", "transactions"] {
+            std::fs::remove_dir_all(chain.data(i).join(view)).unwrap();
+        }
+    }
+    (0..4).for_each(|i| chain.start(i));
+    chain.put(1, 15..18).await;
+    let (client, user) = (chain.client(3).await, Subject::Account(chain.user.account().into()));
+    let mut history = client.follow_history(user, PlaceView::default()).await.unwrap();
+    for nonce in 0..18 {
+        let entry = tokio::time::timeout(LONG, history.next()).await.unwrap().unwrap().unwrap();
+        assert_eq!(decode::<Transaction>(&entry.transaction.0).unwrap().unsigned.nonce, nonce);
+    }
+    for i in 0..4 {
+        chain.stop(i).await;
+    }
+}
+
+/// A log of votes with a rotten byte is as good as none: the validator has forgotten them, and rejoins.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_validator_with_a_damaged_log_of_votes_rejoins() {
+    let mut chain = Chain::new(4);
+    (0..4).for_each(|i| chain.start(i));
+    chain.put(0, 0..10).await;
+    chain.stop(2).await;
+    let segment = chain.data(2).join("votes/0000000000.seg");
+    let mut bytes = std::fs::read(&segment).unwrap();
+    bytes[100] ^= 1;
+    std::fs::write(&segment, bytes).unwrap();
+    chain.start(2);
+    chain.wait(2, "it votes again", |s| s.state == "active" && s.epoch == 1).await;
+    assert!(chain.data(2).join("votes.former").exists(), "the damaged log is kept for inquiry");
+    chain.put(2, 10..12).await;
+    for i in 0..4 {
+        chain.stop(i).await;
+    }
+}
+
+#[test]
+fn a_log_of_votes_that_was_brought_from_elsewhere_is_as_good_as_none() {
+    let chain = Chain::new(4);
+    let has_forgotten = |i: usize| {
+        let key = KeyFile::load(&chain.configs[i].raw.key).unwrap();
+        let opened = open(&chain.configs[i], &real_disks(&chain.data(i)), &key, &chain.genesis).unwrap();
+        opened.votes.durable().amnesia.is_some()
+    };
+    assert_eq!([0, 1, 2, 0, 1, 2].map(has_forgotten), [false; 6]);
+    let votes = |i: usize| chain.data(i).join("votes");
+    std::fs::remove_dir_all(votes(1)).unwrap();
+    std::fs::rename(votes(0), votes(1)).unwrap();
+    assert!(has_forgotten(1), "the log is another validator's");
+    let copy = chain.root.path().join("copy");
+    std::fs::rename(votes(2), &copy).unwrap();
+    std::fs::remove_dir_all(chain.data(2)).unwrap();
+    init(&chain.configs[2], InitOptions::default()).unwrap();
+    std::fs::rename(copy, votes(2)).unwrap();
+    assert!(has_forgotten(2), "the log is a copy, in a new folder");
+}
+
+/// Only a process without the key's votes asks to rejoin, so there are two of them.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_validator_stops_when_another_process_rejoins_with_its_key() {
+    let mut chain = Chain::new(4);
+    (0..4).for_each(|i| chain.start(i));
+    chain.put(0, 0..1).await;
+    let (key, until) =
+        (KeyFile::load(&chain.configs[2].raw.key).unwrap(), wmall_runtime::clock::now_ms() + 60_000);
+    let act = duties::Act::Rejoin { nonce: Nonce(7) };
+    let rejoin = key.sign(Unsigned::new(&chain.genesis.id(), key.account(), 0, until, act.body()));
+    chain.client(0).await.submit(vec![Bytes(encode(&rejoin))]).await.unwrap();
+    let ended = tokio::time::timeout(LONG, chain.running[2].take().unwrap().task).await.unwrap().unwrap();
+    assert!(matches!(&ended, Err(RunError::TwoVoices(why)) if why.contains("rejoins")), "{ended:?}");
+    for i in [0, 1, 3] {
+        chain.stop(i).await;
+    }
+}

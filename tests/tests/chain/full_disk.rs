@@ -1,0 +1,82 @@
+//! A validator on a real file system that fills up.
+
+use std::io::Write;
+
+use wmall_runtime::volume::free_bytes;
+use wmall_tests::power::{LoopDisk, is_root};
+
+use super::*;
+
+/// Has a file grow until so many bytes of its volume are left.
+fn fill(filler: &Path, left: u64) {
+    let mut file = std::fs::File::options().create(true).append(true).open(filler).unwrap();
+    while free_bytes(filler).unwrap() > left {
+        file.write_all(&[7; 1 << 20]).unwrap();
+    }
+}
+
+/// Runs a validator for which the next segment of batches would take the votes' room, until it stops.
+fn run_out_of_room(cluster: &Cluster, config: &Path, filler: &Path) {
+    fill(filler, 120 << 20);
+    let (mut victim, key) = (Beside::run(config), cluster.folder().join("accounts/operator.key"));
+    wait_for(cluster, "it starts on that disk", is_active);
+    for seed in 0.. {
+        if victim.has_ended() {
+            break;
+        }
+        assert!(seed < 20, "it runs on: {}", victim.log());
+        let file = cluster.write("large", &wmall_tests::bytes(seed, 17 << 20));
+        cluster.run(&["chain", "ingest", "--key", &key.display().to_string(), &file]);
+    }
+    assert!(victim.code() == 1 && victim.log().contains("a write to the log of b"), "{}", victim.log());
+    assert!(free_bytes(filler).unwrap() > 64 << 20, "the room for votes is taken");
+}
+
+/// A disk that is nearly full costs its validator the transactions of its own users, and nobody else
+/// anything. One that is full stops it, with room for votes left.
+#[test]
+fn a_validator_votes_on_with_a_full_disk_and_then_stops_alone() {
+    if !is_root() {
+        return;
+    }
+    let (cluster, disk, victim) = (up(), LoopDisk::new(1000), VALIDATORS[3]);
+    let (home, data) = (home(&cluster, victim), disk.path().join("data"));
+    cluster.devnet("stop", victim, &[]);
+    copy(&home.join("data"), &data);
+    let config = home.join("validator.toml");
+    let text = std::fs::read_to_string(&config).unwrap();
+    std::fs::write(&config, format!("data_dir = '{}'\n{text}", data.display())).unwrap();
+    cluster.devnet("start", victim, &[]);
+    wait_for(&cluster, "it is back", is_active);
+    // Room for the next segment of a log or two, and no more.
+    let filler = disk.path().join("filler");
+    fill(&filler, 200 << 20);
+
+    let config = ClientConfig::load(Path::new(&cluster.config())).unwrap().chain.unwrap();
+    let only = wmall_client::ChainConfig { validators: config.validators[3..].to_vec(), ..config };
+    let client = ChainClient::new(&only, Duration::from_secs(2)).unwrap();
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    let body = Record { topic: "full".into(), data: Vec::new() }.body();
+    let key = KeyFile::generate().unwrap();
+    let refused = runtime.block_on(client.act(&key, body.clone())).unwrap_err().to_string();
+    assert!(refused.contains("disk is nearly full"), "{refused}");
+    // Without another one the chain goes on only if it votes.
+    cluster.devnet("kill", VALIDATORS[0], &[]);
+    let load = Load::begin(&cluster, 2);
+    let height = |validator: usize| {
+        cluster.json_any(&["chain", "status"])["validators"][validator]["final_height"].as_u64().unwrap_or(0)
+    };
+    let before = height(3);
+    wait_until("it goes on", LONG, || height(3) > before + 20);
+    cluster.devnet("start", VALIDATORS[0], &[]);
+    let (_, acknowledged) = load.end();
+    cluster.devnet("stop", victim, &[]);
+    run_out_of_room(&cluster, &home.join("validator.toml"), &filler);
+    std::fs::remove_file(filler).unwrap();
+    cluster.devnet("start", victim, &[]);
+    wait_for(&cluster, "it is back with room", is_active);
+    let patient = ChainClient::new(&only, LONG).unwrap();
+    assert_eq!(runtime.block_on(patient.act(&key, body)).unwrap().receipt.code, 0);
+    assert_one_chain(&cluster, &acknowledged);
+    cluster.devnet("stop", victim, &[]);
+}
