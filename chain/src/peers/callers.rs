@@ -11,12 +11,11 @@ use quinn::VarInt;
 use tokio_util::sync::CancellationToken;
 use wmall_rbft::PublicKey;
 
-use super::REFUSED;
 use super::hello::Peer;
-use super::link::TWIN;
+use super::wire::{REFUSED, TWIN};
 
 /// Peers without a seat that may be connected.
-pub(super) const STRANGERS: usize = 16;
+const STRANGERS: usize = 16;
 /// Connections of one peer: an old one may linger when a new one is there.
 const EACH: usize = 4;
 

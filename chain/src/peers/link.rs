@@ -4,20 +4,19 @@
 //! body at a time is in memory (`batch_queue.rs`).
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use quinn::{Connection, ConnectionError, VarInt};
+use quinn::{Connection, ConnectionError};
 use tokio::sync::{Notify, watch};
 use wmall_rbft::{Digest, Message, PublicKey};
 use wmall_traces::Frame;
 
 use super::batch_queue::BatchQueue;
 use super::hello::Introduction;
-use super::lock;
 use super::socket::Socket;
-use super::wire::{Class, write_frame};
+use super::wire::{Class, TWIN, write_frame};
 use crate::shared::Shared;
 
 /// Bytes of votes that may wait for a peer. One message may be longer.
@@ -28,8 +27,6 @@ pub(super) const FOLLOWER_QUEUE_BYTES: usize = 8 << 20;
 const FIRST_PAUSE: Duration = Duration::from_millis(50);
 const LONGEST_PAUSE: Duration = Duration::from_secs(2);
 const DIAL_TIMEOUT: Duration = Duration::from_secs(3);
-/// The reason by which a peer refuses a second process with one key.
-pub(super) const TWIN: VarInt = VarInt::from_u32(1);
 
 /// Votes that wait, and their bytes.
 #[derive(Default)]
@@ -75,22 +72,30 @@ impl Link {
         Self { key, shared, votes, most_bytes, batches, added, connection, refused_as_twin }
     }
 
+    fn votes(&self) -> MutexGuard<'_, VoteQueue> {
+        self.votes.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn batches(&self) -> MutexGuard<'_, BatchQueue> {
+        self.batches.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     /// Queues a message that is no batch. It may be lost.
     pub(super) fn push(&self, message: Bytes) {
-        lock(&self.votes).push(message, self.most_bytes);
+        self.votes().push(message, self.most_bytes);
         self.added[Class::Votes as usize].notify_one();
     }
 
     /// Queues a batch that is on disk. Returns false if no copy of it is added.
     pub(super) fn push_batch(&self, digest: Digest) -> bool {
-        let is_added = lock(&self.batches).push(digest, Instant::now());
+        let is_added = self.batches().push(digest, Instant::now());
         self.added[Class::Batches as usize].notify_one();
         is_added
     }
 
     /// Takes batches out of the queue that the peer has stored.
     pub(super) fn withdraw(&self, stored: &[Digest]) {
-        lock(&self.batches).withdraw(stored);
+        self.batches().withdraw(stored);
     }
 
     /// The present connection, if there is one.
@@ -171,7 +176,7 @@ impl Link {
     /// Sends what is queued, until the connection ends.
     pub(super) async fn send_on(&self, connection: &Connection) {
         self.connection.send_replace(Some(connection.clone()));
-        lock(&self.batches).forget_sent();
+        self.batches().forget_sent();
         let [votes, batches] = Class::ALL.map(|class| self.drain(class, connection));
         tokio::select! {
             () = votes => {}
@@ -190,7 +195,7 @@ impl Link {
         let _ = stream.set_priority(-(class as i32));
         loop {
             let next = match class {
-                Class::Votes => lock(&self.votes).pop(),
+                Class::Votes => self.votes().pop(),
                 Class::Batches => self.next_batch().await,
             };
             let Some(message) = next else {
@@ -206,7 +211,7 @@ impl Link {
     /// The next batch that waits and is still on disk, as a message.
     async fn next_batch(&self) -> Option<Bytes> {
         loop {
-            let digest = lock(&self.batches).pop(Instant::now())?;
+            let digest = self.batches().pop(Instant::now())?;
             if let Some(held) = self.shared.batches.in_memory(&digest) {
                 return Some(Message::encode_batch(&held.batch).into());
             }

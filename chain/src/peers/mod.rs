@@ -27,7 +27,6 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
-use quinn::VarInt;
 use tokio::sync::mpsc::Sender;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
@@ -43,8 +42,8 @@ use self::hello::Introduction;
 use self::link::{Link, QUEUE_BYTES};
 use self::socket::Socket;
 use self::strangers::Strangers;
-use self::wire::ask;
 pub(crate) use self::wire::{Answer, MAX_SUBMITTED, Question};
+use self::wire::{REFUSED, ask};
 use crate::event::{Heard, Hearing, Queues};
 use crate::shared::Shared;
 
@@ -52,8 +51,6 @@ use crate::shared::Shared;
 const INTRODUCTIONS: Bounds = Bounds { room: 256, most: 128, kept: 64, first: 16, reserve: 0 };
 /// How long a question may take.
 const QUESTION_TIMEOUT: Duration = Duration::from_secs(30);
-/// The reason by which connections are closed, beside [`TWIN`].
-const REFUSED: VarInt = VarInt::from_u32(2);
 
 /// A link, and the task that keeps it connected.
 struct Reached {

@@ -3,7 +3,7 @@
 
 use bincode::{Decode, Encode};
 use bytes::Bytes;
-use quinn::{RecvStream, SendStream};
+use quinn::{RecvStream, SendStream, VarInt};
 use wmall_archive::{SegmentStart, StoredBlock};
 use wmall_ledger::{Checkpoint, decode, encode};
 use wmall_proto::FileId;
@@ -21,6 +21,10 @@ const MAX_OF_FOLLOWER: usize = 64 << 10;
 const MAX_ANSWER: usize = 320 << 20;
 /// Bytes of a frame that room is taken for at once: a batch of the usual size is not copied as it grows.
 const FIRST_ROOM: usize = 272 << 10;
+
+/// Reasons by which connections are closed: the peer is a second process with one key, and all others.
+pub(super) const TWIN: VarInt = VarInt::from_u32(1);
+pub(super) const REFUSED: VarInt = VarInt::from_u32(2);
 
 /// Kinds of streams, by their first byte.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

@@ -48,9 +48,9 @@ fn a_validator_votes_on_with_a_full_disk_and_then_stops_alone() {
     std::fs::write(&config, format!("data_dir = '{}'\n{text}", data.display())).unwrap();
     cluster.devnet("start", victim, &[]);
     wait_for(&cluster, "it is back", is_active);
-    // Room for the next segment of a log or two, and no more.
+    // Room for the first segments of batches and blocks, and for votes.
     let filler = disk.path().join("filler");
-    fill(&filler, 200 << 20);
+    fill(&filler, 320 << 20);
 
     let config = ClientConfig::load(Path::new(&cluster.config())).unwrap().chain.unwrap();
     let only = wmall_client::ChainConfig { validators: config.validators[3..].to_vec(), ..config };
