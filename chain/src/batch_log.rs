@@ -1,9 +1,9 @@
 //! Batches of transactions on disk: stored before this validator votes for a block with them, and removed
 //! once consensus lets them go and their blocks are durable.
 //!
-//! In memory are those alone of which a transaction may still take effect. The others wait for their blocks
-//! to be archived, which may take as long as the store is away; they are read again where a peer asks for
-//! them.
+//! A batch is open while a transaction of it may still take effect. Open ones are in memory as well, up to
+//! [`MEMORY_BYTES`]: a validator that is behind has thousands. The others wait for their blocks to be archived,
+//! which may take as long as the store is away. They are read again where a peer or a block asks for them.
 //!
 //! A segment of the journal goes when no batch in it is wanted any more. After a restart the others come
 //! back, and consensus lets them go again.
@@ -24,6 +24,8 @@ use crate::error::RunError;
 const BATCH: u8 = 1;
 const SEGMENT_BYTES: u64 = 64 << 20;
 const QUEUE_BYTES: usize = 256 << 20;
+/// Bytes of open batches that stay in memory. With their decoded transactions they take twice as many.
+const MEMORY_BYTES: usize = 32 << 20;
 
 /// A batch, and its transactions.
 #[derive(Debug, Clone)]
@@ -52,13 +54,22 @@ struct Place {
 #[derive(Clone)]
 struct Stored {
     place: Place,
+    is_open: bool,
     content: Option<Arc<HeldBatch>>,
+}
+
+impl Stored {
+    fn bytes_in_memory(&self) -> usize {
+        self.content.as_ref().map_or(0, |_| self.place.length)
+    }
 }
 
 #[derive(Default)]
 struct Table {
     /// The batches on disk.
     stored: BTreeMap<Digest, Stored>,
+    /// Bytes of those whose content is in memory.
+    in_memory: usize,
     /// Wanted batches by segment.
     segments: BTreeMap<u64, usize>,
     /// Counts batches on their way to the disk, by the segment that was the newest when they set out. They
@@ -78,12 +89,20 @@ fn lock(table: &Mutex<Table>) -> MutexGuard<'_, Table> {
 
 impl Table {
     fn insert(&mut self, digest: Digest, stored: Stored) {
-        let segment = stored.place.segment;
         // One that was dropped, and came again, is in two segments; the later one counts.
-        if let Some(before) = self.stored.insert(digest, stored) {
-            self.forget(before.place.segment);
-        }
-        *self.segments.entry(segment).or_default() += 1;
+        self.remove(&digest);
+        self.in_memory += stored.bytes_in_memory();
+        *self.segments.entry(stored.place.segment).or_default() += 1;
+        self.stored.insert(digest, stored);
+    }
+
+    /// Opens a batch with its content, which stays in memory if there is room; or closes it.
+    fn set_content(&mut self, digest: &Digest, content: Option<Arc<HeldBatch>>) {
+        let Some(stored) = self.stored.get_mut(digest) else { return };
+        lower(&mut self.in_memory, stored.bytes_in_memory());
+        stored.is_open = content.is_some();
+        stored.content = content.filter(|_| self.in_memory + stored.place.length <= MEMORY_BYTES);
+        self.in_memory += stored.bytes_in_memory();
     }
 
     fn has_stored(&mut self, newest: u64) {
@@ -95,8 +114,10 @@ impl Table {
         }
     }
 
-    fn forget(&mut self, segment: u64) {
-        if let Some(wanted) = self.segments.get_mut(&segment) {
+    fn remove(&mut self, digest: &Digest) {
+        let Some(stored) = self.stored.remove(digest) else { return };
+        lower(&mut self.in_memory, stored.bytes_in_memory());
+        if let Some(wanted) = self.segments.get_mut(&stored.place.segment) {
             lower(wanted, 1);
         }
     }
@@ -111,7 +132,7 @@ impl BatchLog {
             let digest = Digest(found.meta.try_into().map_err(|_| "no digest")?);
             let (segment, payload) = (found.position.segment, found.payload_offset);
             let place = Place { segment, payload, length: found.payload_length as usize };
-            table.insert(digest, Stored { place, content: None });
+            table.insert(digest, Stored { place, is_open: false, content: None });
             Ok(())
         });
         let journal = journal.map_err(|e| log_error("batches", e))?;
@@ -127,7 +148,7 @@ impl BatchLog {
     ) {
         let (table, meta, payload) = (self.table.clone(), digest.0.to_vec(), Bytes::from(encode(&batch)));
         let length = payload.len();
-        // It is in memory for as long as a block may need it.
+        // It is seldom read again.
         let record = Record { kind: BATCH, meta, payload: vec![payload], cold: true, ..Record::default() };
         let newest = self.newest();
         *lock(&table).storing.entry(newest).or_default() += 1;
@@ -139,7 +160,9 @@ impl BatchLog {
                     let position = position.unwrap_or(Position { segment: 0, offset: 0 });
                     let payload = Journal::payload_offset(position, digest.0.len());
                     let place = Place { segment: position.segment, payload, length };
-                    lock(&table).insert(digest, Stored { place, content: Some(Arc::new(held)) });
+                    // The engine looks at it next, and then says whether it stays in memory.
+                    lock(&table)
+                        .insert(digest, Stored { place, is_open: true, content: Some(Arc::new(held)) });
                 }
                 Err(error) => tracing::error!(%error, "a batch that was checked can't be read"),
             });
@@ -159,14 +182,14 @@ impl BatchLog {
 
     /// A batch that is on disk, with its transactions.
     pub(crate) fn get(&self, digest: &Digest) -> Option<Arc<HeldBatch>> {
-        let Stored { place, content } = self.stored(digest)?;
+        let Stored { place, content, .. } = self.stored(digest)?;
         // Its transactions were checked when it came.
         content.or_else(|| HeldBatch::new(self.read(digest, place)?).ok().map(Arc::new))
     }
 
     /// A batch that is on disk, as it came.
     pub(crate) fn batch(&self, digest: &Digest) -> Option<Batch> {
-        let Stored { place, content } = self.stored(digest)?;
+        let Stored { place, content, .. } = self.stored(digest)?;
         content.map_or_else(|| self.read(digest, place), |held| Some(held.batch.clone()))
     }
 
@@ -199,39 +222,31 @@ impl BatchLog {
         lock(&self.table).stored.keys().copied().collect()
     }
 
-    /// The batches in memory: those of which a transaction may still take effect.
-    pub(crate) fn open_ones(&self) -> Vec<(Digest, Arc<HeldBatch>)> {
-        let table = lock(&self.table);
-        let open =
-            table.stored.iter().filter_map(|(digest, stored)| Some((*digest, stored.content.clone()?)));
-        open.collect()
+    /// The batches of which a transaction may still take effect.
+    pub(crate) fn open_ones(&self) -> Vec<Digest> {
+        lock(&self.table)
+            .stored
+            .iter()
+            .filter(|(_, stored)| stored.is_open)
+            .map(|(digest, _)| *digest)
+            .collect()
     }
 
-    /// Keeps the content of a batch in memory, since it will be asked for.
+    /// Notes that a batch is open, and keeps its content in memory if there is room.
     pub(crate) fn load(&self, digest: &Digest, held: Arc<HeldBatch>) {
-        if let Some(stored) = lock(&self.table).stored.get_mut(digest) {
-            stored.content = Some(held);
-        }
+        lock(&self.table).set_content(digest, Some(held));
     }
 
     /// Lets go of contents in memory: none of their transactions takes effect any more.
     pub(crate) fn unload(&self, digests: &[Digest]) {
         let mut table = lock(&self.table);
-        for digest in digests {
-            if let Some(stored) = table.stored.get_mut(digest) {
-                stored.content = None;
-            }
-        }
+        digests.iter().for_each(|digest| table.set_content(digest, None));
     }
 
     /// Lets batches go, and with the last one of a segment its file.
     pub(crate) fn remove(&self, digests: &[Digest]) {
         let mut table = lock(&self.table);
-        for digest in digests {
-            if let Some(stored) = table.stored.remove(digest) {
-                table.forget(stored.place.segment);
-            }
-        }
+        digests.iter().for_each(|digest| table.remove(digest));
         let newest = self.newest();
         let newest = table.storing.first_key_value().map_or(newest, |(oldest, _)| newest.min(*oldest));
         let empty = table.segments.extract_if(.., |segment, wanted| *wanted == 0 && *segment < newest);
@@ -251,6 +266,29 @@ mod tests {
     use wmall_ledger::{Unsigned, join_batch};
 
     use super::*;
+
+    #[test]
+    fn open_batches_beyond_the_bound_are_on_disk_alone() {
+        let (chain, key) = (ChainId(Digest([3; 32])), KeyFile::generate().unwrap());
+        let log = BatchLog::open(Arc::new(SimDisk::new()), &chain).unwrap();
+        let add = |nonce| {
+            let body = wmall_ledger::Body { module: 9, payload: vec![7; MEMORY_BYTES / 4 - 1000] };
+            let payload = join_batch(&[key.sign(Unsigned::new(&chain, key.account(), nonce, 1000, body))]);
+            let batch = Batch::sign(&chain, key.public(), payload, &key.signer());
+            let (digest, (sender, stored)) = (batch.digest(), std::sync::mpsc::channel());
+            log.store(digest, batch, move |written| sender.send(written.is_ok()).unwrap());
+            assert!(stored.recv().unwrap());
+            log.load(&digest, log.get(&digest).unwrap());
+            digest
+        };
+        let is_in_memory = |digest| log.in_memory(&digest).is_some();
+        let all = [0, 1, 2, 3, 4].map(add);
+        assert_eq!((all.map(is_in_memory), log.open_ones().len()), ([true, true, true, true, false], 5));
+        assert_eq!(log.get(&all[4]).unwrap().transactions[0].unsigned.nonce, 4);
+        log.unload(&all[..1]);
+        log.remove(&all[1..2]);
+        assert_eq!([5, 6, 7].map(add).map(is_in_memory), [true, true, false]);
+    }
 
     #[test]
     fn a_batch_that_is_used_up_is_on_disk_alone() {

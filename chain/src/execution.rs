@@ -23,8 +23,9 @@ const MOST_UNWRITTEN: usize = 4;
 
 /// Work for the executor, done in order.
 pub(crate) enum Task {
-    /// The next block, as consensus has agreed on it.
-    Execute { committed: Committed, batches: Vec<Arc<HeldBatch>> },
+    /// The next block, as consensus has agreed on it. Its batches are read when it is its turn: a window of
+    /// blocks may wait here.
+    Execute(Committed),
     /// A checkpoint has become stable.
     Stable(Certificate),
     /// Blocks of peers, whose headers are known to be part of the chain.
@@ -118,28 +119,11 @@ impl Executor {
 
     fn perform(&mut self, task: Task) -> Result<(), RunError> {
         // All else goes by what is durable.
-        if !matches!(task, Task::Execute { .. }) {
+        if !matches!(task, Task::Execute(_)) {
             while self.report_next()? {}
         }
         match task {
-            Task::Execute { committed, batches } => {
-                let (sequence, next) =
-                    (committed.proposal.sequence, self.shared.state().head().sequence.next());
-                if sequence > next {
-                    return Err(RunError::Folders(format!(
-                        "block {next} is missing before block {sequence}"
-                    )));
-                }
-                // A state that was fetched may have overtaken it.
-                if sequence == next {
-                    let opened = batches.iter().map(|b| (b.batch.origin, b.transactions.clone())).collect();
-                    let stored = batches
-                        .iter()
-                        .map(|b| StoredBatch { origin: b.batch.origin, payload: b.batch.payload.clone() });
-                    let added = add_block(&self.shared, &committed.proposal, opened, stored.collect(), None)?;
-                    self.unwritten.push_back((added, Some(committed)));
-                }
-            }
+            Task::Execute(committed) => self.execute(committed)?,
             Task::Stable(certificate) => {
                 self.shared.change_state().make_stable(&certificate)?;
                 let stable = certificate.vote.sequence.0;
@@ -167,6 +151,29 @@ impl Executor {
                 replayed?;
             }
         }
+        Ok(())
+    }
+
+    fn execute(&mut self, committed: Committed) -> Result<(), RunError> {
+        let (sequence, next) = (committed.proposal.sequence, self.shared.state().head().sequence.next());
+        if sequence > next {
+            return Err(RunError::Folders(format!("block {next} is missing before block {sequence}")));
+        }
+        // A state that was fetched may have overtaken it.
+        if sequence < next {
+            return Ok(());
+        }
+        let (mut opened, mut stored) = (Vec::new(), Vec::new());
+        for digest in &committed.proposal.batches {
+            // The next start forgets a batch that can't be read, and fetches it from the others.
+            let unreadable = || RunError::Folders(format!("a batch of block {sequence} can't be read"));
+            let held = self.shared.batches.get(digest).ok_or_else(unreadable)?;
+            let HeldBatch { batch, transactions } = Arc::unwrap_or_clone(held);
+            opened.push((batch.origin, transactions));
+            stored.push(StoredBatch { origin: batch.origin, payload: batch.payload });
+        }
+        let added = add_block(&self.shared, &committed.proposal, opened, stored, None)?;
+        self.unwritten.push_back((added, Some(committed)));
         Ok(())
     }
 

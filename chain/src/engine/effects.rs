@@ -43,7 +43,7 @@ impl Engine {
                 self.under_way.remove(&digest);
                 self.parts.shared.batches.remove(&[digest]);
             }
-            Output::Execute(committed) => self.execute(committed)?,
+            Output::Execute(committed) => self.execute(committed),
             Output::SyncState(certificate) => self.sync(certificate, Distance::Far),
             Output::Rejoin(nonce) => self.do_duty(&duties::Act::Rejoin { nonce })?,
             Output::Evidence(evidence) => {
@@ -96,18 +96,12 @@ impl Engine {
         });
     }
 
-    fn execute(&mut self, committed: Committed) -> Result<(), RunError> {
+    fn execute(&mut self, committed: Committed) {
         let proposal = &committed.proposal;
         let own = proposal.batches.iter().filter_map(|batch| self.under_way.get(batch).copied());
         self.parts.metrics.commit(proposal.sequence, own);
-        let held = committed.proposal.batches.iter().map(|digest| self.parts.shared.batches.get(digest));
-        // The next start forgets a batch that can't be read, and fetches it from the others.
-        let Some(batches) = held.collect::<Option<Vec<_>>>() else {
-            return Err(RunError::Folders(format!("a batch of block {} can't be read", proposal.sequence)));
-        };
         // An executor that is gone has reported why.
-        let _ = self.parts.executor.send(Task::Execute { committed, batches });
-        Ok(())
+        let _ = self.parts.executor.send(Task::Execute(committed));
     }
 
     /// Brings the state to a checkpoint: by the archive, if that is worth the while, and by the others.

@@ -379,6 +379,8 @@ impl Engine {
         let done = self.enter(digest, &held, now);
         if done {
             self.let_go(&[digest]);
+        } else {
+            self.parts.shared.batches.load(&digest, held);
         }
         self.step(Input::BatchStored { digest, done });
     }

@@ -136,9 +136,12 @@ impl Engine {
         let (fetched, mut open) = (std::mem::take(&mut self.fetched), BTreeSet::new());
         // Read first: a batch that comes meanwhile is neither open nor done.
         let all = self.parts.shared.batches.all();
-        for (digest, held) in self.parts.shared.batches.open_ones() {
+        for digest in self.parts.shared.batches.open_ones() {
             self.pending.remove(&digest);
-            if !fetched.contains(&digest) && !self.enter(digest, &held, now) {
+            if !fetched.contains(&digest)
+                && let Some(held) = self.parts.shared.batches.get(&digest)
+                && !self.enter(digest, &held, now)
+            {
                 open.insert(digest);
             }
         }

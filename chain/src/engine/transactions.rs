@@ -124,9 +124,9 @@ impl Engine {
             return;
         }
         let now = self.parts.shared.state().head().time;
-        let open = self.parts.shared.batches.open_ones();
-        let stored = open.into_iter().filter(|(_, held)| held.batch.origin == own);
-        let stored = stored.flat_map(|(_, held)| held.transactions.clone());
+        let batches = &self.parts.shared.batches;
+        let open = batches.open_ones().into_iter().filter_map(|digest| batches.get(&digest));
+        let stored = open.filter(|held| held.batch.origin == own).flat_map(|held| held.transactions.clone());
         // Some of its batches are on their way to the disk.
         let submitted = std::mem::take(&mut self.submitted).into_values().flatten();
         for transaction in stored.chain(submitted) {
