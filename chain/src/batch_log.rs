@@ -2,8 +2,9 @@
 //! once consensus lets them go and their blocks are durable.
 //!
 //! A batch is open while a transaction of it may still take effect. Open ones are in memory as well, up to
-//! [`MEMORY_BYTES`]: a validator that is behind has thousands. The others wait for their blocks to be archived,
-//! which may take as long as the store is away. They are read again where a peer or a block asks for them.
+//! [`MEMORY_BYTES`]: a validator that is behind has thousands. The others wait for their blocks to be
+//! archived, which may take as long as the store is away. They are read again where a peer or a block asks
+//! for them.
 //!
 //! A segment of the journal goes when no batch in it is wanted any more. After a restart the others come
 //! back, and consensus lets them go again.

@@ -121,8 +121,8 @@ impl Born {
         self.key.0
     }
 
-    /// Whether this folder can have written a log of votes. A fresh one does so just before its first start is
-    /// noted, any other only behind that.
+    /// Whether this folder can have written a log of votes. A fresh one does so just before its first start
+    /// is noted, any other only behind that.
     pub(crate) fn may_have_votes(&self) -> bool {
         self.fresh || self.chain.is_some()
     }

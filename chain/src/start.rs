@@ -38,8 +38,8 @@ pub(crate) struct Opened {
 /// Opens the disk of a log, by the log's name.
 pub(crate) type Disks = Arc<dyn Fn(&'static str) -> std::io::Result<Arc<dyn Disk>> + Send + Sync>;
 
-/// Each log in a folder of its own, below that of the validator. Batches and blocks leave room for votes: on a
-/// full disk the validator stops at one of those, and can start again.
+/// Each log in a folder of its own, below that of the validator. Batches and blocks leave room for votes: on
+/// a full disk the validator stops at one of those, and can start again.
 pub(crate) fn real_disks(folder: &Path) -> Disks {
     let folder = folder.to_path_buf();
     Arc::new(move |log| {

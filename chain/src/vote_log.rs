@@ -38,7 +38,7 @@ pub(crate) struct VoteLog {
     written: u64,
 }
 
-/// What a log held when it was opened.
+/// The content of a log when it was opened.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Held {
     /// No record.

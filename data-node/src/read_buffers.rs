@@ -1,5 +1,5 @@
-//! Buffers for reads from the page cache. One comes back once the caller has acknowledged its bytes, so a large
-//! get neither zeroes memory nor has the kernel map it anew.
+//! Buffers for reads from the page cache. One comes back once the caller has acknowledged its bytes, so a
+//! large get neither zeroes memory nor has the kernel map it anew.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 

@@ -1,7 +1,7 @@
 //! Sizes and durations of `chain.toml`, as people write them: `"64MiB"`, `"1h"`.
 //!
-//! A chain keeps its file for good, so the plain numbers of earlier releases are read as well. The chain's id is
-//! made of the values, whatever their spelling.
+//! A chain keeps its file for good, so the plain numbers of earlier releases are read as well. The chain's id
+//! is made of the values, whatever their spelling.
 
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};

@@ -1,7 +1,8 @@
 //! The batches that are to go to one peer. Owned by its link.
 //!
 //! They wait as digests, and a body is read when the stream has room for it. Consensus says again what seems
-//! to be lost, and to a slow peer all of it seems so: a batch that waits, or is on its way, is not queued again.
+//! to be lost, and to a slow peer all of it seems so: a batch that waits, or is on its way, is not queued
+//! again.
 
 use std::collections::{HashMap, VecDeque};
 use std::time::{Duration, Instant};

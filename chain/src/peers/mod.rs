@@ -204,7 +204,8 @@ impl Peers {
         followers.for_each(|reached| reached.link.push(message.clone()));
     }
 
-    /// Sends a batch that is on disk. Returns to how many peers: one that has it on its way gets no other copy.
+    /// Sends a batch that is on disk. Returns to how many peers: one that has it on its way gets no other
+    /// copy.
     pub(crate) fn send_batch(&self, to: To, digest: Digest) -> usize {
         let mut copies = 0;
         self.each_link(to, |link| copies += usize::from(link.push_batch(digest)));

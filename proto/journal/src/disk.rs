@@ -39,8 +39,8 @@ pub trait DiskFile: Send + Sync {
         self.read_at(&mut buffer, offset)?;
         Ok(buffer)
     }
-    /// Fills the buffer if all of its bytes are in the page cache, and says whether it has. It does not wait for
-    /// those that are missing, and leaves errors to a usual read.
+    /// Fills the buffer if all of its bytes are in the page cache, and says whether it has. It does not wait
+    /// for those that are missing, and leaves errors to a usual read.
     fn read_cached(&self, _buffer: &mut [u8], _offset: u64) -> bool {
         false
     }
