@@ -10,13 +10,13 @@
 //! back, and consensus lets them go again.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 use bytes::Bytes;
 use wmall_journal::{AppendError, Disk, Journal, Position, Record};
 use wmall_ledger::{Malformed, Transaction, decode, encode, read_batch};
 use wmall_proto::exact::lower;
-use wmall_rbft::{Batch, ChainId, Digest};
+use wmall_rbft::{Batch, ChainId, Digest, Message};
 
 use crate::block_log::{log_error, options};
 use crate::error::RunError;
@@ -57,9 +57,29 @@ struct Stored {
     place: Place,
     is_open: bool,
     content: Option<Arc<HeldBatch>>,
+    message: Weak<Vec<u8>>,
+}
+
+/// An encoded message that the streams to several peers hold.
+struct SharedMessage(Arc<Vec<u8>>);
+
+impl SharedMessage {
+    fn bytes(message: Arc<Vec<u8>>) -> Bytes {
+        Bytes::from_owner(Self(message))
+    }
+}
+
+impl AsRef<[u8]> for SharedMessage {
+    fn as_ref(&self) -> &[u8] {
+        &self.0
+    }
 }
 
 impl Stored {
+    fn new(place: Place, content: Option<Arc<HeldBatch>>) -> Self {
+        Self { place, is_open: content.is_some(), content, message: Weak::new() }
+    }
+
     fn bytes_in_memory(&self) -> usize {
         self.content.as_ref().map_or(0, |_| self.place.length)
     }
@@ -133,7 +153,7 @@ impl BatchLog {
             let digest = Digest(found.meta.try_into().map_err(|_| "no digest")?);
             let (segment, payload) = (found.position.segment, found.payload_offset);
             let place = Place { segment, payload, length: found.payload_length as usize };
-            table.insert(digest, Stored { place, is_open: false, content: None });
+            table.insert(digest, Stored::new(place, None));
             Ok(())
         });
         let journal = journal.map_err(|e| log_error("batches", e))?;
@@ -162,8 +182,7 @@ impl BatchLog {
                     let payload = Journal::payload_offset(position, digest.0.len());
                     let place = Place { segment: position.segment, payload, length };
                     // The engine looks at it next, and then says whether it stays in memory.
-                    lock(&table)
-                        .insert(digest, Stored { place, is_open: true, content: Some(Arc::new(held)) });
+                    lock(&table).insert(digest, Stored::new(place, Some(Arc::new(held))));
                 }
                 Err(error) => tracing::error!(%error, "a batch that was checked can't be read"),
             });
@@ -188,15 +207,25 @@ impl BatchLog {
         content.or_else(|| HeldBatch::new(self.read(digest, place)?).ok().map(Arc::new))
     }
 
-    /// A batch that is on disk, as it came.
-    pub(crate) fn batch(&self, digest: &Digest) -> Option<Batch> {
-        let Stored { place, content, .. } = self.stored(digest)?;
-        content.map_or_else(|| self.read(digest, place), |held| Some(held.batch.clone()))
+    /// A batch that is on disk, as the message that brings it to a peer.
+    pub(crate) fn message(&self, digest: &Digest) -> Option<Bytes> {
+        let from_disk = || Some(self.share(digest, &self.read(digest, self.stored(digest)?.place)?));
+        self.message_in_memory(digest).or_else(from_disk)
     }
 
-    /// A batch that is on disk, if its content is in memory as well.
-    pub(crate) fn in_memory(&self, digest: &Digest) -> Option<Arc<HeldBatch>> {
-        self.stored(digest)?.content
+    /// That message, if it takes no read of the disk.
+    pub(crate) fn message_in_memory(&self, digest: &Digest) -> Option<Bytes> {
+        let Stored { content, message, .. } = self.stored(digest)?;
+        message.upgrade().map(SharedMessage::bytes).or_else(|| Some(self.share(digest, &content?.batch)))
+    }
+
+    /// Encodes a message, which all peers share as long as it is on its way to one of them.
+    fn share(&self, digest: &Digest, batch: &Batch) -> Bytes {
+        let message = Arc::new(Message::encode_batch(batch));
+        if let Some(stored) = lock(&self.table).stored.get_mut(digest) {
+            stored.message = Arc::downgrade(&message);
+        }
+        SharedMessage::bytes(message)
     }
 
     /// The bytes that a batch has on disk.
@@ -282,10 +311,14 @@ mod tests {
             log.load(&digest, log.get(&digest).unwrap());
             digest
         };
-        let is_in_memory = |digest| log.in_memory(&digest).is_some();
+        let is_in_memory = |digest| log.message_in_memory(&digest).is_some();
         let all = [0, 1, 2, 3, 4].map(add);
         assert_eq!((all.map(is_in_memory), log.open_ones().len()), ([true, true, true, true, false], 5));
         assert_eq!(log.get(&all[4]).unwrap().transactions[0].unsigned.nonce, 4);
+        let (first, second) = (log.message(&all[4]).unwrap(), log.message_in_memory(&all[4]).unwrap());
+        assert_eq!(first.as_ptr(), second.as_ptr(), "two peers share one copy");
+        drop((first, second));
+        assert!(!is_in_memory(all[4]), "the copy goes with the last of them");
         log.unload(&all[..1]);
         log.remove(&all[1..2]);
         assert_eq!([5, 6, 7].map(add).map(is_in_memory), [true, true, false]);

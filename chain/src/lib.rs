@@ -44,6 +44,7 @@ mod testing;
 mod tracker;
 mod upper_pages;
 mod vote_log;
+mod workers;
 
 #[cfg(test)]
 mod tests;

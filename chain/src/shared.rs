@@ -23,6 +23,7 @@ use crate::progress::{Progress, Step};
 use crate::signatures::KnownSignatures;
 use crate::snapshots::Snapshots;
 use crate::tracker::Tracker;
+use crate::workers::Workers;
 
 /// How long a block of the archive may take.
 const OLD_BLOCK: Duration = Duration::from_secs(20);
@@ -95,6 +96,7 @@ pub(crate) struct Shared {
     restored: AtomicU64,
     /// Signatures of other validators that were checked.
     pub(crate) signatures: KnownSignatures,
+    pub(crate) workers: Workers,
     sets: RwLock<Arc<ValidatorSets>>,
     pool: Mutex<Pool>,
     tracker: Mutex<Tracker>,
@@ -145,6 +147,7 @@ impl Shared {
             snapshots,
             client,
             signatures: KnownSignatures::default(),
+            workers: Workers::default(),
             restoring: tokio::sync::Mutex::default(),
             library: OnceLock::new(),
             restored: AtomicU64::new(0),

@@ -49,7 +49,7 @@ use crate::vote_log::VoteLog;
 /// Events that one sync of the vote log may cover.
 const AT_ONCE: usize = 512;
 /// Bytes of batches that may be on their way to the disk. Beyond that peers wait with theirs.
-const MOST_STORING: usize = 64 << 20;
+const MOST_STORING: usize = 16 << 20;
 /// Between looks for transactions that are over, in milliseconds.
 const EXPIRE_EVERY_MS: u64 = 10_000;
 /// Batches of this validator that may be in no block yet. Under load its users' transactions wait in the

@@ -62,7 +62,9 @@ impl Peers {
             let answer = super::lying::twist(&shared.folder, answer);
             encode(&answer)
         };
-        let answer = async { tokio::task::spawn_blocking(make).await.ok() };
+        let workers = &self.shared.workers;
+        let pool = if stranger.is_some() { &workers.followers } else { &workers.reads };
+        let answer = async { pool.run(make).await.ok() };
         match stranger {
             Some(_) if has_transactions => self.strangers.check(answer).await,
             Some(address) if is_long => self.strangers.pace((address, QUESTION_TIMEOUT), answer).await,

@@ -16,6 +16,7 @@ use super::{Peers, Reached, lock};
 use crate::event::Heard;
 use crate::shared::Shared;
 use crate::signatures::check_each;
+use crate::workers::WorkerPool;
 
 /// Between messages of a peer without a seat: it has questions, which cost more to answer than to ask.
 const STRANGER_PAUSE: Duration = Duration::from_millis(20);
@@ -23,6 +24,8 @@ const STRANGER_PAUSE: Duration = Duration::from_millis(20);
 const WAITING_BYTES: usize = 4 << 20;
 /// Bytes of a message that is checked where it is read: its few signatures cost less than another thread.
 const SHORT: usize = 256;
+/// Bytes within which proposals, certificates and lists of digests stay.
+const USUAL: usize = 16 << 10;
 /// Messages that are no good before a peer is cut off.
 const MOST_REJECTED: u32 = 64;
 
@@ -114,8 +117,9 @@ impl Peers {
                 Err(FrameError::Ended) => return Ok(()),
                 Err(error) => return Err(error.to_string()),
             };
+            let has_seat = self.has_seat(&from);
             let queue = match class {
-                _ if !self.has_seat(&from) => {
+                _ if !has_seat => {
                     tokio::time::sleep(STRANGER_PAUSE).await;
                     &self.heard.followers
                 }
@@ -127,10 +131,8 @@ impl Peers {
             let checked = if bytes.len() <= SHORT {
                 check(&self.shared, from, &bytes)
             } else {
-                // Checking takes the processor for long enough to be in the way of other tasks.
-                let shared = self.shared.clone();
-                let checking = tokio::task::spawn_blocking(move || check(&shared, from, &bytes));
-                checking.await.map_err(|e| e.to_string())?
+                let (shared, pool) = (self.shared.clone(), self.checkers((class, has_seat), bytes.len()));
+                pool.run(move || check(&shared, from, &bytes)).await.map_err(|e| e.to_string())?
             };
             let heard = match checked {
                 Ok(heard) => heard,
@@ -146,6 +148,18 @@ impl Peers {
             if queue.send((heard, Some(share))).await.is_err() {
                 return Ok(());
             }
+        }
+    }
+
+    /// The threads that check a message of this length. In each line all messages cost about the same, so a
+    /// peer can't make others wait long.
+    fn checkers(&self, (class, has_seat): (Class, bool), bytes: usize) -> &WorkerPool {
+        let workers = &self.shared.workers;
+        match class {
+            _ if !has_seat => &workers.followers,
+            Class::Votes if bytes <= USUAL => &workers.votes,
+            Class::Batches if bytes <= self.shared.most_batch_bytes() + SHORT => &workers.batches,
+            Class::Votes | Class::Batches => &workers.long_messages,
         }
     }
 }

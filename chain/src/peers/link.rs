@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use quinn::{Connection, ConnectionError};
 use tokio::sync::{Notify, watch};
-use wmall_rbft::{Digest, Message, PublicKey};
+use wmall_rbft::{Digest, PublicKey};
 use wmall_traces::Frame;
 
 use super::batch_queue::BatchQueue;
@@ -212,13 +212,13 @@ impl Link {
     async fn next_batch(&self) -> Option<Bytes> {
         loop {
             let digest = self.batches().pop(Instant::now())?;
-            if let Some(held) = self.shared.batches.in_memory(&digest) {
-                return Some(Message::encode_batch(&held.batch).into());
+            if let Some(message) = self.shared.batches.message_in_memory(&digest) {
+                return Some(message);
             }
             let shared = self.shared.clone();
-            if let Ok(Some(batch)) = tokio::task::spawn_blocking(move || shared.batches.batch(&digest)).await
-            {
-                return Some(Message::encode_batch(&batch).into());
+            let reading = self.shared.workers.reads.run(move || shared.batches.message(&digest));
+            if let Ok(Some(message)) = reading.await {
+                return Some(message);
             }
         }
     }

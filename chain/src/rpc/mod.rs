@@ -238,7 +238,7 @@ impl Api {
         work: impl FnOnce(Self) -> RpcResult<T> + Send + 'static,
     ) -> RpcResult<T> {
         let this = self.clone();
-        let done = tokio::task::spawn_blocking(move || work(this)).await;
+        let done = self.shared.workers.users.run(move || work(this)).await;
         done.map_err(|e| error(ApiCode::Unavailable, e.to_string()))?
     }
 
