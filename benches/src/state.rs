@@ -14,9 +14,8 @@ use wmall_runtime::view::{Buffered, LsmStore, OnDisk};
 use crate::report::Report;
 use crate::{asked, memory, mib};
 
-/// Keys that change at once, and how often they do.
+/// Keys that change at once.
 const CHANGES: u64 = 10_000;
-const ROUNDS: u64 = 100;
 /// Keys that a state is filled with at once.
 const FILLED: usize = 100_000;
 const VALUE: usize = 48;
@@ -63,6 +62,11 @@ fn keys(leaves: u64, key: Numbered) -> Vec<Key> {
     all
 }
 
+/// Rounds that are measured. A large state has more, so that its tables are merged several times meanwhile.
+fn rounds(leaves: u64) -> u64 {
+    (3 * leaves / 10 / CHANGES).max(100)
+}
+
 /// The keys that change in a round: both of an account.
 fn changed(round: u64, leaves: u64, key: Numbered) -> impl Iterator<Item = Key> {
     (0..CHANGES).map(move |n| key((n / 2 * 2 * 7919 + round * 104_728 + n % 2) % leaves))
@@ -104,13 +108,13 @@ fn pages(folder: &Path, leaves: u64, key: Numbered) -> Result<Cost> {
     }
     disk.0.flush();
     let (started, written_before, mut bytes) = (Instant::now(), written()?, 0);
-    for round in 0..ROUNDS {
-        bytes += change(&mut changed(round, leaves, key), round as u8 + 1)?;
+    for round in 0..rounds(leaves) {
+        bytes += change(&mut changed(round, leaves, key), (round % 255) as u8 + 1)?;
     }
     let memory = memory::resident(std::process::id())?;
     // The time has all pages on disk at its beginning and at its end.
     disk.0.flush();
-    let count = (CHANGES * ROUNDS) as f64;
+    let count = (CHANGES * rounds(leaves)) as f64;
     let micros = started.elapsed().as_secs_f64() * 1e6 / count;
     let written = (written()? - written_before) / count;
     let root = update(&disk, &Writes::new())?.root;
@@ -163,10 +167,10 @@ fn jellyfish(leaves: u64) -> Result<f64> {
         change(&mut some.iter().copied())?;
     }
     let started = Instant::now();
-    for round in 0..ROUNDS {
+    for round in 0..rounds(leaves) {
         change(&mut changed(round, leaves, key))?;
     }
-    Ok(started.elapsed().as_secs_f64() * 1e6 / (CHANGES * ROUNDS) as f64)
+    Ok(started.elapsed().as_secs_f64() * 1e6 / (CHANGES * rounds(leaves)) as f64)
 }
 
 /// All of it.

@@ -34,7 +34,7 @@ impl UpperPages {
         let upper = self.0.get_mut().unwrap_or_else(PoisonError::into_inner);
         for (id, page) in pages.iter().filter(|(id, _)| id.depth() < LEVELS) {
             match page.as_ref().filter(|page| is_inner(page)) {
-                Some(page) => drop(upper.insert(*id, page.clone())),
+                Some(page) => upper.entry(*id).or_default().clone_from(page),
                 None => drop(upper.remove(id)),
             }
         }

@@ -11,6 +11,7 @@ mod nodes;
 mod page;
 mod paged;
 
+use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
 use bincode::{Decode, Encode};
@@ -39,7 +40,7 @@ const THREADS: usize = 4;
 const HALF_BITS: usize = 4;
 
 /// Names a page by the keys that it stands for.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Encode, Decode)]
 pub struct PageId {
     /// The first half bytes of its keys, then zeros.
     prefix: Key,
@@ -72,6 +73,21 @@ impl PageId {
 
     fn bits(&self) -> usize {
         usize::from(self.depth).saturating_mul(HALF_BITS)
+    }
+}
+
+/// By the prefix, and a page before those below it. Numbers are compared in a fraction of the time of bytes.
+impl Ord for PageId {
+    fn cmp(&self, other: &Self) -> Ordering {
+        let start = |id: &Self| id.prefix.first_chunk().copied().map(u64::from_be_bytes);
+        let whole = || (&self.prefix, self.depth).cmp(&(&other.prefix, other.depth));
+        start(self).cmp(&start(other)).then_with(whole)
+    }
+}
+
+impl PartialOrd for PageId {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
     }
 }
 

@@ -14,8 +14,6 @@ use wmall_kv::{Changes, Freeze, Pair, Pairs, Store, StoreError, length};
 
 use super::OnDisk;
 
-/// Maps are joined as a whole if the new one has at least this part of the other's keys.
-const JOINED: usize = 16;
 /// Between two looks of a writer that waits for room.
 const LOOK: Duration = Duration::from_millis(250);
 
@@ -46,7 +44,7 @@ impl Tables {
     fn add(&mut self, mut changes: Changes) {
         let bytes = |value: &Option<Vec<u8>>| value.as_ref().map_or(0, Vec::len);
         // Joining two maps costs as much as both are long.
-        if changes.len() > self.active.len() / JOINED {
+        if changes.len() > self.active.len() {
             self.active.append(&mut changes);
             self.bytes = self.active.iter().map(|(key, value)| key.len() + bytes(value)).sum();
             return;
@@ -365,7 +363,7 @@ mod tests {
     fn a_key_that_is_written_again_counts_once() {
         let some = |keys: u8, length| (0..keys).map(|key| (vec![key], Some(vec![0; length]))).collect();
         let mut tables = Tables::default();
-        for (changes, bytes) in [(some(100, 9), 1000), (some(50, 19), 1500), (some(1, 4), 1485)] {
+        for (changes, bytes) in [(some(100, 9), 1000), (some(50, 19), 1500), (some(101, 4), 505)] {
             tables.add(changes);
             assert_eq!(tables.bytes, bytes);
         }

@@ -5,31 +5,25 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::sync::mpsc::{SyncSender, TryRecvError, sync_channel};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
-use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use lsm_tree::compaction::Leveled;
 use lsm_tree::config::PinningPolicy;
 use lsm_tree::{AbstractTree, AnyTree, Cache, Config, Guard, SeqNo, SequenceNumberCounter};
 use wmall_kv::{Changes, Freeze, Pair, Pairs, Store, StoreError};
 
+use super::merger::Merger;
 use super::trust::{OnDisk, Trust, catching};
 use crate::boot::boot_id;
 
 /// Bytes of blocks, indexes and filters that are kept in memory.
 const CACHE_BYTES: u64 = 24 << 20;
-/// Bytes of a table that others were merged into.
-const TABLE_BYTES: u64 = 16 << 20;
 /// Bytes of changes in memory that are written out as a table. So much is replayed after a kill.
 const ENOUGH: u64 = 8 << 20;
 /// Changes are written out after so long at the latest, so that a quiet view stays near the end of its log.
 const WRITTEN_EVERY: Duration = Duration::from_secs(60);
 /// Tables that may wait to be merged; with more of them writers merge as well.
 const MAX_UNMERGED: usize = 16;
-/// Merges that one new table can give rise to: into the first level, and from there downwards.
-const MERGES: usize = 3;
 
 /// The trees that take turns at being the map.
 const NAMES: [&str; 2] = ["tree", "tree-2"];
@@ -55,49 +49,6 @@ struct Tree {
     merger: Merger,
 }
 
-/// Merges tables, on a thread of its own.
-struct Merger {
-    wake: Option<SyncSender<()>>,
-    thread: Option<JoinHandle<()>>,
-}
-
-impl Merger {
-    fn start(tree: AnyTree, seqno: SequenceNumberCounter, trust: Trust) -> std::io::Result<Self> {
-        let (wake, woken) = sync_channel(1);
-        let run = move || {
-            // One large batch gives rise to many merges, so the thread rests only when a pass changes
-            // nothing.
-            let mut has_merged = false;
-            let is_open = || woken.try_recv() != Err(TryRecvError::Disconnected);
-            while (has_merged && is_open()) || woken.recv().is_ok() {
-                let before = tree.current_version().id();
-                if trust.guard("merging", || merge(&tree, &seqno)).is_err() {
-                    return;
-                }
-                has_merged = tree.current_version().id() != before;
-            }
-        };
-        let thread = std::thread::Builder::new().name("view-merge".into()).spawn(run)?;
-        Ok(Self { wake: Some(wake), thread: Some(thread) })
-    }
-
-    fn wake(&self) {
-        // A full channel has woken it already.
-        if let Some(wake) = &self.wake {
-            let _ = wake.try_send(());
-        }
-    }
-}
-
-impl Drop for Merger {
-    fn drop(&mut self) {
-        self.wake = None;
-        if let Some(thread) = self.thread.take() {
-            let _ = thread.join();
-        }
-    }
-}
-
 /// Holds the list of the tree's tables against the checksum beside it, which the engine writes and does not
 /// read.
 ///
@@ -114,12 +65,6 @@ fn check_list(folder: &Path) -> std::io::Result<()> {
     if xxhash_rust::xxh3::xxh3_128(&list) == u128::from_le_bytes(*checksum) { Ok(()) } else { Err(damaged()) }
 }
 
-/// Merges tables. Former versions of a key are never read, so none is kept.
-fn merge(tree: &AnyTree, seqno: &SequenceNumberCounter) -> lsm_tree::Result<()> {
-    let strategy = Arc::new(Leveled::default().with_table_target_size(TABLE_BYTES));
-    (0..MERGES).try_for_each(|_| tree.compact(strategy.clone(), seqno.get()))
-}
-
 impl Tree {
     fn open(folder: &Path, name: &'static str, cache: &Arc<Cache>, trust: &Trust) -> lsm_tree::Result<Self> {
         check_list(&folder.join(name))?;
@@ -134,7 +79,6 @@ impl Tree {
         seqno.fetch_max(next);
         visible.fetch_max(next);
         let merger = Merger::start(tree.clone(), seqno.clone(), trust.clone())?;
-        merger.wake();
         Ok(Self { name, tree, seqno, written: Mutex::new(Instant::now()), merger })
     }
 
@@ -150,7 +94,9 @@ impl Tree {
     /// Changes reach the disk together, or not at all.
     fn apply(&self, changes: &Changes) -> lsm_tree::Result<()> {
         let mut written = self.written.lock().unwrap_or_else(PoisonError::into_inner);
-        if changes.values().flatten().map(|value| value.len() as u64).sum::<u64>() >= ENOUGH {
+        let bytes = changes.values().flatten().map(|value| value.len() as u64).sum();
+        self.merger.expect(bytes);
+        if bytes >= ENOUGH {
             self.ingest(changes)?;
             return self.write_out(&mut written);
         }
@@ -186,7 +132,7 @@ impl Tree {
         self.tree.flush_active_memtable(self.seqno.get())?;
         **written = Instant::now();
         self.merger.wake();
-        if self.tree.l0_run_count() > MAX_UNMERGED { merge(&self.tree, &self.seqno) } else { Ok(()) }
+        if self.tree.l0_run_count() > MAX_UNMERGED { self.merger.help() } else { Ok(()) }
     }
 
     fn flush(&self) -> lsm_tree::Result<()> {

@@ -10,6 +10,7 @@
 
 mod buffered;
 mod lsm_store;
+mod merger;
 mod sled_store;
 mod trust;
 
