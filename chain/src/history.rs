@@ -54,7 +54,7 @@ impl Shared {
     ) -> Result<HistoryView, StateError> {
         let stable = self.heights.borrow().stable;
         // Looking through the index takes long enough to be in the way of other calls.
-        let found = tokio::task::spawn_blocking(move || index.places(&of, (from, stable), most)).await;
+        let found = self.workers.users.run(move || index.places(&of, (from, stable), most)).await;
         let (places, next) = found.map_err(|e| StateError(e.to_string()))??;
         let mut entries = Vec::with_capacity(places.len());
         // Those of one block stand together.

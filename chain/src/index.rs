@@ -121,7 +121,8 @@ impl Index {
         first..oldest.clamp(first, next.min(first.saturating_add(2 * AT_ONCE)))
     }
 
-    /// Enters the next blocks, and removes those that leave.
+    /// Enters the next blocks, and removes those that leave. Readers hear of a block's end before its entries
+    /// go, and of a new block after its entries have come, so none of them misses one in silence.
     pub(crate) fn advance(
         &self,
         blocks: &BlockLog,
@@ -133,8 +134,9 @@ impl Index {
         let mut changes = Changes::new();
         if next < oldest {
             // Nothing in it is new enough, or a state that was fetched has left a gap.
-            self.store.clear().map_err(|e| failed(&e))?;
             (first, next) = (oldest, oldest);
+            self.blocks.send_replace((first, next));
+            self.store.clear().map_err(|e| failed(&e))?;
         } else {
             for block in leaving {
                 changes.extend(entries(block)?.into_iter().map(|(key, _)| (key, None)));
@@ -149,6 +151,7 @@ impl Index {
             changes.extend(entries(&block)?.into_iter().map(|(key, value)| (key, Some(value))));
         }
         changes.insert(BLOCKS.to_vec(), Some(encode(&(first, end))));
+        self.blocks.send_replace((first, next));
         self.store.apply(&changes).map_err(|e| failed(&e))?;
         self.blocks.send_replace((first, end));
         Ok(())
@@ -168,11 +171,7 @@ impl Index {
         (from, up_to): (PlaceView, u64),
         most: usize,
     ) -> Result<(Vec<PlaceView>, PlaceView), StateError> {
-        let (first, next) = *self.blocks.borrow();
-        if from.height < first && first > 1 {
-            return Err(StateError(format!("the index begins with block {first}")));
-        }
-        let up_to = up_to.min(next.saturating_sub(1));
+        let up_to = up_to.min(self.next().saturating_sub(1));
         let prefix = subject_key(subject);
         // Keys behind this one are wanted, so it stands just before the first.
         let before = match (from.height, from.index) {
@@ -182,6 +181,11 @@ impl Index {
         };
         let after = before.map(|place| place_key(subject, place));
         let found = self.store.scan(&prefix, after.as_deref(), most).map_err(|e| failed(&e))?;
+        // Read after the scan, since blocks may have left meanwhile.
+        let (first, _) = *self.blocks.borrow();
+        if from.height < first && first > 1 {
+            return Err(StateError(format!("the index begins with block {first}")));
+        }
         let is_full = found.len() == most;
         let places = found.iter().filter_map(|(key, _)| place_of(key));
         let places: Vec<PlaceView> = places.take_while(|place| place.height <= up_to).collect();
@@ -296,5 +300,8 @@ mod tests {
         assert!(index.leaving(60).is_empty());
         catch_up(&index, 300);
         assert_eq!(heights(&index, &account, 251), mine.into_iter().filter(|h| *h > 250).collect::<Vec<_>>());
+        // It has begun anew, and fails before it has a block: a reader hears that the former ones are gone.
+        index.advance(&blocks, 1000, &[]).unwrap_err();
+        assert!(index.places(&account, (PlaceView { height: 260, index: 0 }, 290), 7).is_err());
     }
 }

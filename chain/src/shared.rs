@@ -275,7 +275,7 @@ impl Shared {
         // Looked at first: a block that comes during the read is not one that was let go of.
         let executed = self.heights.borrow().executed;
         let this = self.clone();
-        let read = tokio::task::spawn_blocking(move || this.blocks.read(height)).await;
+        let read = self.workers.users.run(move || this.blocks.read(height)).await;
         let found = read.map_err(|e| StateError(e.to_string()))??;
         if found.is_some() || height.0 == 0 || height.0 > executed {
             return Ok(found);

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use rustix::process::Signal;
 use serde_json::Value;
-use wmall_chain_api::{ChainApiClient, Hex, KeyFile};
+use wmall_chain_api::{ChainApiClient, Hex, KeyFile, Stage};
 use wmall_chain_runtime::records::Record;
 use wmall_client::{ChainClient, ClientConfig};
 use wmall_rbft_sim::Rng;
@@ -52,26 +52,43 @@ struct Load {
     writers: Vec<std::thread::JoinHandle<(KeyFile, BTreeSet<Hex>)>>,
 }
 
+/// Returns the writer's key and its acknowledged transactions, all in final blocks.
+async fn write_until(stop: &AtomicBool, client: &ChainClient, least: Stage) -> (KeyFile, BTreeSet<Hex>) {
+    let (key, mut done) = (KeyFile::generate().unwrap(), BTreeSet::new());
+    let body = |n: u64| Record { topic: "load".into(), data: n.to_le_bytes().to_vec() }.body();
+    for n in (0..).take_while(|_| !stop.load(Ordering::Relaxed)) {
+        // Each has a sender of its own: a block passes over a transaction whose nonce another one has used.
+        if least == Stage::Ordered
+            && let Ok(transaction) = client.sign(&KeyFile::generate().unwrap(), body(n)).await
+            && client.send_until(&transaction, least).await.is_ok()
+        {
+            done.insert(transaction.unsigned.id().into());
+        }
+        if let Ok(proof) = client.act(&key, body(n)).await {
+            assert_eq!(proof.receipt.code, 0);
+            assert!(done.insert(proof.receipt.id.into()), "one transaction, twice");
+        }
+    }
+    if least == Stage::Ordered {
+        // All that was ordered before it is final with it.
+        client.act(&KeyFile::generate().unwrap(), body(0)).await.unwrap();
+    }
+    (key, done)
+}
+
 impl Load {
     fn begin(cluster: &Cluster, writers: usize) -> Self {
+        Self::from_stage(cluster, writers, Stage::Final)
+    }
+
+    /// Acknowledgements count from this stage on. The rest may or may not have happened.
+    fn from_stage(cluster: &Cluster, writers: usize, least: Stage) -> Self {
         let stop = Arc::new(AtomicBool::new(false));
         let write = |_| {
             let (client, stop) = (client(cluster), stop.clone());
             std::thread::spawn(move || {
                 let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-                let (key, mut done) = (KeyFile::generate().unwrap(), BTreeSet::new());
-                for n in 0u64.. {
-                    if stop.load(Ordering::Relaxed) {
-                        break;
-                    }
-                    let body = Record { topic: "load".into(), data: n.to_le_bytes().to_vec() }.body();
-                    // Only what was proven to be final counts; the rest may or may not have happened.
-                    if let Ok(proof) = runtime.block_on(client.act(&key, body)) {
-                        assert_eq!(proof.receipt.code, 0);
-                        assert!(done.insert(proof.receipt.id.into()), "one transaction, twice");
-                    }
-                }
-                (key, done)
+                runtime.block_on(write_until(&stop, &client, least))
             })
         };
         Self { writers: (0..writers).map(write).collect(), stop }
@@ -124,7 +141,7 @@ fn assert_one_chain(cluster: &Cluster, acknowledged: &BTreeSet<Hex>) {
 #[test]
 fn acknowledged_transactions_are_executed_once_whoever_is_killed() {
     let cluster = up();
-    let load = Load::begin(&cluster, 4);
+    let load = Load::from_stage(&cluster, 4, Stage::Ordered);
     let rounds = std::env::var("WMALL_KILLS").map_or(10, |n| n.parse().unwrap());
     let mut random = Rng::new(17);
     for _ in 0..rounds {
@@ -224,6 +241,9 @@ fn a_validator_that_is_wiped_doubled_or_put_back_never_votes_twice() {
     std::fs::rename(&folder, &newest).unwrap();
     std::fs::rename(&older, &folder).unwrap();
     let config = home(&cluster, victim).join("validator.toml");
+    let check = |path: &Path| wmall(&["--config", &path.display().to_string(), "validator", "check-config"]);
+    let key_file = home(&cluster, victim).join("validator.key");
+    assert_eq!([&config, &key_file].map(|path| check(path).status.code()), [Some(0), Some(78)]);
     let mut put_back = Beside::run(&config);
     assert_eq!(put_back.code(), 5, "{}", put_back.log());
     // Puts the newest copy back, which knows all of its votes. Only one validator may rejoin in ten minutes.

@@ -178,10 +178,14 @@ fn what_can_go_wrong_has_an_answer_of_its_own() {
     // Signers.
     assert_eq!(chain.one(signed(chain.act(1, 1, transfer(2, 5)), &[2])), Err(Skipped::NotAllowed));
     // Bodies: each uses a nonce, and has no effect.
+    let to_many = |count| Act::Transfer { asset: POINTS, outputs: vec![(account(3), 1); count] }.body();
+    let many_keys = |count| SetKeys { keys: (0..count).map(public).collect(), threshold: 1 }.body();
     let bad = [
         (transfer(2, 0), Code::OutOfBounds),
         (transfer(2, 5000), Code::TooLittle),
-        (Act::Transfer { asset: POINTS, outputs: vec![] }.body(), Code::OutOfBounds),
+        (to_many(0), Code::OutOfBounds),
+        (to_many(257), Code::OutOfBounds),
+        (many_keys(17), Code::BadKeys),
         (Act::Transfer { asset: AssetId(7), outputs: vec![(account(2), 1)] }.body(), Code::UnknownAsset),
         (
             Act::Transfer { asset: POINTS, outputs: vec![(account(2), 900), (account(3), 900)] }.body(),
@@ -206,6 +210,10 @@ fn what_can_go_wrong_has_an_answer_of_its_own() {
     assert_eq!(chain.balance(&account(3)), 1000);
     let most = Act::Issue { asset: POINTS, to: account(0), units: u64::MAX }.body();
     assert_eq!(chain.one(signed(chain.act(0, 0, most), &[0])), code(Code::Overflow));
+    // The most outputs, and the most keys.
+    for (nonce, body) in (0..).zip([to_many(256), many_keys(16)]) {
+        assert_eq!(chain.one(signed(chain.act(2, nonce, body), &[2])), done);
+    }
 }
 
 #[test]

@@ -5,7 +5,7 @@ use curve25519_dalek::{EdwardsPoint, Scalar};
 use sha2::{Digest, Sha512};
 use wmall_chain_api::{ArchiveEntry, ArchiveRuleEntry, ChainApiClient, Hex, KeyFile, RefusalCode};
 use wmall_ledger::{decode, join_batch};
-use wmall_rbft::{Batch, Message, To};
+use wmall_rbft::{Batch, To};
 
 use super::*;
 use crate::event::queues;
@@ -40,8 +40,9 @@ fn segment(chain: &Chain, shared: &Shared, last: Sequence) -> Vec<u8> {
 async fn an_origin_that_signs_a_batch_twice_leaves_segments_equal() {
     let mut chain = archived_chain();
     let key_of = |chain: &Chain, i: usize| KeyFile::load(&chain.configs[i].raw.key).unwrap();
-    let (key, heard) = (key_of(&chain, 3), queues().0);
-    let origin = Peers::bind(chain.configs[3].raw.listen, key.clone(), chain.parts_of(3), heard).unwrap();
+    let (key, heard, own) = (key_of(&chain, 3), queues().0, chain.parts_of(3));
+    let stored = |shared: &Shared, digest| shared.batches.get(&digest).map(|held| held.batch.clone());
+    let origin = Peers::bind(chain.configs[3].raw.listen, key.clone(), own.clone(), heard).unwrap();
     let payload = join_batch(&[decode(&chain.record(0).0).unwrap()]);
     let batch = Batch::sign(&chain.genesis.id(), key.public(), payload, &key.signer());
     // Each is alone while it gets its copy, so it can have none of another.
@@ -49,8 +50,10 @@ async fn an_origin_that_signs_a_batch_twice_leaves_segments_equal() {
     for (i, copy) in copies.iter().enumerate() {
         let (shared, to) = (chain.start_open(i).await, key_of(&chain, i).public());
         origin.keep(&[(to, vec![chain.configs[i].raw.listen.to_string()])]);
+        own.batches.store(batch.digest(), copy.clone(), drop);
+        wait_until("the origin has it", || stored(&own, batch.digest()).as_ref() == Some(copy)).await;
         wait_until("it has its copy", || {
-            origin.send(To::One(to), &Message::Batch(copy.clone()).encode().into());
+            origin.send_batch(To::One(to), batch.digest());
             shared.batches.has(&batch.digest())
         })
         .await;
@@ -58,7 +61,7 @@ async fn an_origin_that_signs_a_batch_twice_leaves_segments_equal() {
         chain.stop(i).await;
     }
     let all = [chain.start_open(0).await, chain.start_open(1).await, chain.start_open(2).await];
-    assert_eq!(all.each_ref().map(|shared| shared.batches.batch(&batch.digest()).unwrap()), copies);
+    assert_eq!(all.each_ref().map(|shared| stored(shared, batch.digest()).unwrap()), copies);
     // The next nonce follows that of the batch.
     chain.put(0, 1..2).await;
     let last = all[0].heights.borrow().stable;

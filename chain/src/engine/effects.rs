@@ -2,7 +2,6 @@
 
 use std::time::{Duration, Instant};
 
-use bytes::Bytes;
 use tracing::Instrument;
 use wmall_chain_runtime::{Modules, duties};
 use wmall_ledger::{REMEMBERED, Reader, Unsigned, estimate};
@@ -14,6 +13,7 @@ use crate::archive::Distance;
 use crate::error::RunError;
 use crate::event::Own;
 use crate::execution::{Task, replay};
+use crate::peers::Outgoing;
 use crate::start::adopt;
 use crate::sync::sync_to;
 
@@ -67,11 +67,11 @@ impl Engine {
     }
 
     fn send(&self, to: To, message: &Message) {
-        let bytes = Bytes::from(message.encode());
-        self.parts.peers.send(to, &bytes);
+        let outgoing = Outgoing::from(message);
+        self.parts.peers.send(to, &outgoing);
         // By these a follower learns how far the chain is.
         if matches!((to, message), (To::All, Message::Checkpoint { .. })) {
-            self.parts.peers.send_to_followers(&bytes);
+            self.parts.peers.send_to_followers(&outgoing);
         }
     }
 

@@ -63,7 +63,7 @@ impl Peers {
             encode(&answer)
         };
         let workers = &self.shared.workers;
-        let pool = if stranger.is_some() { &workers.followers } else { &workers.reads };
+        let pool = if stranger.is_some() && !is_long { &workers.followers } else { &workers.reads };
         let answer = async { pool.run(make).await.ok() };
         match stranger {
             Some(_) if has_transactions => self.strangers.check(answer).await,

@@ -13,6 +13,7 @@ use wmall_rbft::PublicKey;
 
 use super::hello::Peer;
 use super::wire::{REFUSED, TWIN};
+use crate::workers::Share;
 
 /// Peers without a seat that may be connected.
 const STRANGERS: usize = 16;
@@ -25,6 +26,8 @@ pub(super) struct Caller {
     process: [u8; 16],
     source: IpAddr,
     pub(super) evicted: CancellationToken,
+    /// For checks of its long messages, on whatever connection they come.
+    pub(super) share: Share,
 }
 
 /// All of them.
@@ -47,7 +50,8 @@ impl Callers {
             None if has_seat(&key) => {}
             None => self.make_room(source, has_seat)?,
         }
-        let caller = Arc::new(Caller { process, source, evicted: CancellationToken::new() });
+        let (evicted, share) = (CancellationToken::new(), Share::of_a_peer());
+        let caller = Arc::new(Caller { process, source, evicted, share });
         self.0.insert(key, caller.clone());
         Ok(caller)
     }

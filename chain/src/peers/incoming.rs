@@ -11,12 +11,13 @@ use wmall_transport::source;
 
 use super::hello::Peer;
 use super::link::{FOLLOWER_QUEUE_BYTES, Link};
+use super::vote_queue::USUAL;
 use super::wire::{Class, FrameError, read_message};
 use super::{Peers, Reached, lock};
 use crate::event::Heard;
 use crate::shared::Shared;
 use crate::signatures::check_each;
-use crate::workers::WorkerPool;
+use crate::workers::Share;
 
 /// Between messages of a peer without a seat: it has questions, which cost more to answer than to ask.
 const STRANGER_PAUSE: Duration = Duration::from_millis(20);
@@ -24,8 +25,6 @@ const STRANGER_PAUSE: Duration = Duration::from_millis(20);
 const WAITING_BYTES: usize = 4 << 20;
 /// Bytes of a message that is checked where it is read: its few signatures cost less than another thread.
 const SHORT: usize = 256;
-/// Bytes within which proposals, certificates and lists of digests stay.
-const USUAL: usize = 16 << 10;
 /// Messages that are no good before a peer is cut off.
 const MOST_REJECTED: u32 = 64;
 
@@ -67,7 +66,7 @@ impl Peers {
         };
         tokio::select! {
             () = answering => {}
-            () = self.read_streams(connection, key) => {}
+            () = self.read_streams(connection, (key, &caller.share)) => {}
             // It comes again, and is answered another way.
             () = self.change_of(&key, is_member) => {}
             () = caller.evicted.cancelled() => {}
@@ -80,14 +79,18 @@ impl Peers {
         }
     }
 
-    pub(super) async fn read_streams(self: &Arc<Self>, connection: &Connection, from: PublicKey) {
+    pub(super) async fn read_streams(
+        self: &Arc<Self>,
+        connection: &Connection,
+        (from, share): (PublicKey, &Share),
+    ) {
         let (mut tasks, turn) = (tokio::task::JoinSet::new(), Arc::new(tokio::sync::Mutex::new(())));
         let address = source(connection.remote_address().ip());
         loop {
-            let (this, turn) = (self.clone(), turn.clone());
+            let (this, turn, share) = (self.clone(), turn.clone(), share.clone());
             tokio::select! {
                 stream = connection.accept_uni() => match stream {
-                    Ok(stream) => drop(tasks.spawn(async move { this.read_messages(stream, from).await })),
+                    Ok(stream) => drop(tasks.spawn(async move { this.read_messages(stream, (from, share)).await })),
                     Err(_) => return,
                 },
                 stream = connection.accept_bi() => match stream {
@@ -104,7 +107,11 @@ impl Peers {
         }
     }
 
-    async fn read_messages(&self, mut stream: RecvStream, from: PublicKey) -> Result<(), String> {
+    async fn read_messages(
+        &self,
+        mut stream: RecvStream,
+        (from, share): (PublicKey, Share),
+    ) -> Result<(), String> {
         let mut class = [0u8; 1];
         if stream.read_exact(&mut class).await.is_err() {
             return Ok(());
@@ -112,29 +119,22 @@ impl Peers {
         let class = Class::of(class[0]).ok_or("a stream of an unknown class")?;
         let (mut rejected, room) = (0, Arc::new(Semaphore::new(WAITING_BYTES)));
         loop {
-            let bytes = match read_message(&mut stream, self.has_seat(&from)).await {
+            let bytes = match read_message(&mut stream, (class, self.has_seat(&from))).await {
                 Ok(bytes) => bytes,
                 Err(FrameError::Ended) => return Ok(()),
                 Err(error) => return Err(error.to_string()),
             };
-            let has_seat = self.has_seat(&from);
             let queue = match class {
-                _ if !has_seat => {
+                _ if !self.has_seat(&from) => {
                     tokio::time::sleep(STRANGER_PAUSE).await;
                     &self.heard.followers
                 }
                 Class::Votes => &self.heard.votes,
                 Class::Batches => &self.heard.batches,
             };
-            let share = u32::try_from(bytes.len().min(WAITING_BYTES)).unwrap_or(u32::MAX);
-            let share = room.clone().acquire_many_owned(share).await.map_err(|e| e.to_string())?;
-            let checked = if bytes.len() <= SHORT {
-                check(&self.shared, from, &bytes)
-            } else {
-                let (shared, pool) = (self.shared.clone(), self.checkers((class, has_seat), bytes.len()));
-                pool.run(move || check(&shared, from, &bytes)).await.map_err(|e| e.to_string())?
-            };
-            let heard = match checked {
+            let length = u32::try_from(bytes.len().min(WAITING_BYTES)).unwrap_or(u32::MAX);
+            let waiting = room.clone().acquire_many_owned(length).await.map_err(|e| e.to_string())?;
+            let heard = match self.check_in_turn((from, class, &share), bytes).await {
                 Ok(heard) => heard,
                 Err(why) => {
                     rejected += 1;
@@ -145,28 +145,39 @@ impl Peers {
                     Heard::Refused(from)
                 }
             };
-            if queue.send((heard, Some(share))).await.is_err() {
+            if queue.send((heard, Some(waiting))).await.is_err() {
                 return Ok(());
             }
         }
     }
 
-    /// The threads that check a message of this length. In each line all messages cost about the same, so a
-    /// peer can't make others wait long.
-    fn checkers(&self, (class, has_seat): (Class, bool), bytes: usize) -> &WorkerPool {
-        let workers = &self.shared.workers;
-        match class {
-            _ if !has_seat => &workers.followers,
-            Class::Votes if bytes <= USUAL => &workers.votes,
-            Class::Batches if bytes <= self.shared.most_batch_bytes() + SHORT => &workers.batches,
-            Class::Votes | Class::Batches => &workers.long_messages,
-        }
+    /// Checks a message on the threads of its kind. A stream has one message at a time in their line, and of
+    /// long messages a peer has one.
+    async fn check_in_turn(
+        &self,
+        (from, class, share): (PublicKey, Class, &Share),
+        bytes: Vec<u8>,
+    ) -> Result<Heard, String> {
+        let (shared, workers, length) = (self.shared.clone(), &self.shared.workers, bytes.len());
+        let work = move || check(&shared, (from, class), &bytes);
+        let checked = match class {
+            _ if length <= SHORT => return work(),
+            _ if !self.has_seat(&from) => share.clone().cover(workers.followers.run(work)).await,
+            Class::Batches => workers.batches.run(work).await,
+            Class::Votes if length <= USUAL => workers.votes.run(work).await,
+            Class::Votes => share.clone().cover(workers.views.run(work)).await,
+        };
+        checked.map_err(|e| e.to_string())?
     }
 }
 
 /// Checks a message, and the transactions of a batch: so a committed block needs no signature checks again.
-fn check(shared: &Shared, from: PublicKey, bytes: &[u8]) -> Result<Heard, String> {
+fn check(shared: &Shared, (from, class): (PublicKey, Class), bytes: &[u8]) -> Result<Heard, String> {
     let message = Message::decode(bytes).map_err(|e| e.to_string())?;
+    // Among votes a batch would overtake them, and pass the bound of what is on its way to the disk.
+    if matches!(message, Message::Batch(_)) != (class == Class::Batches) {
+        return Err("a message on a stream of another class".into());
+    }
     let sets = shared.sets();
     let rules = Rules {
         chain: &shared.chain,
@@ -219,7 +230,10 @@ mod tests {
         let sign = |nonce| user.sign(Unsigned::new(&id, user.account(), nonce, 1 << 60, body()));
         let heard = |payload: Vec<u8>| {
             let batch = Batch::sign(&id, peer.public(), payload, &peer.signer());
-            check(&shared, peer.public(), &Message::Batch(batch).encode()).map(drop)
+            let bytes = Message::Batch(batch).encode();
+            let among_votes = check(&shared, (peer.public(), Class::Votes), &bytes).map(drop);
+            assert!(among_votes.unwrap_err().contains("another class"));
+            check(&shared, (peer.public(), Class::Batches), &bytes).map(drop)
         };
         let good: Vec<Transaction> = (0..3).map(sign).collect();
         assert_eq!(heard(join_batch(&good)), Ok(()));

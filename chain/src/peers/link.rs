@@ -1,9 +1,8 @@
 //! The way to one peer: queues of votes and of batches, and a task that keeps a connection and sends them.
 //!
-//! Bounds: [`QUEUE_BYTES`] of votes; beyond that the oldest go, which consensus sends again. Of batches one
-//! body at a time is in memory (`batch_queue.rs`).
+//! Bounds: [`QUEUE_BYTES`] of votes (`vote_queue.rs`). Of batches one body at a time is in memory
+//! (`batch_queue.rs`).
 
-use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -16,6 +15,7 @@ use wmall_traces::Frame;
 use super::batch_queue::BatchQueue;
 use super::hello::Introduction;
 use super::socket::Socket;
+use super::vote_queue::{Outgoing, VoteQueue};
 use super::wire::{Class, TWIN, write_frame};
 use crate::shared::Shared;
 
@@ -28,34 +28,11 @@ const FIRST_PAUSE: Duration = Duration::from_millis(50);
 const LONGEST_PAUSE: Duration = Duration::from_secs(2);
 const DIAL_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Votes that wait, and their bytes.
-#[derive(Default)]
-struct VoteQueue {
-    messages: VecDeque<Bytes>,
-    bytes: usize,
-}
-
-impl VoteQueue {
-    fn push(&mut self, message: Bytes, most_bytes: usize) {
-        self.bytes += message.len();
-        self.messages.push_back(message);
-        while self.bytes > most_bytes && self.messages.len() > 1 {
-            self.pop();
-        }
-    }
-
-    fn pop(&mut self) -> Option<Bytes> {
-        self.messages.pop_front().inspect(|message| self.bytes -= message.len())
-    }
-}
-
 /// The way to one peer.
 pub(super) struct Link {
     pub(super) key: PublicKey,
     shared: Arc<Shared>,
     votes: Mutex<VoteQueue>,
-    /// Bytes of votes that may wait.
-    most_bytes: usize,
     batches: Mutex<BatchQueue>,
     /// Told when something is queued, by class.
     added: [Notify; Class::ALL.len()],
@@ -67,9 +44,9 @@ pub(super) struct Link {
 
 impl Link {
     pub(super) fn new(key: PublicKey, shared: Arc<Shared>, most_bytes: usize) -> Self {
-        let (votes, batches, added, refused_as_twin) = Default::default();
-        let connection = watch::Sender::new(None);
-        Self { key, shared, votes, most_bytes, batches, added, connection, refused_as_twin }
+        let (batches, added, refused_as_twin) = Default::default();
+        let (votes, connection) = (Mutex::new(VoteQueue::new(most_bytes)), watch::Sender::new(None));
+        Self { key, shared, votes, batches, added, connection, refused_as_twin }
     }
 
     fn votes(&self) -> MutexGuard<'_, VoteQueue> {
@@ -81,8 +58,8 @@ impl Link {
     }
 
     /// Queues a message that is no batch. It may be lost.
-    pub(super) fn push(&self, message: Bytes) {
-        self.votes().push(message, self.most_bytes);
+    pub(super) fn push(&self, message: Outgoing) {
+        self.votes().push(message, Instant::now());
         self.added[Class::Votes as usize].notify_one();
     }
 
@@ -176,6 +153,7 @@ impl Link {
     /// Sends what is queued, until the connection ends.
     pub(super) async fn send_on(&self, connection: &Connection) {
         self.connection.send_replace(Some(connection.clone()));
+        self.votes().forget_sent();
         self.batches().forget_sent();
         let [votes, batches] = Class::ALL.map(|class| self.drain(class, connection));
         tokio::select! {
@@ -195,7 +173,7 @@ impl Link {
         let _ = stream.set_priority(-(class as i32));
         loop {
             let next = match class {
-                Class::Votes => self.votes().pop(),
+                Class::Votes => self.votes().pop(Instant::now()),
                 Class::Batches => self.next_batch().await,
             };
             let Some(message) = next else {

@@ -19,6 +19,7 @@ pub(crate) mod lying;
 mod socket;
 mod strangers;
 mod tls;
+mod vote_queue;
 mod wire;
 
 use std::collections::BTreeMap;
@@ -26,7 +27,6 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use bytes::Bytes;
 use tokio::sync::mpsc::Sender;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
@@ -42,10 +42,12 @@ use self::hello::Introduction;
 use self::link::{Link, QUEUE_BYTES};
 use self::socket::Socket;
 use self::strangers::Strangers;
+pub(crate) use self::vote_queue::Outgoing;
 pub(crate) use self::wire::{Answer, MAX_SUBMITTED, Question};
 use self::wire::{REFUSED, ask};
 use crate::event::{Heard, Hearing, Queues};
 use crate::shared::Shared;
+use crate::workers::Share;
 
 /// Connections whose ends have not introduced themselves yet, by source address.
 const INTRODUCTIONS: Bounds = Bounds { room: 256, most: 128, kept: 64, first: 16, reserve: 0 };
@@ -147,11 +149,11 @@ impl Peers {
     /// Reads what a peer sends on the connection that was made to it: answers, where this validator has no
     /// seat.
     async fn hear_back(self: &Arc<Self>, link: &Link) {
-        let mut connections = link.connections();
+        let (mut connections, share) = (link.connections(), Share::of_a_peer());
         loop {
             let connection = connections.borrow_and_update().clone();
             if let Some(connection) = connection {
-                self.read_streams(&connection, link.key).await;
+                self.read_streams(&connection, (link.key, &share)).await;
             }
             if connections.changed().await.is_err() {
                 return;
@@ -193,12 +195,12 @@ impl Peers {
     }
 
     /// Sends a message that is no batch. It may be lost.
-    pub(crate) fn send(&self, to: To, message: &Bytes) {
+    pub(crate) fn send(&self, to: To, message: &Outgoing) {
         self.each_link(to, |link| link.push(message.clone()));
     }
 
     /// Sends a message to those without a seat, who follow the chain.
-    pub(crate) fn send_to_followers(&self, message: &Bytes) {
+    pub(crate) fn send_to_followers(&self, message: &Outgoing) {
         let links = lock(&self.links);
         let followers = links.values().filter(|reached| reached.addresses.is_none());
         followers.for_each(|reached| reached.link.push(message.clone()));

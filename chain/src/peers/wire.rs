@@ -7,7 +7,7 @@ use quinn::{RecvStream, SendStream, VarInt};
 use wmall_archive::{SegmentStart, StoredBlock};
 use wmall_ledger::{Checkpoint, decode, encode};
 use wmall_proto::FileId;
-use wmall_rbft::{Digest, MAX_MESSAGE, Sequence};
+use wmall_rbft::{Digest, MAX_BATCH_BYTES, MAX_MESSAGE, Sequence};
 
 use crate::snapshots::LocalSnapshot;
 
@@ -17,6 +17,8 @@ pub(crate) const MAX_SUBMITTED: usize = 256 << 10;
 const MAX_QUESTION: usize = MAX_SUBMITTED + (16 << 10);
 /// The most bytes of a message of a peer without a seat.
 const MAX_OF_FOLLOWER: usize = 64 << 10;
+/// The most bytes of a message with a batch: its payload, and room for its origin and signature.
+const MAX_OF_BATCH: usize = MAX_BATCH_BYTES + 256;
 /// The most bytes of an answer: a block of the largest size.
 const MAX_ANSWER: usize = 320 << 20;
 /// Bytes of a frame that room is taken for at once: a batch of the usual size is not copied as it grows.
@@ -125,9 +127,17 @@ pub(super) async fn read_frame(stream: &mut RecvStream, most: usize) -> Result<V
     Ok(bytes)
 }
 
-/// Reads a message. A peer without a seat has only short ones to send.
-pub(super) async fn read_message(stream: &mut RecvStream, has_seat: bool) -> Result<Vec<u8>, FrameError> {
-    read_frame(stream, if has_seat { MAX_MESSAGE } else { MAX_OF_FOLLOWER }).await
+/// Reads a message of a class. A peer without a seat has only short ones to send.
+pub(super) async fn read_message(
+    stream: &mut RecvStream,
+    (class, has_seat): (Class, bool),
+) -> Result<Vec<u8>, FrameError> {
+    let most = match class {
+        _ if !has_seat => MAX_OF_FOLLOWER,
+        Class::Votes => MAX_MESSAGE,
+        Class::Batches => MAX_OF_BATCH,
+    };
+    read_frame(stream, most).await
 }
 
 pub(super) async fn read_question(stream: &mut RecvStream) -> Result<Question, FrameError> {

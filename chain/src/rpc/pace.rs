@@ -12,6 +12,7 @@ use tokio::time::Instant;
 use wmall_chain_api::ApiCode;
 
 use super::counted::CountedCalls;
+use crate::workers::Share;
 
 /// Calls a second, in the long run, and those that may come at once.
 const RATE: u32 = 2_000;
@@ -37,6 +38,7 @@ pub(super) struct Pace {
     busy_until: Arc<Mutex<Instant>>,
     own: Arc<Semaphore>,
     all: Room,
+    share: Share,
     calls: Arc<CountedCalls>,
 }
 
@@ -48,9 +50,9 @@ pub(super) struct Paced<S> {
 }
 
 impl Pace {
-    pub(super) fn new(all: &Room, calls: Arc<CountedCalls>) -> Self {
+    pub(super) fn new(all: &Room, share: Share, calls: Arc<CountedCalls>) -> Self {
         let busy_until = Arc::new(Mutex::new(Instant::now()));
-        Self { busy_until, own: Arc::new(Semaphore::new(OF_ONE)), all: all.clone(), calls }
+        Self { busy_until, own: Arc::new(Semaphore::new(OF_ONE)), all: all.clone(), share, calls }
     }
 
     pub(super) fn of<S>(&self, service: S) -> Paced<S> {
@@ -80,6 +82,7 @@ where
         let all = self.pace.all.0.clone().try_acquire_many_owned(kib);
         let (calls, method, came) =
             (self.pace.calls.clone(), request.method_name().to_string(), std::time::Instant::now());
+        let share = self.pace.share.clone();
         async move {
             let (Ok(_own), Ok(_all)) = (own, all) else {
                 calls.record(&method, false, came);
@@ -87,7 +90,7 @@ where
                 return MethodResponse::error(request.id, super::error(ApiCode::Unavailable, why));
             };
             tokio::time::sleep_until(begin).await;
-            let answer = service.call(request).await;
+            let answer = share.cover(service.call(request)).await;
             calls.record(&method, answer.is_success(), came);
             answer
         }
@@ -115,7 +118,7 @@ mod tests {
     #[test]
     fn calls_beyond_the_rate_wait_and_those_after_a_pause_do_not() {
         let calls = CountedCalls::new(&Metrics::default(), &Methods::new()).unwrap();
-        let (pace, now) = (Pace::new(&Room::new(), Arc::new(calls)), Instant::now());
+        let (pace, now) = (Pace::new(&Room::new(), Share::of_a_user(), Arc::new(calls)), Instant::now());
         assert!((0..AT_ONCE).all(|_| pace.book(now) <= now));
         for _ in 1..RATE / 10 {
             pace.book(now);

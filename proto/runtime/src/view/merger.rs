@@ -4,7 +4,7 @@
 //! the size of that level follows the size of the writes (docs/adr/0051).
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicU8, Ordering};
 use std::sync::mpsc::{Receiver, SyncSender, TryRecvError, sync_channel};
 use std::thread::JoinHandle;
 
@@ -12,13 +12,19 @@ use lsm_tree::compaction::Leveled;
 use lsm_tree::{AbstractTree, AnyTree, SequenceNumberCounter};
 
 use super::trust::Trust;
+use crate::volume::free_bytes;
 
 /// Merges that one new table can give rise to: into the first level, and from there downwards.
 const MERGES: usize = 3;
 /// Bytes of a write from which on it is a bulk write.
 const BULK_BYTES: u64 = 64 << 20;
+/// Smaller writes in a row after which the first level shrinks again, which takes a merge of all of it.
+const PATIENCE: u8 = 16;
+/// Free bytes that a large first level needs: its merge writes up to half of them before any table goes.
+const BULK_ROOM: u64 = 4 << 30;
 
 /// The first level has room for as many tables as may wait for it.
+#[derive(Debug, PartialEq, Eq)]
 struct FirstLevel {
     tables: u8,
     table_bytes: u64,
@@ -27,18 +33,31 @@ struct FirstLevel {
 const USUAL: FirstLevel = FirstLevel { tables: 4, table_bytes: 16 << 20 };
 const BULK: FirstLevel = FirstLevel { tables: 16, table_bytes: 64 << 20 };
 
+impl FirstLevel {
+    fn of(bulk_for: u8, free_bytes: impl FnOnce() -> u64) -> Self {
+        if bulk_for > 0 && free_bytes() >= BULK_ROOM { BULK } else { USUAL }
+    }
+}
+
+/// Writes for which the last bulk write counts, after one of so many bytes.
+fn count_write(bulk_for: u8, bytes: u64) -> u8 {
+    if bytes >= BULK_BYTES { PATIENCE } else { bulk_for.saturating_sub(1) }
+}
+
 struct Levels {
     tree: AnyTree,
     seqno: SequenceNumberCounter,
-    /// Whether the last write was a bulk write.
-    is_bulk: AtomicBool,
+    /// Writes for which the last bulk write still counts.
+    bulk_for: AtomicU8,
 }
 
 impl Levels {
     /// Merges tables. Former versions of a key are never read, so none is kept.
     fn merge(&self) -> lsm_tree::Result<()> {
-        let FirstLevel { tables, table_bytes } = if self.is_bulk.load(Ordering::Relaxed) { BULK } else { USUAL };
-        let strategy = Arc::new(Leveled::default().with_l0_threshold(tables).with_table_target_size(table_bytes));
+        let free = || free_bytes(&self.tree.tree_config().path).unwrap_or(0);
+        let FirstLevel { tables, table_bytes } = FirstLevel::of(self.bulk_for.load(Ordering::Relaxed), free);
+        let strategy =
+            Arc::new(Leveled::default().with_l0_threshold(tables).with_table_target_size(table_bytes));
         (0..MERGES).try_for_each(|_| self.tree.compact(strategy.clone(), self.seqno.get()))
     }
 
@@ -66,15 +85,18 @@ pub(super) struct Merger {
 impl Merger {
     /// Starts with the tables that an earlier process has left.
     pub(super) fn start(tree: AnyTree, seqno: SequenceNumberCounter, trust: Trust) -> std::io::Result<Self> {
-        let levels = Arc::new(Levels { tree, seqno, is_bulk: AtomicBool::new(false) });
+        let levels = Arc::new(Levels { tree, seqno, bulk_for: AtomicU8::new(0) });
         let ((wake, woken), own) = (sync_channel(1), levels.clone());
-        let thread = std::thread::Builder::new().name("view-merge".into()).spawn(move || own.run(&woken, &trust))?;
+        let thread =
+            std::thread::Builder::new().name("view-merge".into()).spawn(move || own.run(&woken, &trust))?;
         Ok(Self { levels, wake: Some(wake), thread: Some(thread) })
     }
 
     /// Takes a write of so many bytes as the measure of those to come.
     pub(super) fn expect(&self, bytes: u64) {
-        self.levels.is_bulk.store(bytes >= BULK_BYTES, Ordering::Relaxed);
+        // The tree has one writer at a time.
+        let bulk_for = &self.levels.bulk_for;
+        bulk_for.store(count_write(bulk_for.load(Ordering::Relaxed), bytes), Ordering::Relaxed);
     }
 
     /// Tells the thread of a new table.
@@ -97,5 +119,20 @@ impl Drop for Merger {
         if let Some(thread) = self.thread.take() {
             let _ = thread.join();
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_first_level_is_large_for_a_while_after_a_bulk_write_if_the_disk_has_room() {
+        let after =
+            |small_writes| (0..small_writes).fold(count_write(0, BULK_BYTES), |left, _| count_write(left, 9));
+        let level = |bulk_for, free| FirstLevel::of(bulk_for, || free);
+        assert_eq!([0, PATIENCE - 1, PATIENCE].map(|n| level(after(n), BULK_ROOM)), [BULK, BULK, USUAL]);
+        assert_eq!(level(after(0), BULK_ROOM - 1), USUAL);
+        assert_eq!(level(count_write(0, BULK_BYTES - 1), BULK_ROOM), USUAL);
     }
 }
