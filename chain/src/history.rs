@@ -29,7 +29,7 @@ pub(crate) async fn keep_index(index: Arc<Index>, shared: Arc<Shared>) {
         }
         let mut leaving = Vec::new();
         for height in index.leaving(executed) {
-            match shared.read_block(Sequence(height)).await {
+            match shared.read_block_on(&shared.workers.reads, Sequence(height)).await {
                 Ok(block) => leaving.extend(block),
                 // The archive may be away. Those that were read leave now, the others later.
                 Err(_) => break,

@@ -23,7 +23,7 @@ use crate::progress::{Progress, Step};
 use crate::signatures::KnownSignatures;
 use crate::snapshots::Snapshots;
 use crate::tracker::Tracker;
-use crate::workers::Workers;
+use crate::workers::{WorkerPool, Workers};
 
 /// How long a block of the archive may take.
 const OLD_BLOCK: Duration = Duration::from_secs(20);
@@ -267,15 +267,24 @@ impl Shared {
         *known = now;
     }
 
-    /// A block, from the archive if this validator has let go of it. None beyond the last.
+    /// A block for a user, from the archive if this validator has let go of it. None beyond the last.
     pub(crate) async fn read_block(
         self: &Arc<Self>,
+        height: Sequence,
+    ) -> Result<Option<StoredBlock>, StateError> {
+        self.read_block_on(&self.workers.users, height).await
+    }
+
+    /// Such a block, read on these threads.
+    pub(crate) async fn read_block_on(
+        self: &Arc<Self>,
+        pool: &WorkerPool,
         height: Sequence,
     ) -> Result<Option<StoredBlock>, StateError> {
         // Looked at first: a block that comes during the read is not one that was let go of.
         let executed = self.heights.borrow().executed;
         let this = self.clone();
-        let read = self.workers.users.run(move || this.blocks.read(height)).await;
+        let read = pool.run(move || this.blocks.read(height)).await;
         let found = read.map_err(|e| StateError(e.to_string()))??;
         if found.is_some() || height.0 == 0 || height.0 > executed {
             return Ok(found);

@@ -1,5 +1,6 @@
 //! Threads for work that takes long enough to be in the way of other tasks. Each kind of work has a few, and
-//! a line before them, so a flood of one kind delays no other. Within a line each party has a [`Share`].
+//! a line before them, so a flood of one kind delays no other. A party that could fill a line has a
+//! [`Share`].
 //!
 //! The bound is one on memory as well. The allocator keeps some mebibytes for each thread that has handled
 //! batches, and the runtime ends no thread as long as it finds work for each now and then (docs/adr/0050).
@@ -44,8 +45,8 @@ impl Share {
     }
 
     /// Counts all work against this share that a future asks for.
-    pub(crate) async fn cover<T>(self, future: impl Future<Output = T>) -> T {
-        SHARE.scope(self, future).await
+    pub(crate) async fn cover<T>(&self, future: impl Future<Output = T>) -> T {
+        SHARE.scope(self.clone(), future).await
     }
 }
 
@@ -100,7 +101,7 @@ pub(crate) struct Workers {
     pub(crate) views: WorkerPool,
     /// Checks their batches.
     pub(crate) batches: WorkerPool,
-    /// Reads batches, blocks and snapshots for peers.
+    /// Reads batches, blocks and snapshots for peers, and blocks for the index.
     pub(crate) reads: WorkerPool,
     /// Checks messages and transactions of peers without a seat.
     pub(crate) followers: WorkerPool,
@@ -145,12 +146,12 @@ mod tests {
             ends.push(end);
             tokio::select! {
                 biased;
-                _ = greedy.clone().cover(pool.run(move || ended.recv())) => unreachable!("its work has no end"),
+                _ = greedy.cover(pool.run(move || ended.recv())) => unreachable!("its work has no end"),
                 () = std::future::ready(()) => {}
             }
         }
         assert_eq!(pool.turns.available_permits(), 1);
-        let other = Share::of_a_peer().cover(pool.run(|| 7));
+        let other = pool.run(|| 7);
         assert_eq!(tokio::time::timeout(Duration::from_secs(60), other).await.unwrap().unwrap(), 7);
     }
 }

@@ -179,7 +179,8 @@ fn what_can_go_wrong_has_an_answer_of_its_own() {
     assert_eq!(chain.one(signed(chain.act(1, 1, transfer(2, 5)), &[2])), Err(Skipped::NotAllowed));
     // Bodies: each uses a nonce, and has no effect.
     let to_many = |count| Act::Transfer { asset: POINTS, outputs: vec![(account(3), 1); count] }.body();
-    let many_keys = |count| SetKeys { keys: (0..count).map(public).collect(), threshold: 1 }.body();
+    let rising = |count| Vec::from_iter(std::collections::BTreeSet::from_iter((0..count).map(public)));
+    let many_keys = |count| SetKeys { keys: rising(count), threshold: 1 }.body();
     let bad = [
         (transfer(2, 0), Code::OutOfBounds),
         (transfer(2, 5000), Code::TooLittle),

@@ -162,10 +162,10 @@ impl Peers {
         let work = move || check(&shared, (from, class), &bytes);
         let checked = match class {
             _ if length <= SHORT => return work(),
-            _ if !self.has_seat(&from) => share.clone().cover(workers.followers.run(work)).await,
+            _ if !self.has_seat(&from) => share.cover(workers.followers.run(work)).await,
             Class::Batches => workers.batches.run(work).await,
             Class::Votes if length <= USUAL => workers.votes.run(work).await,
-            Class::Votes => share.clone().cover(workers.views.run(work)).await,
+            Class::Votes => share.cover(workers.views.run(work)).await,
         };
         checked.map_err(|e| e.to_string())?
     }

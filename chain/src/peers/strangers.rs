@@ -9,6 +9,8 @@ use tokio::time::{Instant, sleep_until};
 use wmall_proto::share::Bounds;
 use wmall_transport::Room;
 
+use crate::workers::Share;
+
 /// Questions with transactions that are answered at once.
 const CHECKED_AT_ONCE: usize = 2;
 /// Bytes a second of blocks and snapshots.
@@ -22,6 +24,8 @@ pub(super) struct Strangers {
     line: Room<IpAddr>,
     /// From when on the next answer may be made. The lock is fair, so it is the line itself.
     next: Mutex<Instant>,
+    /// Keeps them to one thread, also where a peer leaves amid its answer and asks again.
+    reading: Share,
 }
 
 impl Strangers {
@@ -30,6 +34,7 @@ impl Strangers {
             checks: Semaphore::new(CHECKED_AT_ONCE),
             line: Room::new(IN_LINE),
             next: Instant::now().into(),
+            reading: Share::of_a_peer(),
         }
     }
 
@@ -48,7 +53,7 @@ impl Strangers {
         let _place = self.line.take(source, false, 1, limit).await.ok()?;
         let mut next = self.next.lock().await;
         sleep_until(*next).await;
-        let bytes = answer.await?;
+        let bytes = self.reading.cover(answer).await?;
         *next = Instant::now() + Duration::from_secs_f64(bytes.len() as f64 / RATE);
         Some(bytes)
     }

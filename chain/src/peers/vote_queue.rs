@@ -3,7 +3,7 @@
 //! Any of them may be lost, since consensus says again twice a second what seems to be missing. So the oldest
 //! go when the queue is full. Views and PQC answers have hundreds of kilobytes under load, and their copies
 //! would leave a slow peer no time for anything else: a new one takes the place of the one that waits, and
-//! the same one goes ever more rarely (docs/adr/0050).
+//! the same one goes more rarely (docs/adr/0050).
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};
@@ -13,9 +13,10 @@ use wmall_rbft::Message;
 
 /// Bytes within which proposals, certificates and lists of digests stay. Any other message is a long one.
 pub(super) const USUAL: usize = 16 << 10;
-/// How long a long message counts as on its way: at first, and after doubling with each copy.
+/// How long a long message counts as on its way: at first, and after doubling with each copy. The longest is
+/// half of a new view's first deadline, so a replica that has missed the view asks again in time.
 const FIRST_HOLD: Duration = Duration::from_secs(1);
-const LONGEST_HOLD: Duration = Duration::from_secs(4);
+const LONGEST_HOLD: Duration = Duration::from_secs(2);
 
 /// Kinds of messages of which the newest is all that a peer needs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -148,17 +149,17 @@ mod tests {
     }
 
     #[test]
-    fn the_same_long_message_goes_ever_more_rarely_and_another_one_at_once() {
+    fn the_same_long_message_goes_more_rarely_and_another_one_at_once() {
         let (mut queue, start) = (VoteQueue::new(3 * USUAL), Instant::now());
         let at = |second| start + Duration::from_secs(second);
         let wish = |byte| [long(byte, Kind::ViewChange)];
         let is_sent = |second: &u64| sent(&mut queue, &wish(1), at(*second)) == [1];
-        assert_eq!((0..16).filter(is_sent).collect::<Vec<_>>(), [0, 1, 3, 7, 11, 15]);
-        assert_eq!(sent(&mut queue, &wish(2), at(15)), [2]);
+        assert_eq!((0..8).filter(is_sent).collect::<Vec<_>>(), [0, 1, 3, 5, 7]);
+        assert_eq!(sent(&mut queue, &wish(2), at(7)), [2]);
         queue.forget_sent();
-        assert_eq!(sent(&mut queue, &wish(2), at(15)), [2], "a new connection has brought nothing yet");
+        assert_eq!(sent(&mut queue, &wish(2), at(7)), [2], "a new connection has brought nothing yet");
         let short = Outgoing::new(vec![3; USUAL], Some(Kind::ViewChange));
-        assert_eq!(sent(&mut queue, &[short.clone(), short], at(15)), [3, 3]);
+        assert_eq!(sent(&mut queue, &[short.clone(), short], at(7)), [3, 3]);
     }
 
     #[test]

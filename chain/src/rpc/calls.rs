@@ -239,7 +239,7 @@ impl ChainApiServer for Api {
             heights.mark_unchanged();
             indexed.mark_unchanged();
             loop {
-                let part = self.history(of.clone(), next, MOST as u32).await?;
+                let part = self.subscribers.cover(self.history(of.clone(), next, MOST as u32)).await?;
                 let is_last = part.entries.len() < MOST;
                 next = part.next;
                 for entry in part.entries {
@@ -266,7 +266,7 @@ impl ChainApiServer for Api {
         loop {
             let stable = heights.borrow_and_update().stable;
             while next <= stable {
-                let Some(block) = self.block_at(next).await? else { break };
+                let Some(block) = self.subscribers.cover(self.block_at(next)).await? else { break };
                 let message = SubscriptionMessage::from(serde_json::value::to_raw_value(&block)?);
                 let sent = sink.send_timeout(message, SLOWEST).await;
                 sent.map_err(|_| format!("too slow a reader; go on from block {next}"))?;

@@ -33,6 +33,7 @@ use crate::peers::Peers;
 use crate::shared::Shared;
 use crate::submission::has_room;
 use crate::tracker::ReceiptPosition;
+use crate::workers::Share;
 
 pub(crate) use access::Source;
 #[cfg(test)]
@@ -53,6 +54,8 @@ pub(crate) struct Api {
     key: PublicKey,
     shared: Arc<Shared>,
     peers: Arc<Peers>,
+    /// All subscriptions have one share together: they run on tasks of their own, outside of any call.
+    subscribers: Share,
     /// Set once it is there: it goes by this interface.
     telemetry: Arc<OnceLock<Weak<Telemetry>>>,
 }
@@ -76,7 +79,8 @@ fn unreadable(why: StateError) -> ErrorObjectOwned {
 
 impl Api {
     pub(crate) fn new(config: &RawConfig, key: PublicKey, shared: Arc<Shared>, peers: Arc<Peers>) -> Self {
-        Self { name: config.name.to_string(), key, shared, peers, telemetry: Arc::default() }
+        let (name, subscribers) = (config.name.to_string(), Share::of_a_user());
+        Self { name, key, shared, peers, subscribers, telemetry: Arc::default() }
     }
 
     /// Has operators see the process from now on.

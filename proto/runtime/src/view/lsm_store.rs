@@ -233,7 +233,9 @@ impl Store for LsmStore {
             tree.apply(&turn_is(self.map().turn()?.unwrap_or_default() + 1))?;
             tree.flush()
         })?;
-        *self.map.write().unwrap_or_else(PoisonError::into_inner) = tree;
+        let former = std::mem::replace(&mut *self.map.write().unwrap_or_else(PoisonError::into_inner), tree);
+        // This waits for a merge of it, so the lock is not held any more.
+        drop(former);
         Ok(())
     }
 
