@@ -50,8 +50,8 @@ pub(super) struct Paced<S> {
 }
 
 impl Pace {
-    pub(super) fn new(all: &Room, share: Share, calls: Arc<CountedCalls>) -> Self {
-        let busy_until = Arc::new(Mutex::new(Instant::now()));
+    pub(super) fn new(all: &Room, calls: Arc<CountedCalls>) -> Self {
+        let (busy_until, share) = (Arc::new(Mutex::new(Instant::now())), Share::of_a_user());
         Self { busy_until, own: Arc::new(Semaphore::new(OF_ONE)), all: all.clone(), share, calls }
     }
 
@@ -118,7 +118,7 @@ mod tests {
     #[test]
     fn calls_beyond_the_rate_wait_and_those_after_a_pause_do_not() {
         let calls = CountedCalls::new(&Metrics::default(), &Methods::new()).unwrap();
-        let (pace, now) = (Pace::new(&Room::new(), Share::of_a_user(), Arc::new(calls)), Instant::now());
+        let (pace, now) = (Pace::new(&Room::new(), Arc::new(calls)), Instant::now());
         assert!((0..AT_ONCE).all(|_| pace.book(now) <= now));
         for _ in 1..RATE / 10 {
             pace.book(now);

@@ -28,7 +28,6 @@ use super::counted::CountedCalls;
 use super::pace::{Pace, Room};
 use crate::config::RpcConfig;
 use crate::error::RunError;
-use crate::workers::Share;
 
 pub(crate) const CONNECTIONS: usize = 256;
 /// A hundred transactions of the largest size, in base64.
@@ -128,7 +127,7 @@ impl Endpoint {
             .set_batch_request_config(BatchRequestConfig::Disabled)
             .enable_ws_ping(PingConfig::new())
             .build();
-        let pace = Pace::new(&self.room, Share::of_a_user(), self.calls);
+        let pace = Pace::new(&self.room, self.calls);
         let calls = RpcServiceBuilder::new().layer_fn(move |service| pace.of(service));
         let calls = ServerBuilder::with_config(config).set_rpc_middleware(calls).to_service_builder();
         let Self { access, methods, stop, .. } = self;

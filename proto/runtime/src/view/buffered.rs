@@ -363,7 +363,8 @@ mod tests {
     fn a_key_that_is_written_again_counts_once() {
         let some = |keys: u8, length| (0..keys).map(|key| (vec![key], Some(vec![0; length]))).collect();
         let mut tables = Tables::default();
-        for (changes, bytes) in [(some(100, 9), 1000), (some(50, 19), 1500), (some(101, 4), 505)] {
+        let steps = [(some(100, 9), 1000), (some(50, 19), 1500), (some(1, 4), 1485), (some(101, 4), 505)];
+        for (changes, bytes) in steps {
             tables.add(changes);
             assert_eq!(tables.bytes, bytes);
         }
