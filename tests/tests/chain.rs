@@ -3,11 +3,11 @@
 
 #[path = "chain/full_disk.rs"]
 mod full_disk;
+#[path = "chain/load.rs"]
+mod load;
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use rustix::process::Signal;
@@ -19,6 +19,8 @@ use wmall_rbft_sim::Rng;
 use wmall_tests::beside::Beside;
 use wmall_tests::faketime::{Clocks, RIGHT, is_there};
 use wmall_tests::{Cluster, wait_until, wmall};
+
+use crate::load::Load;
 
 const LONG: Duration = Duration::from_secs(180);
 const VALIDATORS: [&str; 4] = ["validator-1", "validator-2", "validator-3", "validator-4"];
@@ -44,67 +46,6 @@ fn wait_for(cluster: &Cluster, what: &str, holds: impl Fn(&Value) -> bool) {
 
 fn is_active(validator: &Value) -> bool {
     validator["state"] == "active" && validator["connected"] == 4
-}
-
-/// Writers, each with an account of its own, until they are told to stop.
-struct Load {
-    stop: Arc<AtomicBool>,
-    writers: Vec<std::thread::JoinHandle<(KeyFile, BTreeSet<Hex>)>>,
-}
-
-/// Returns the writer's key and its acknowledged transactions, all in final blocks.
-async fn write_until(stop: &AtomicBool, client: &ChainClient, least: Stage) -> (KeyFile, BTreeSet<Hex>) {
-    let (key, mut done) = (KeyFile::generate().unwrap(), BTreeSet::new());
-    let body = |n: u64| Record { topic: "load".into(), data: n.to_le_bytes().to_vec() }.body();
-    for n in (0..).take_while(|_| !stop.load(Ordering::Relaxed)) {
-        // Each has a sender of its own: a block passes over a transaction whose nonce another one has used.
-        if least == Stage::Ordered
-            && let Ok(transaction) = client.sign(&KeyFile::generate().unwrap(), body(n)).await
-            && client.send_until(&transaction, least).await.is_ok()
-        {
-            done.insert(transaction.unsigned.id().into());
-        }
-        if let Ok(proof) = client.act(&key, body(n)).await {
-            assert_eq!(proof.receipt.code, 0);
-            assert!(done.insert(proof.receipt.id.into()), "one transaction, twice");
-        }
-    }
-    if least == Stage::Ordered {
-        // All that was ordered before it is final with it.
-        client.act(&KeyFile::generate().unwrap(), body(0)).await.unwrap();
-    }
-    (key, done)
-}
-
-impl Load {
-    fn begin(cluster: &Cluster, writers: usize) -> Self {
-        Self::from_stage(cluster, writers, Stage::Final)
-    }
-
-    /// Acknowledgements count from this stage on. The rest may or may not have happened.
-    fn from_stage(cluster: &Cluster, writers: usize, least: Stage) -> Self {
-        let stop = Arc::new(AtomicBool::new(false));
-        let write = |_| {
-            let (client, stop) = (client(cluster), stop.clone());
-            std::thread::spawn(move || {
-                let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-                runtime.block_on(write_until(&stop, &client, least))
-            })
-        };
-        Self { writers: (0..writers).map(write).collect(), stop }
-    }
-
-    /// Stops the writers. Returns the keys, and the transactions that were acknowledged.
-    fn end(self) -> (Vec<KeyFile>, BTreeSet<Hex>) {
-        self.stop.store(true, Ordering::Relaxed);
-        let (mut keys, mut all) = (Vec::new(), BTreeSet::new());
-        for writer in self.writers {
-            let (key, done) = writer.join().unwrap();
-            keys.push(key);
-            all.extend(done);
-        }
-        (keys, all)
-    }
 }
 
 /// Every validator has the same blocks, and in them each acknowledged transaction once.

@@ -89,14 +89,17 @@ impl Peers {
         loop {
             let (this, turn, share) = (self.clone(), turn.clone(), share.clone());
             tokio::select! {
-                stream = connection.accept_uni() => match stream {
-                    Ok(stream) => drop(tasks.spawn(async move { this.read_messages(stream, (from, share)).await })),
-                    Err(_) => return,
-                },
-                stream = connection.accept_bi() => match stream {
-                    Ok(stream) => drop(tasks.spawn(async move { this.answer((&from, address), stream, &turn).await; Ok(()) })),
-                    Err(_) => return,
-                },
+                stream = connection.accept_uni() => {
+                    let Ok(stream) = stream else { return };
+                    tasks.spawn(async move { this.read_messages(stream, (from, share)).await });
+                }
+                stream = connection.accept_bi() => {
+                    let Ok(stream) = stream else { return };
+                    tasks.spawn(async move {
+                        this.answer((&from, address), stream, &turn).await;
+                        Ok(())
+                    });
+                }
                 // A peer that sends what is no good is cut off.
                 Some(ended) = tasks.join_next() => {
                     let Ok(Err::<(), String>(why)) = ended else { continue };
