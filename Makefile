@@ -116,6 +116,7 @@ soak: test-tools vectors ## The long versions of the tests; docs/soak.md keeps t
 	WMALL_BIN=$(BIN) WMALL_RUNS=$(ROUNDS) $(CARGO) test $(PROFILE) --workspace --test linearizable -- --nocapture
 	WMALL_BIN=$(BIN) WMALL_KILLS=$(ROUNDS) $(CARGO) test $(PROFILE) --workspace --test chain acknowledged -- --nocapture
 	WMALL_ROUNDS=$(ROUNDS) $(CARGO) test $(PROFILE) --workspace --lib tests::crash::
+	$(CARGO) test $(PROFILE) --workspace --lib tests::golden::the_state -- --ignored --nocapture
 	WMALL_LEDGERS=35000 $(CARGO) test $(PROFILE) -p wmall-chain-runtime --lib naive
 	WMALL_BIN=$(BIN) WMALL_ROUNDS=$(ROUNDS) \
 	  $(CARGO) test $(PROFILE) --workspace --test archive -- --ignored --nocapture

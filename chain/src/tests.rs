@@ -29,6 +29,7 @@ use crate::{Config, InitOptions, MovedValidator, RawConfig, RpcConfig, RunError,
 
 mod amnesia;
 mod crash;
+mod golden;
 mod interface;
 mod snapshots;
 

@@ -1,0 +1,155 @@
+//! The golden chain through a validator's own logs, pages and execution, with consensus left out. Nothing runs
+//! beside it, so the operations of the disk can be counted, and the power can fail at each of them.
+
+use std::ops::RangeInclusive;
+
+use wmall_archive::StoredBatch;
+use wmall_journal::sim::{Crash, Fault};
+use wmall_ledger::{Transaction, join_batch};
+use wmall_rbft::{
+    Batch, Certificate, Digest, Proposal, Record, Sequence, ValidatorSet, View, Vote, VoteKind,
+};
+
+use super::*;
+use crate::extend::{add_block, conclude};
+use crate::start::Opened;
+
+/// The digest of the checkpoint behind block 200. It covers the hash of every block.
+const LAST_CHECKPOINT: &str = "8e1e9e399a043be0c4186c14cd7d44df340322c03b8714e953b4b451c508b561";
+
+/// The chain, and a validator's folder for it.
+struct Golden {
+    genesis: Genesis,
+    blocks: Vec<Vec<Transaction>>,
+    config: Config,
+    _root: TempDir,
+}
+
+impl Golden {
+    fn new() -> Self {
+        let (genesis, blocks) = decode(include_bytes!("../../runtime/golden/chain.bin")).unwrap();
+        let root = tempfile::tempdir().unwrap();
+        Self { genesis, blocks, config: configure(root.path(), 0), _root: root }
+    }
+
+    fn open(&self, disk: &SimDisk) -> Result<Opened, RunError> {
+        let key = KeyFile::load(&self.config.raw.key).unwrap();
+        open(&self.config, &crash::folders(disk), &key, &self.genesis)
+    }
+
+    fn delete_views(&self) {
+        for view in ["state", "index"].map(|name| self.config.raw.data_dir.join(name)) {
+            assert!(!view.exists() || std::fs::remove_dir_all(view).is_ok());
+        }
+    }
+
+    /// Goes on to a block, and notes the digest of the state behind each one that is reported as executed.
+    fn run(&self, opened: &mut Opened, last: u64, executed: &mut Vec<Digest>) -> Result<(), RunError> {
+        let first = opened.shared.state().head().sequence.next();
+        for height in first.0..=last {
+            let state = self.execute(opened, Sequence(height))?;
+            executed.push(state);
+            if height.is_multiple_of(opened.config.checkpoint_interval) {
+                make_stable(opened, Sequence(height), state)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Executes a block in two batches. Every seventh proposal has no time, as one that fills a gap.
+    fn execute(&self, opened: &Opened, sequence: Sequence) -> Result<Digest, RunError> {
+        let (first, second) = self.blocks[sequence.0 as usize - 1].split_at(2);
+        let parts = vec![([1; 32], first.to_vec()), ([2; 32], second.to_vec())];
+        let store = |(origin, part): &(_, Vec<_>)| StoredBatch { origin: *origin, payload: join_batch(part) };
+        let stored: Vec<StoredBatch> = parts.iter().map(store).collect();
+        let proposal = Proposal {
+            epoch: opened.votes.durable().set.epoch(),
+            sequence,
+            time_ms: if sequence.0.is_multiple_of(7) { 0 } else { self.genesis.time.0 + 2 * sequence.0 },
+            batches: stored.iter().map(|batch| Batch::digest_of(&batch.origin, &batch.payload)).collect(),
+        };
+        let added = add_block(&opened.shared, &proposal, parts, stored, None)?;
+        Ok(conclude(&opened.shared, added)?.state)
+    }
+}
+
+/// Does as the engine when a checkpoint is stable. Signatures are checked before that, so these are blank.
+fn make_stable(opened: &mut Opened, sequence: Sequence, digest: Digest) -> Result<(), RunError> {
+    let epoch = opened.votes.durable().set.epoch();
+    let vote = Vote { epoch, kind: VoteKind::Checkpoint, view: View(0), sequence, digest };
+    let certificate = Certificate { vote, signers: vec![0b111], signatures: vec![[0; 64]; 3] };
+    let mut records = vec![Record::Stable(certificate.clone())];
+    let next = opened.shared.state().checkpoint(sequence)?.unwrap().next;
+    if let Some((base, keys)) = next.filter(|(base, _)| *base == sequence) {
+        let set = ValidatorSet::new(Epoch(epoch.0 + 1), keys).unwrap();
+        records.push(Record::Epoch { set, base, ended: Some(certificate.clone()), rejoins: false });
+    }
+    opened.votes.append_and_wait(&records)?;
+    Ok(opened.shared.change_state().make_stable(&certificate)?)
+}
+
+#[test]
+fn a_validator_comes_to_the_golden_chains_last_checkpoint_and_again_without_its_views() {
+    let (golden, disk, mut executed) = (Golden::new(), SimDisk::new(), Vec::new());
+    let mut opened = golden.open(&disk).unwrap();
+    golden.run(&mut opened, 200, &mut executed).unwrap();
+    assert_eq!(Hex::from(executed[199]).to_string(), LAST_CHECKPOINT);
+    assert_eq!(opened.votes.durable().set.epoch(), Epoch(2));
+    drop(opened);
+    golden.delete_views();
+    let again = golden.open(&disk).unwrap();
+    assert_eq!(again.shared.state().stable().unwrap().checkpoint.digest(), executed[199]);
+}
+
+/// Cuts the power at one operation of a run to the last of `wanted`, and lets the validator go on.
+fn cut_power_at(operation: u64, wanted: &[Digest]) {
+    let (golden, disk, mut executed) = (Golden::new(), SimDisk::new(), Vec::new());
+    let last = wanted.len() as u64;
+    disk.fail_at(operation, Fault::PowerCut);
+    // The run ends with an error, unless the operation was one that nothing waits for.
+    let _ = golden.open(&disk).and_then(|mut opened| golden.run(&mut opened, last, &mut executed));
+    let how = [Crash::Drop, Crash::Tear, Crash::Reorder][operation as usize % 3];
+    if operation % 4 < 2 {
+        golden.delete_views();
+    }
+    let place = format!("after a cut at operation {operation}");
+    let mut opened = golden.open(&disk.crash(how, operation)).expect(&place);
+    let low = opened.votes.durable().low();
+    assert_eq!(
+        (opened.shared.state().head().sequence, opened.votes.durable().amnesia),
+        (low, None),
+        "{place}"
+    );
+    for height in (1..=executed.len() as u64).map(Sequence) {
+        assert!(opened.shared.blocks.read(height).unwrap().is_some(), "block {height} is lost {place}");
+    }
+    executed.truncate(low.0 as usize);
+    golden.run(&mut opened, last, &mut executed).expect(&place);
+    assert_eq!(executed, wanted, "{place}");
+}
+
+/// Cuts the power at each operation of these blocks in turn. Block 0 stands for the first start.
+fn cut_power_in(blocks: RangeInclusive<u64>) {
+    let (golden, disk, mut wanted) = (Golden::new(), SimDisk::new(), Vec::new());
+    let mut opened = golden.open(&disk).unwrap();
+    let before = blocks.start().checked_sub(1).map_or(0, |before| {
+        golden.run(&mut opened, before, &mut wanted).unwrap();
+        disk.operations()
+    });
+    golden.run(&mut opened, *blocks.end(), &mut wanted).unwrap();
+    let operations = before + 1..=disk.operations();
+    golden.run(&mut opened, blocks.end().next_multiple_of(10), &mut wanted).unwrap();
+    println!("blocks {blocks:?}: the power fails at operations {operations:?}");
+    operations.for_each(|operation| cut_power_at(operation, &wanted));
+}
+
+#[test]
+fn the_state_is_the_same_wherever_the_power_fails_around_a_checkpoint() {
+    cut_power_in(10..=11);
+}
+
+#[test]
+#[ignore = "takes minutes; `make soak` runs it"]
+fn the_state_is_the_same_wherever_the_power_fails_from_the_first_start_into_the_second_epoch() {
+    cut_power_in(0..=81);
+}
