@@ -109,6 +109,11 @@ impl Index {
         Ok(Self { store: Box::new(store), most, blocks: watch::Sender::new(blocks) })
     }
 
+    /// The first block that it has.
+    pub(crate) fn first(&self) -> u64 {
+        self.blocks.borrow().0
+    }
+
     /// The first block that it does not have yet.
     pub(crate) fn next(&self) -> u64 {
         self.blocks.borrow().1
@@ -182,7 +187,7 @@ impl Index {
         let after = before.map(|place| place_key(subject, place));
         let found = self.store.scan(&prefix, after.as_deref(), most).map_err(|e| failed(&e))?;
         // Read after the scan, since blocks may have left meanwhile.
-        let (first, _) = *self.blocks.borrow();
+        let first = self.first();
         if from.height < first && first > 1 {
             return Err(StateError(format!("the index begins with block {first}")));
         }

@@ -84,7 +84,8 @@ pub(crate) struct Pool {
     queue: VecDeque<Lane>,
     /// Lanes whose next transaction is neither here nor under way, with later ones that wait for it.
     gapped: BTreeSet<Lane>,
-    /// Transactions that were over when a batch was made, until [`Self::expire`] tells of them.
+    /// Transactions that were over when a batch was made, or became void, until [`Self::expire`] tells of
+    /// them.
     over: Vec<TransactionId>,
 }
 
@@ -276,6 +277,7 @@ impl Pool {
         }
         self.enqueue(*lane);
         void.values().for_each(|entry| self.left(entry));
+        self.over.extend(void.values().map(|entry| entry.transaction.unsigned.id()));
     }
 
     /// The lanes that it knows.
@@ -329,7 +331,7 @@ impl Pool {
     }
 
     /// Lets go of what is over. A lane whose last transactions were never executed begins again where the
-    /// state is. Returns all that has gone since the last time for being over.
+    /// state is. Returns all that has gone since the last time for being over or void.
     pub(crate) fn expire(&mut self, now: Time) -> Vec<TransactionId> {
         let mut over = Vec::new();
         self.lanes.retain(|_, waiting| {

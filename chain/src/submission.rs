@@ -5,7 +5,9 @@ use std::path::Path;
 
 use wmall_chain_api::{Hex, RefusalCode, Stage, Submitted, TransactionView};
 use wmall_chain_runtime::Modules;
-use wmall_ledger::{AccountId, MAX_VALID_MS, Rejected, Skipped, Transaction, TransactionId, would_skip};
+use wmall_ledger::{
+    AccountId, MAX_VALID_MS, Rejected, Skipped, Transaction, TransactionId, Unsigned, would_skip,
+};
 use wmall_rbft::Time;
 
 use crate::pool::Refused;
@@ -59,19 +61,30 @@ impl Shared {
         let id = transaction.unsigned.id();
         let lane = (transaction.unsigned.sender, transaction.unsigned.lane);
         // A client that has lost the answer sends again.
-        if let Some((_, place)) = self.find(&id) {
-            let is_here = self.has_seat() || self.pool().has(&lane, transaction.unsigned.nonce);
-            if place.is_none() && !is_here {
-                // Another validator has taken it, and may have lost it.
-                self.pool().put_back(transaction);
-                self.ready.notify_one();
+        match self.find(&id) {
+            None => {}
+            Some((_, Some(_))) => return taken(id.into()),
+            Some(_) if self.is_replaced(&transaction.unsigned, &id) => self.tracker().forget(&id),
+            Some(_) => {
+                if !self.has_seat() && !self.pool().has(&lane, transaction.unsigned.nonce) {
+                    // Another validator has taken it, and may have lost it.
+                    self.pool().put_back(transaction);
+                    self.ready.notify_one();
+                }
+                return taken(id.into());
             }
-            return taken(id.into());
         }
         let answer = self.take_new(transaction, id, source);
         // A block with it may be on its way to the disk, or has got there meanwhile.
         let may_be_used = matches!(answer.code, Some(RefusalCode::NonceUsed | RefusalCode::CannotPay));
         if may_be_used && self.tracker().is_used(&id) { taken(id.into()) } else { answer }
+    }
+
+    /// Whether another transaction has used the nonce of this one.
+    fn is_replaced(&self, unsigned: &Unsigned, id: &TransactionId) -> bool {
+        // The tracker hears of a block before the state does, so it is asked second.
+        let next = self.next_nonce(&(unsigned.sender, unsigned.lane));
+        next.is_ok_and(|next| next > unsigned.nonce) && !self.tracker().is_used(id)
     }
 
     /// Takes a transaction that is in no durable block.
@@ -95,7 +108,10 @@ impl Shared {
             Err(why) => return refused(shown, RefusalCode::Unavailable, why),
         }
         // Before it is in the pool: it may go from there at once, in favour of another.
-        self.tracker().record(&transaction.unsigned, Stage::Pending);
+        if !self.tracker().admit(&transaction.unsigned, &id) {
+            // Another call has brought it meanwhile.
+            return taken(id.into());
+        }
         let added = self.pool().add(transaction, next, source);
         match added {
             // Their senders may send them again.
@@ -154,5 +170,26 @@ impl Shared {
             proof: None,
         };
         Some((view, place))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use wmall_ledger::decode;
+
+    use super::*;
+    use crate::tests::Chain;
+
+    #[test]
+    fn two_calls_that_bring_one_transaction_at_once_both_have_it_taken() {
+        let chain = Chain::new(4);
+        let (shared, transaction) = (chain.parts_of(0), decode::<Transaction>(&chain.record(0).0).unwrap());
+        let id = transaction.unsigned.id();
+        // Both have looked for it before either has noted it.
+        for _ in 0..2 {
+            assert_eq!(shared.take_new(transaction.clone(), id, &Source::default()).refused, None);
+        }
+        assert_eq!(shared.find(&id).map(|(view, _)| view.stage), Some(Stage::Pending));
+        assert_eq!(shared.pool().len(), 1);
     }
 }

@@ -31,6 +31,7 @@ mod amnesia;
 mod crash;
 mod golden;
 mod interface;
+mod sdk;
 mod snapshots;
 
 const LONG: Duration = Duration::from_secs(60);

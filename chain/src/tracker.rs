@@ -44,6 +44,15 @@ impl Tracker {
         self.ends.insert((end, id));
     }
 
+    /// Notes a new transaction of a user as pending. Returns false if it is known already.
+    pub(crate) fn admit(&mut self, transaction: &Unsigned, id: &TransactionId) -> bool {
+        let is_new = !self.own.contains_key(id);
+        if is_new {
+            self.record(transaction, Stage::Pending);
+        }
+        is_new
+    }
+
     /// A transaction is in the pool no more, or in a block.
     pub(crate) fn forget(&mut self, id: &TransactionId) {
         if let Some((_, end)) = self.own.remove(id) {

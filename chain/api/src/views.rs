@@ -117,6 +117,9 @@ pub struct StatusView {
     pub archive_error: Option<String>,
     /// The first block that this validator keeps itself. Older ones it reads from the archive.
     pub first_block: u64,
+    /// The first block whose transactions it finds by account and topic; none without an index.
+    #[serde(default)]
+    pub first_indexed: Option<u64>,
     /// How far it has come back; none if it follows the others.
     pub progress: Option<ProgressView>,
     /// Its release; none from one that did not say it yet.

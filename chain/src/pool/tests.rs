@@ -42,6 +42,7 @@ fn a_lane_leaves_in_order_and_waits_for_what_is_missing() {
     }
     pool.advance(&(AccountId([1; 32]), 0), 8);
     assert_eq!(taken(&mut pool, 1 << 20), [(1, 8)]);
+    assert_eq!(pool.expire(Time(500)), [6, 7].map(|nonce| transaction(1, nonce).unsigned.id()));
     // Also once nothing else of the lane is left.
     pool.advance(&(AccountId([1; 32]), 0), 9);
     pool.put_back(transaction(1, 10));

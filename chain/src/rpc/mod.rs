@@ -136,6 +136,7 @@ impl Api {
             pool,
             archive_error: self.shared.archive_error(),
             first_block: self.shared.blocks.first().0,
+            first_indexed: self.shared.index.as_ref().map(|index| index.first()),
             progress: self.shared.progress().map(|step| ProgressView {
                 step: step.now.step.into(),
                 done: step.now.done,

@@ -70,14 +70,20 @@ async fn a_validator_without_a_quorum_stores_transactions_until_its_pool_is_full
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_transaction_leaves_the_pool_once_its_key_is_replaced() {
+async fn a_transaction_leaves_the_pool_once_its_nonce_is_used_or_its_key_is_replaced() {
     let mut chain = Chain::new(4);
     (0..4).for_each(|i| chain.start(i));
     let client = chain.client(0).await;
+    let replaced = chain.act(1, Record { topic: "other".into(), data: Vec::new() }.body());
+    assert_eq!(client.submit(vec![replaced.clone()]).await.unwrap()[0].code, None);
+    // Both in one batch of another validator, so that the first never has its turn here.
+    chain.client(1).await.submit(vec![chain.record(1), chain.record(0)]).await.unwrap();
+    chain.wait(0, "the nonce is used", |s| s.pool == 0 && s.final_height > 0).await;
+    assert_eq!(client.submit(vec![replaced]).await.unwrap()[0].code, Some(RefusalCode::NonceUsed));
     client.submit(vec![chain.record(5)]).await.unwrap();
     assert_eq!(client.status().await.unwrap().pool, 1);
     let keys = SetKeys { keys: vec![KeyFile::generate().unwrap().public()], threshold: 1 };
-    client.submit(vec![chain.act(0, keys.body())]).await.unwrap();
+    client.submit(vec![chain.act(2, keys.body())]).await.unwrap();
     chain.wait(0, "the pool is empty", |s| s.pool == 0).await;
     for i in 0..4 {
         chain.stop(i).await;

@@ -11,15 +11,17 @@ use rustls::pki_types::{CertificateDer, ServerName};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
-use wmall_chain_api::Token;
+use wmall_chain_api::{ChainApiClient, StatusView, Token};
 use wmall_proto::Address;
 use wmall_proto::address::Host;
 
 use super::config::ChainAccess;
-use super::error::ChainError;
+use super::error::{ChainError, failed};
 
 /// How long a connection may take.
 pub(super) const DIAL: Duration = Duration::from_secs(3);
+/// How long an answer may take for which a validator waits for nothing. Then the next one is asked.
+pub(super) const PROMPT: Duration = Duration::from_secs(5);
 /// How long one of several addresses may take.
 const DIAL_EACH: Duration = Duration::from_secs(1);
 /// The most bytes of an answer: those of a validator have no more.
@@ -36,6 +38,17 @@ impl Dialer {
     /// Reads the files of the configuration.
     pub(super) fn new(access: Option<&ChainAccess>, timeout: Duration) -> Result<Self, ChainError> {
         Ok(Self { timeout, tls: access.map(load).transpose()? })
+    }
+
+    /// Connects to a validator, and asks how it is.
+    pub(super) async fn dial_with_status(
+        &self,
+        validator: &Address,
+    ) -> Result<(WsClient, StatusView), ChainError> {
+        let client = self.dial(validator).await?;
+        let late = |_| ChainError::Unreachable(format!("{validator}: no answer in time"));
+        let status = tokio::time::timeout(PROMPT, client.status()).await.map_err(late)?.map_err(failed)?;
+        Ok((client, status))
     }
 
     /// Connects to a validator.

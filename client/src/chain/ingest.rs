@@ -9,8 +9,9 @@ use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use jsonrpsee_ws_client::WsClient;
 use schemars::JsonSchema;
-use wmall_chain_api::{Bytes, ChainApiClient, Hex, KeyFile, PlaceView, Stage, Subject};
+use wmall_chain_api::{Bytes, ChainApiClient, Hex, HistoryView, KeyFile, PlaceView, Stage, Subject};
 use wmall_chain_runtime::records::{MAX_DATA, Record};
 use wmall_ledger::{Transaction, Unsigned, decode, encode, read_batch};
 
@@ -88,9 +89,29 @@ impl FileParts {
     }
 }
 
+/// Records of a topic from a place on, or from where the validator's index begins.
+async fn indexed_page(
+    client: &WsClient,
+    topic: &str,
+    mut from: PlaceView,
+) -> Result<HistoryView, ChainError> {
+    let mut lead = 0u64;
+    loop {
+        let error = match client.history(Subject::Topic(topic.into()), from, PAGE).await {
+            Ok(page) => return Ok(page),
+            Err(error) => failed(error),
+        };
+        let first = client.status().await.map_err(failed)?.first_indexed;
+        let first = first.filter(|first| *first > from.height.max(1)).ok_or(error)?;
+        from = PlaceView { height: first.saturating_add(lead), index: 0 };
+        // A full index lets go of a block for each new one, so each try stays further ahead of it.
+        lead = lead.saturating_mul(2).max(1);
+    }
+}
+
 impl ChainClient {
-    /// Brings a file into the chain's blocks, and returns once all of it is final. Parts that are there are
-    /// not sent again. `progress` hears of the parts that are final. Needs a validator with an index.
+    /// Brings a file into the chain's blocks, and returns once all of it is final. Needs a validator with an
+    /// index, and sends no part again that it has. `progress` hears of the parts that are final.
     pub async fn ingest(
         &self,
         key: &KeyFile,
@@ -142,7 +163,7 @@ impl ChainClient {
             }
         }
         if proven.len() < parts.count as usize {
-            let why = format!("the chain has {} of {} parts of it", proven.len(), parts.count);
+            let why = format!("the indexed blocks have {} of {} parts of it", proven.len(), parts.count);
             return Err(ChainError::NotFound(why));
         }
         let blocks = heights.first().copied().zip(heights.last().copied());
@@ -156,10 +177,9 @@ impl ChainClient {
         mut from: PlaceView,
         found: &mut BTreeMap<u32, u64>,
     ) -> Result<PlaceView, ChainError> {
-        let client = self.any().await?;
+        let client = self.indexed(from).await?;
         loop {
-            let page =
-                client.history(Subject::Topic(parts.topic.clone()), from, PAGE).await.map_err(failed)?;
+            let page = indexed_page(&client, &parts.topic, from).await?;
             for entry in page.entries.iter().filter(|entry| entry.code == 0) {
                 let transaction: Transaction = decode(&entry.transaction.0)?;
                 let record = Record::of(&transaction.unsigned.body);

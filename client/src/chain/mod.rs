@@ -102,19 +102,30 @@ impl ChainClient {
     /// Connects to the first validator that answers and has the chain's present state, beginning with this
     /// one. Where none has, one that is behind is better than none.
     async fn connect(&self, first: usize) -> Result<WsClient, ChainError> {
-        let (mut behind, mut last) = (None, ChainError::Unreachable("the configuration names none".into()));
+        self.choose(first, |_| 0).await
+    }
+
+    /// Connects to a validator whose index has all blocks from this one on; else to the one that lacks the
+    /// fewest.
+    async fn indexed(&self, from: PlaceView) -> Result<WsClient, ChainError> {
+        let lacking = |first: u64| first.saturating_sub(from.height.max(1));
+        self.choose(0, |status| status.first_indexed.map_or(u64::MAX, lacking)).await
+    }
+
+    /// Connects to the first validator that is not behind and lacks nothing; else to the best that answers.
+    async fn choose(&self, first: usize, lacks: impl Fn(&StatusView) -> u64) -> Result<WsClient, ChainError> {
+        let (mut others, mut last) =
+            (Vec::new(), ChainError::Unreachable("the configuration names none".into()));
         for i in 0..self.validators.len() {
-            let dialled = self.dialer.dial(&self.validators[(first + i) % self.validators.len()]).await;
-            match dialled {
-                Ok(client) => match client.status().await {
-                    Ok(status) if !status.is_behind() => return Ok(client),
-                    Ok(_) => behind = behind.or(Some(client)),
-                    Err(error) => last = failed(error),
+            match self.dialer.dial_with_status(&self.validators[(first + i) % self.validators.len()]).await {
+                Ok((client, status)) => match (status.is_behind(), lacks(&status)) {
+                    (false, 0) => return Ok(client),
+                    faults => others.push((faults, client)),
                 },
                 Err(error) => last = error,
             }
         }
-        behind.ok_or(last)
+        others.into_iter().min_by_key(|(faults, _)| *faults).map(|(_, client)| client).ok_or(last)
     }
 
     /// A connection to any validator, for questions whose answers are taken as they are.
@@ -136,12 +147,12 @@ impl ChainClient {
 
     /// Final transactions of an account or a topic from a place on, as a validator with an index has them.
     pub async fn history(&self, of: Subject, from: PlaceView, limit: u32) -> Result<HistoryView, ChainError> {
-        self.any().await?.history(of, from, limit).await.map_err(failed)
+        self.indexed(from).await?.history(of, from, limit).await.map_err(failed)
     }
 
     /// Final transactions of an account or a topic from a place on, and later ones as they become final.
     pub async fn follow(&self, of: Subject, from: PlaceView) -> Result<Following, ChainError> {
-        let client = self.any().await?;
+        let client = self.indexed(from).await?;
         let entries = client.follow_history(of, from).await.map_err(failed)?;
         Ok(Following { entries, next: from, _client: client })
     }

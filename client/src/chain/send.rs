@@ -3,7 +3,9 @@
 
 use std::time::{Duration, Instant};
 
+use jsonrpsee::core::client::Error as CallError;
 use jsonrpsee_ws_client::WsClient;
+use tokio::time::timeout;
 use wmall_chain_api::{Bytes, ChainApiClient, Hex, KeyFile, Stage};
 use wmall_ledger::{
     AccountId, Body, FinalReceipt, OrderedTransaction, Signed, Transaction, TransactionId, Unsigned, decode,
@@ -11,6 +13,7 @@ use wmall_ledger::{
 };
 use wmall_rbft::Zip215;
 
+use super::dial::PROMPT;
 use super::error::{ChainError, failed};
 use super::{ChainClient, VALID};
 
@@ -34,8 +37,24 @@ enum Failed {
     Refused(ChainError),
     /// The validator can't take it now.
     Busy(ChainError),
-    /// It was taken, and has not come so far yet.
+    /// It was taken, or may have been, and is not proven to have come so far.
     Taken,
+}
+
+/// Hands a transaction to a validator.
+async fn submit(client: &WsClient, transaction: &Bytes) -> Result<(), Failed> {
+    let answers = match timeout(PROMPT, client.submit(vec![transaction.clone()])).await {
+        Ok(Ok(answers)) => answers,
+        Ok(Err(refusal @ CallError::Call(_))) => return Err(Failed::Busy(failed(refusal))),
+        // Only the answer may be lost. A user who is told of a failure signs anew, and pays twice.
+        Ok(Err(_)) | Err(_) => return Err(Failed::Taken),
+    };
+    match answers.into_iter().next().map(|answer| (answer.refused, answer.retry_after_ms)) {
+        Some((None, _)) => Ok(()),
+        Some((Some(why), None)) => Err(Failed::Refused(ChainError::Refused(why))),
+        Some((Some(why), Some(_))) => Err(Failed::Busy(ChainError::Refused(why))),
+        None => Err(Failed::Taken),
+    }
 }
 
 impl ChainClient {
@@ -121,32 +140,34 @@ impl ChainClient {
         let validator = self.validators.get(validator % self.validators.len().max(1));
         let none = || Failed::Busy(ChainError::Unreachable("the configuration names none".into()));
         let validator = validator.ok_or_else(none)?;
-        let client = self.dialer.dial(validator).await.map_err(Failed::Busy)?;
-        if must_be_current && client.status().await.map_err(|e| Failed::Busy(failed(e)))?.is_behind() {
+        let (client, status) = self.dialer.dial_with_status(validator).await.map_err(Failed::Busy)?;
+        if must_be_current && status.is_behind() {
             return Err(Failed::Busy(ChainError::Refused(format!("{validator} is behind the others"))));
         }
-        let answers = client.submit(vec![transaction.clone()]).await.map_err(|e| Failed::Busy(failed(e)))?;
-        let answer = answers.into_iter().next();
-        match answer.map(|answer| (answer.refused, answer.retry_after_ms)) {
-            Some((None, _)) => {}
-            Some((Some(why), None)) => return Err(Failed::Refused(ChainError::Refused(why))),
-            Some((Some(why), Some(_))) => return Err(Failed::Busy(ChainError::Refused(why))),
-            None => return Err(Failed::Busy(ChainError::NotProven("nothing".into()))),
-        }
+        submit(&client, transaction).await?;
+        // From here on it may have its effect, though the validator stalls or its proof proves nothing.
+        let proven = timeout(patience + PROMPT, self.await_proof(&client, id, (until, patience))).await;
+        proven.ok().and_then(Result::ok).ok_or(Failed::Taken)
+    }
+
+    /// Waits until a transaction that a validator has taken has come so far, and checks the proof.
+    async fn await_proof(
+        &self,
+        client: &WsClient,
+        id: &TransactionId,
+        (until, patience): (Stage, Duration),
+    ) -> Result<Acknowledged, ChainError> {
         let (named, patience) = (Hex::from(*id), patience.as_millis() as u64);
         if until < Stage::Final {
-            client.wait(named, until, patience).await.map_err(|_| Failed::Taken)?;
+            client.wait(named, until, patience).await.map_err(failed)?;
             // It may be final already, and then that is what is proven.
             if let Ok(proof) = client.order_proof(named).await {
-                let height = self.check_ordered(&client, id, &proof).await.map_err(Failed::Busy)?;
-                return Ok(Acknowledged::Ordered(height));
+                return self.check_ordered(client, id, &proof).await.map(Acknowledged::Ordered);
             }
         }
-        let waited = client.wait(named, Stage::Final, patience).await;
-        let proof = waited.map_err(|_| Failed::Taken)?.proof.ok_or(Failed::Taken)?;
-        // A validator whose proof proves nothing costs a try.
-        let receipt = self.check(&client, named, &proof).await.map_err(Failed::Busy)?;
-        Ok(Acknowledged::Final(Box::new(receipt)))
+        let proof = client.wait(named, Stage::Final, patience).await.map_err(failed)?.proof;
+        let proof = proof.ok_or_else(|| ChainError::NotProven("it has no proof".into()))?;
+        Ok(Acknowledged::Final(Box::new(self.check(client, named, &proof).await?)))
     }
 
     /// Checks that a transaction has its place, and returns the height of its block.

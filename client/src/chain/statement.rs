@@ -30,7 +30,7 @@ impl ChainClient {
         account: &AccountId,
         asset: AssetId,
     ) -> Result<(Vec<Change>, u64), ChainError> {
-        let (client, begun) = (self.any().await?, Instant::now());
+        let (client, begun) = (self.indexed(PlaceView::default()).await?, Instant::now());
         let (now, state) = self.entry(&client, account, Some(asset)).await?;
         if self.genesis.predecessor.is_some() {
             let why =

@@ -81,6 +81,7 @@ pub(crate) enum DevnetCommand {
         #[command(flatten)]
         node: NodeOf,
         /// With nothing left of what it had: a data node on an empty disk, a metadata node as a new member.
+        /// A validator keeps its key alone, and casts no vote until it has rejoined.
         #[arg(long)]
         wipe: bool,
     },
