@@ -1,5 +1,5 @@
-//! The golden chain through a validator's own logs, pages and execution, with consensus left out. Nothing runs
-//! beside it, so the operations of the disk can be counted, and the power can fail at each of them.
+//! The golden chain through a validator's own logs, pages and execution, with consensus left out. Nothing
+//! runs beside it, so the operations of the disk can be counted, and the power can fail at each of them.
 
 use std::ops::RangeInclusive;
 

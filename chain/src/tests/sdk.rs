@@ -53,7 +53,7 @@ async fn a_transaction_gets_past_validators_that_stall_and_is_never_said_to_have
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_history_comes_from_an_index_that_has_all_of_it_and_a_file_needs_none() {
+async fn a_history_comes_from_an_index_that_has_all_of_it_and_a_short_one_does_for_a_file() {
     let mut chain = Chain::new(4);
     for (config, blocks) in chain.configs.iter_mut().zip([0, 25]) {
         config.raw.rpc.as_mut().unwrap().index_blocks = blocks;

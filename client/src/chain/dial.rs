@@ -20,7 +20,7 @@ use super::error::{ChainError, failed};
 
 /// How long a connection may take.
 pub(super) const DIAL: Duration = Duration::from_secs(3);
-/// How long an answer may take for which a validator waits for nothing. Then the next one is asked.
+/// How long a validator has for a call that waits for no block. Then the next one is asked.
 pub(super) const PROMPT: Duration = Duration::from_secs(5);
 /// How long one of several addresses may take.
 const DIAL_EACH: Duration = Duration::from_secs(1);
@@ -40,14 +40,16 @@ impl Dialer {
         Ok(Self { timeout, tls: access.map(load).transpose()? })
     }
 
-    /// Connects to a validator, and asks how it is.
+    /// Connects to a validator, and asks how it is. The answer may take so long, and [`PROMPT`] at least.
     pub(super) async fn dial_with_status(
         &self,
         validator: &Address,
+        limit: Duration,
     ) -> Result<(WsClient, StatusView), ChainError> {
         let client = self.dial(validator).await?;
         let late = |_| ChainError::Unreachable(format!("{validator}: no answer in time"));
-        let status = tokio::time::timeout(PROMPT, client.status()).await.map_err(late)?.map_err(failed)?;
+        let status =
+            tokio::time::timeout(limit.max(PROMPT), client.status()).await.map_err(late)?.map_err(failed)?;
         Ok((client, status))
     }
 

@@ -28,6 +28,8 @@ const OF_LANE: usize = 32;
 const PAGE: u32 = 32;
 /// How long a round of parts may take before the missing ones are sent again.
 const ROUND: Duration = Duration::from_secs(30);
+/// Between looks at an index that is behind.
+const PAUSE: Duration = Duration::from_millis(50);
 
 /// A file as a chain has it.
 #[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, JsonSchema)]
@@ -89,15 +91,16 @@ impl FileParts {
     }
 }
 
-/// Records of a topic from a place on, or from where the validator's index begins.
+/// So many records of a topic from a place on, or from where the validator's index begins.
 async fn indexed_page(
     client: &WsClient,
     topic: &str,
     mut from: PlaceView,
+    limit: u32,
 ) -> Result<HistoryView, ChainError> {
     let mut lead = 0u64;
     loop {
-        let error = match client.history(Subject::Topic(topic.into()), from, PAGE).await {
+        let error = match client.history(Subject::Topic(topic.into()), from, limit).await {
             Ok(page) => return Ok(page),
             Err(error) => failed(error),
         };
@@ -107,6 +110,18 @@ async fn indexed_page(
         // A full index lets go of a block for each new one, so each try stays further ahead of it.
         lead = lead.saturating_mul(2).max(1);
     }
+}
+
+/// Waits until transactions are final and in a validator's index, which may be some blocks behind.
+async fn await_indexed(client: &WsClient, topic: &str, ids: Vec<Hex>) -> Result<(), ChainError> {
+    for id in ids {
+        let view = client.wait(id, Stage::Final, ROUND.as_millis() as u64).await.map_err(failed)?;
+        let block = PlaceView { height: view.height.unwrap_or(0), index: 0 };
+        while indexed_page(client, topic, block, 1).await?.next <= block {
+            tokio::time::sleep(PAUSE).await;
+        }
+    }
+    Ok(())
 }
 
 impl ChainClient {
@@ -138,7 +153,7 @@ impl ChainClient {
                 let why = format!("{} of {} parts are not final{refused}", missing.len(), parts.count);
                 return Err(ChainError::Refused(why));
             }
-            let (taken, why) = self.send_parts(key, &parts, &missing).await?;
+            let (taken, why) = self.send_parts(key, (&parts, from), &missing).await?;
             sent += taken;
             refused = why.map_or(String::new(), |why| format!("; the last one was refused: {why}"));
         }
@@ -179,7 +194,7 @@ impl ChainClient {
     ) -> Result<PlaceView, ChainError> {
         let client = self.indexed(from).await?;
         loop {
-            let page = indexed_page(&client, &parts.topic, from).await?;
+            let page = indexed_page(&client, &parts.topic, from, PAGE).await?;
             for entry in page.entries.iter().filter(|entry| entry.code == 0) {
                 let transaction: Transaction = decode(&entry.transaction.0)?;
                 let record = Record::of(&transaction.unsigned.body);
@@ -196,12 +211,12 @@ impl ChainClient {
         }
     }
 
-    /// Sends some of these parts, and waits until they are final. Returns how many were taken, and why one
-    /// was not.
+    /// Sends some of these parts by the validator whose index is read from this place on, and waits until
+    /// that has them. Returns how many were taken, and why one was not.
     async fn send_parts(
         &self,
         key: &KeyFile,
-        parts: &FileParts,
+        (parts, from): (&FileParts, PlaceView),
         missing: &[u32],
     ) -> Result<(u32, Option<String>), ChainError> {
         let body = |number: u32| {
@@ -210,7 +225,7 @@ impl ChainClient {
         };
         // The first part is as dear as any other.
         let fee = self.sign(key, body(missing[0])?).await?.unsigned.max_fee;
-        let client = self.any().await?;
+        let client = self.indexed(from).await?;
         let nonces = client.account(key.account().into(), None).await.map_err(failed)?.nonces;
         let until = wmall_runtime::clock::now_ms() + VALID.as_millis() as u64;
         let (mut taken, mut last, mut refused) = (0, Vec::new(), None);
@@ -233,12 +248,8 @@ impl ChainClient {
             // The pool is full, or has the parts of an earlier round.
             tokio::time::sleep(Duration::from_millis(500)).await;
         }
-        let begun = Instant::now();
-        for id in last {
-            let left = ROUND.saturating_sub(begun.elapsed()).as_millis() as u64;
-            // A part that is not final by then is looked for, and sent again if it is missing.
-            let _ = client.wait(id, Stage::Final, left).await;
-        }
+        // A part that is not there by then is looked for, and sent again if it is missing.
+        let _ = tokio::time::timeout(ROUND, await_indexed(&client, &parts.topic, last)).await;
         Ok((taken, refused))
     }
 }

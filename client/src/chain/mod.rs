@@ -34,7 +34,7 @@ use wmall_rbft::{Digest, Time, Zip215};
 
 pub use self::audit::Audited;
 pub use self::config::{ChainAccess, ChainConfig};
-use self::dial::Dialer;
+use self::dial::{Dialer, PROMPT};
 pub use self::error::ChainError;
 use self::error::failed;
 pub use self::health::{CHAIN_PROMISES, ChainPromise, chain_health, finding_codes, harm_of_stop};
@@ -117,7 +117,10 @@ impl ChainClient {
         let (mut others, mut last) =
             (Vec::new(), ChainError::Unreachable("the configuration names none".into()));
         for i in 0..self.validators.len() {
-            match self.dialer.dial_with_status(&self.validators[(first + i) % self.validators.len()]).await {
+            let is_only_one_left = i + 1 == self.validators.len() && others.is_empty();
+            let limit = if is_only_one_left { self.timeout } else { PROMPT };
+            let validator = &self.validators[(first + i) % self.validators.len()];
+            match self.dialer.dial_with_status(validator, limit).await {
                 Ok((client, status)) => match (status.is_behind(), lacks(&status)) {
                     (false, 0) => return Ok(client),
                     faults => others.push((faults, client)),

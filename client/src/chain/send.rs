@@ -116,9 +116,7 @@ impl ChainClient {
             }
             // Longer each time: a busy chain is not helped by more of the same.
             let patience = left.min(PATIENCE * (1 << tries.min(4)));
-            // One that is behind would judge by an old state. If all are, any has to do.
-            let must_be_current = tries < self.validators.len();
-            match self.send_by((home + tries, must_be_current), &bytes, &id, (until, patience)).await {
+            match self.send_by((home, tries), &bytes, &id, (until, patience)).await {
                 Ok(acknowledged) => return Ok(acknowledged),
                 Err(Failed::Refused(why)) if !taken => return Err(why),
                 Err(Failed::Taken) => taken = true,
@@ -132,16 +130,20 @@ impl ChainClient {
     /// Has one validator take a transaction, and waits for it.
     async fn send_by(
         &self,
-        (validator, must_be_current): (usize, bool),
+        (home, tries): (usize, usize),
         transaction: &Bytes,
         id: &TransactionId,
         (until, patience): (Stage, Duration),
     ) -> Result<Acknowledged, Failed> {
-        let validator = self.validators.get(validator % self.validators.len().max(1));
+        let count = self.validators.len().max(1);
+        let validator = self.validators.get((home + tries) % count);
         let none = || Failed::Busy(ChainError::Unreachable("the configuration names none".into()));
         let validator = validator.ok_or_else(none)?;
-        let (client, status) = self.dialer.dial_with_status(validator).await.map_err(Failed::Busy)?;
-        if must_be_current && status.is_behind() {
+        // The last one of a round has longer, since all of them may be slow.
+        let limit = if (tries + 1).is_multiple_of(count) { patience } else { PROMPT };
+        let (client, status) = self.dialer.dial_with_status(validator, limit).await.map_err(Failed::Busy)?;
+        // One that is behind would judge by an old state. If all are, any has to do.
+        if tries < count && status.is_behind() {
             return Err(Failed::Busy(ChainError::Refused(format!("{validator} is behind the others"))));
         }
         submit(&client, transaction).await?;
