@@ -174,8 +174,12 @@ impl Chain {
         running.task.await.unwrap().unwrap();
     }
 
+    fn rpc(&self, i: usize) -> SocketAddr {
+        self.configs[i].raw.rpc.as_ref().unwrap().listen
+    }
+
     pub(crate) async fn client(&self, i: usize) -> WsClient {
-        let url = format!("ws://{}", self.configs[i].raw.rpc.as_ref().unwrap().listen);
+        let url = format!("ws://{}", self.rpc(i));
         let deadline = tokio::time::Instant::now() + LONG;
         loop {
             match WsClientBuilder::default().request_timeout(LONG * 2).build(&url).await {

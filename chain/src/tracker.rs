@@ -39,7 +39,10 @@ pub(crate) struct Tracker {
 impl Tracker {
     /// A transaction of a user has come so far.
     pub(crate) fn record(&mut self, transaction: &Unsigned, stage: Stage) {
-        let (id, end) = (transaction.id(), transaction.valid_until_ms);
+        self.enter(transaction.id(), transaction.valid_until_ms, stage);
+    }
+
+    fn enter(&mut self, id: TransactionId, end: u64, stage: Stage) {
         self.own.insert(id, (stage, end));
         self.ends.insert((end, id));
     }
@@ -48,7 +51,7 @@ impl Tracker {
     pub(crate) fn admit(&mut self, transaction: &Unsigned, id: &TransactionId) -> bool {
         let is_new = !self.own.contains_key(id);
         if is_new {
-            self.record(transaction, Stage::Pending);
+            self.enter(*id, transaction.valid_until_ms, Stage::Pending);
         }
         is_new
     }

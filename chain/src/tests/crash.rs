@@ -51,7 +51,7 @@ impl Disk for Folder {
 impl Chain {
     /// Waits until a validator votes, or has ended. Returns whether it votes.
     async fn is_back(&self, i: usize) -> bool {
-        let url = format!("ws://{}", self.configs[i].raw.rpc.as_ref().unwrap().listen);
+        let url = format!("ws://{}", self.rpc(i));
         let deadline = tokio::time::Instant::now() + LONG;
         while !self.running[i].as_ref().unwrap().task.is_finished() {
             // One that ends meanwhile may leave a call unanswered.

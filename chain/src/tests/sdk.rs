@@ -7,10 +7,6 @@ use wmall_ledger::Transaction;
 use super::*;
 
 impl Chain {
-    fn rpc(&self, i: usize) -> SocketAddr {
-        self.configs[i].raw.rpc.as_ref().unwrap().listen
-    }
-
     fn sdk(&self, validators: &[SocketAddr], timeout: Duration) -> ChainClient {
         let validators = validators.iter().map(|address| address.to_string().parse().unwrap()).collect();
         let config = ChainConfig { genesis: self.configs[0].raw.genesis.clone(), validators, access: None };
