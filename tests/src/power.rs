@@ -3,8 +3,11 @@
 use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::time::Duration;
 
 use tempfile::TempDir;
+
+use crate::wait_until;
 
 /// Whether this process may mount. Where it may not, the tests that need it say so and do nothing.
 pub fn is_root() -> bool {
@@ -78,11 +81,16 @@ impl LoopDisk {
         go_down(&self.path());
     }
 
-    /// The power is back: what the image has is what there is. No process may have a file of it open or have
-    /// copied the mount: one that `ip netns exec` starts meanwhile (`netns.rs`) keeps the file system that
-    /// went down alive, and it is that which is mounted again.
+    /// The power is back: what the image has is what there is. Panics if a file of it stays open.
+    ///
+    /// No process may have copied the mount. One that `ip netns exec` starts meanwhile (`netns.rs`) keeps the
+    /// file system that went down alive, and that one would be mounted again.
     pub fn restore(&self) {
-        run("umount", &[&self.path().display().to_string()]);
+        // A file that this process has closed can still be open: the child of a test on another thread has
+        // copies of all descriptors until its `exec`.
+        wait_until("the file system is unmounted", Duration::from_secs(20), || {
+            Command::new("umount").arg(self.path()).status().unwrap().success()
+        });
         self.mount();
     }
 

@@ -266,9 +266,7 @@ fn an_fsync_error_fences_one_disk_and_it_counts_again_after_a_restart() {
     }
     cluster.devnet("kill", "data-1", &[]);
     disk.thicken(700);
-    wait_until("the file system can be mounted again", Duration::from_secs(20), || {
-        std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| disk.restore())).is_ok()
-    });
+    disk.restore();
     cluster.devnet("start", "data-1", &[]);
     cluster.wait_status("it counts again", Duration::from_secs(90), |s| {
         let disk = &s["nodes"][0]["disks"][1];
