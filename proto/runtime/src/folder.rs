@@ -25,7 +25,7 @@ pub enum FolderError {
 
 /// Held as long as the process uses the folder; the kernel releases it with the process.
 #[derive(Debug)]
-pub struct FolderLock(#[allow(dead_code)] File);
+pub struct FolderLock(File);
 
 impl FolderLock {
     /// Locks the folder, which must exist.
@@ -44,6 +44,13 @@ impl FolderLock {
         }
         file.set_len(0).and_then(|()| writeln!(file, "{}", std::process::id())).map_err(failed)?;
         Ok(Self(file))
+    }
+}
+
+impl Drop for FolderLock {
+    fn drop(&mut self) {
+        // Closing is not enough: a child of this process has a copy of the descriptor until its `exec`.
+        let _ = FileExt::unlock(&self.0);
     }
 }
 
@@ -81,6 +88,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let first = FolderLock::acquire(folder.path()).unwrap();
         assert!(matches!(FolderLock::acquire(folder.path()), Err(FolderError::Locked(_))));
+        let _copy_of_a_child = first.0.try_clone().unwrap();
         drop(first);
         FolderLock::acquire(folder.path()).unwrap();
     }

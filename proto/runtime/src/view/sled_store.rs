@@ -2,6 +2,7 @@
 
 use std::path::Path;
 use std::sync::{PoisonError, RwLock};
+use std::time::{Duration, Instant};
 
 use wmall_kv::{Changes, Pair, Store, StoreError};
 
@@ -17,6 +18,10 @@ const CURRENT: &[u8] = b"current";
 
 /// Keys in one batch of a tree's removal.
 const REMOVED_AT_ONCE: usize = 1000;
+
+/// How long the lock of a database that was just closed is waited for, and the pause between tries.
+const RELEASE: Duration = Duration::from_secs(2);
+const PAUSE: Duration = Duration::from_millis(10);
 
 /// The map on sled.
 pub struct SledStore {
@@ -34,7 +39,7 @@ impl OnDisk for SledStore {
             .flush_every_ms(None)
             .print_profile_on_drop(false);
         let (tree, db) = catching("opening", || {
-            let db = config.open()?;
+            let db = open_once_released(&config)?;
             let current = db.get(CURRENT)?;
             let name = TREES.iter().find(|name| current.as_deref() == Some(name.as_bytes()));
             let tree = db.open_tree(name.unwrap_or(&TREES[0]))?;
@@ -42,6 +47,22 @@ impl OnDisk for SledStore {
         })?;
         Ok(Self { tree: RwLock::new(tree), db, trust: Trust::new(folder) })
     }
+}
+
+/// Opens a database. A thread of sled's pool can hold its lock for a moment after the last handle is dropped.
+fn open_once_released(config: &sled::Config) -> Result<sled::Db, sled::Error> {
+    let deadline = Instant::now() + RELEASE;
+    loop {
+        match config.open() {
+            Err(error) if is_locked(&error) && Instant::now() < deadline => std::thread::sleep(PAUSE),
+            outcome => return outcome,
+        }
+    }
+}
+
+/// sled names this cause in its text alone.
+fn is_locked(error: &sled::Error) -> bool {
+    error.to_string().contains("could not acquire lock")
 }
 
 impl SledStore {
@@ -215,5 +236,13 @@ mod tests {
         store.trust.fail();
         store.swap_in().unwrap();
         assert!(suspect_mark(&view).exists());
+    }
+
+    #[test]
+    fn a_database_that_stays_open_is_refused_as_locked() {
+        let folder = tempfile::tempdir().unwrap();
+        let _open = SledStore::open(folder.path()).unwrap();
+        let error = open_once_released(&sled::Config::new().path(folder.path())).unwrap_err();
+        assert!(is_locked(&error), "{error}");
     }
 }
