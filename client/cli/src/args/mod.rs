@@ -1,40 +1,42 @@
 //! The command line.
 
+mod buckets;
 mod chain;
 mod devnet;
 mod examples;
+mod files;
 mod identity;
 mod meta;
 mod operate;
 mod parse;
+mod roles;
 
 use std::path::PathBuf;
 
 use clap::error::ErrorKind;
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand, ValueEnum};
-use parse::{
-    Quota, parse_bytes, parse_chunk, parse_file, parse_groups, parse_object, parse_quota, parse_quota_bytes,
-    parse_range, parse_source,
-};
-use wmall_proto::rpc::Ack;
-use wmall_proto::{BucketName, ChunkId, FileId, MetadataAddress, ObjectName, PoolName, Scheme};
+use parse::{parse_file, parse_source};
+use wmall_proto::FileId;
 
 use crate::exit::Failure;
 use crate::format::Format;
+pub(crate) use buckets::{BucketCommand, BucketRuleArgs, PoolCommand};
 pub(crate) use chain::{
     AccountOf, ChainCommand, ChainInitArgs, CouncilCommand, GenesisCommand, HistoryArgs, KeyCommand,
     PassphraseArgs, SendArgs, Until, ValidatorInitArgs,
 };
 pub(crate) use devnet::DevnetCommand;
+pub(crate) use files::{ChunkCommand, FileCommand, GetArgs, LsArgs, PutArgs};
 pub(crate) use identity::{
     AuditArgs, AuditCommand, ClusterIssueArgs, DataJoinArgs, JoinArgs, MetadataJoinArgs, TokenCommand,
     UserCommand,
 };
 pub(crate) use meta::{MemberCommand, MetaCommand, RecoverArgs, SnapshotCommand};
 pub(crate) use operate::{
-    CapacityCommand, Consent, DiskCommand, DrainArgs, HealthCommand, JobCommand, LayoutCommand, NodeCommand,
-    PgCommand, SupportCommand, UpgradeCommand,
+    CapacityCommand, Consent, DiskCommand, DrainArgs, EventsArgs, HealthCommand, JobCommand, LayoutCommand,
+    NodeCommand, PgCommand, SupportCommand, UpgradeCommand,
 };
+pub(crate) use roles::{ClusterCommand, ConfigCommand, RoleCommand, ValidatorCommand};
 
 /// Reads the command line of this process; what makes no sense ends it.
 pub(crate) fn parse() -> Args {
@@ -273,246 +275,6 @@ pub(crate) enum Command {
         /// The folder, such as /usr/local/share/man/man1.
         dir: PathBuf,
     },
-}
-
-#[derive(Debug, clap::Args)]
-pub(crate) struct EventsArgs {
-    /// Go on showing lines as they come.
-    #[arg(short, long)]
-    pub(crate) follow: bool,
-    /// Begin with this line, instead of the last ones.
-    #[arg(long, value_name = "N")]
-    pub(crate) first: Option<u64>,
-    /// Show so many at most.
-    #[arg(long, default_value_t = 100, value_name = "N")]
-    pub(crate) limit: u32,
-}
-
-#[derive(Debug, clap::Args)]
-pub(crate) struct PutArgs {
-    /// The file, or - for stdin.
-    pub(crate) file: PathBuf,
-    /// BUCKET/NAME to point to it; BUCKET/ takes the file's own name.
-    #[arg(value_parser = parse_object)]
-    pub(crate) object: Option<(BucketName, Option<ObjectName>)>,
-    /// Bytes of a chunk, such as 1M: 64K to 16M. [default: 4M]
-    #[arg(long, value_parser = parse_bytes, value_name = "N")]
-    pub(crate) chunk_size: Option<u64>,
-    /// When it counts as done.
-    #[arg(long, value_enum, default_value_t)]
-    pub(crate) ack: AckArg,
-    /// The pool, if not the bucket's or the one that was made first.
-    #[arg(long)]
-    pub(crate) pool: Option<PoolName>,
-    /// The pool with this scheme, such as 3x or rs:4+2.
-    #[arg(long)]
-    pub(crate) scheme: Option<Scheme>,
-    /// Only if the name points to nothing.
-    #[arg(long, requires = "object")]
-    pub(crate) if_absent: bool,
-    /// Only if the name points to this file.
-    #[arg(long, value_name = "CID", value_parser = parse_file, requires = "object", conflicts_with = "if_absent")]
-    pub(crate) if_match: Option<FileId>,
-}
-
-#[derive(Debug, clap::Args)]
-pub(crate) struct LsArgs {
-    /// BUCKET, or BUCKET/PREFIX.
-    pub(crate) place: String,
-    /// Show at most so many. [default: all]
-    #[arg(long, value_name = "N")]
-    pub(crate) limit: Option<u64>,
-    /// Only names behind this one.
-    #[arg(long, value_name = "NAME")]
-    pub(crate) after: Option<ObjectName>,
-    /// Removed and replaced versions that can still be restored.
-    #[arg(long)]
-    pub(crate) removed: bool,
-    /// With --removed: also the versions of the name in --after that are behind this one.
-    #[arg(long, value_name = "VERSION", requires_all = ["after", "removed"])]
-    pub(crate) former: Option<u64>,
-}
-
-/// The rules of a bucket, as its owner sets them.
-#[derive(Debug, clap::Args)]
-pub(crate) struct BucketRuleArgs {
-    /// For so long after it was written no object may be removed or replaced. Can be lengthened, never
-    /// shortened.
-    #[arg(long, value_parser = humantime::parse_duration, value_name = "TIME")]
-    pub(crate) retain: Option<std::time::Duration>,
-    /// For so long a removed object can be had back. [default: 1day]
-    #[arg(long, value_parser = humantime::parse_duration, value_name = "TIME")]
-    pub(crate) undelete: Option<std::time::Duration>,
-    /// The most bytes that its objects may add up to, removed ones and parts of uploads included, or none.
-    #[arg(long, value_parser = parse_quota_bytes, value_name = "N")]
-    pub(crate) max_bytes: Option<Quota>,
-    /// The most objects it may hold, removed ones included, or none.
-    #[arg(long, value_parser = parse_quota, value_name = "N")]
-    pub(crate) max_objects: Option<Quota>,
-}
-
-#[derive(Debug, clap::Args)]
-pub(crate) struct GetArgs {
-    /// A CID, or BUCKET/NAME.
-    #[arg(value_parser = parse_source)]
-    pub(crate) source: Source,
-    /// Where to write it; - for stdout. [default: the object's name, or the CID]
-    #[arg(short = 'O', long = "out", value_name = "FILE")]
-    pub(crate) out: Option<PathBuf>,
-    /// Only bytes A to B, both inclusive, from 0; A- goes on to the end.
-    #[arg(long, value_parser = parse_range, value_name = "A-B")]
-    pub(crate) range: Option<(u64, Option<u64>)>,
-}
-
-#[derive(Debug, Clone, Copy, Default, ValueEnum)]
-pub(crate) enum AckArg {
-    /// Two copies on distinct nodes, spanning two zones where there are two.
-    #[default]
-    Quorum,
-    /// Every slot.
-    All,
-}
-
-impl From<AckArg> for Ack {
-    fn from(arg: AckArg) -> Self {
-        match arg {
-            AckArg::Quorum => Self::Quorum,
-            AckArg::All => Self::All,
-        }
-    }
-}
-
-#[derive(Debug, Subcommand)]
-pub(crate) enum FileCommand {
-    /// The chunks of a file.
-    Show {
-        /// A CID, or BUCKET/NAME.
-        #[arg(value_parser = parse_source)]
-        source: Source,
-    },
-}
-
-#[derive(Debug, Subcommand)]
-pub(crate) enum ChunkCommand {
-    /// Where a chunk's pieces are.
-    Show {
-        /// The chunk's CID.
-        #[arg(value_parser = parse_chunk)]
-        cid: ChunkId,
-    },
-}
-
-#[derive(Debug, Subcommand)]
-pub(crate) enum PoolCommand {
-    /// Make a pool.
-    Create {
-        /// Its name.
-        name: PoolName,
-        /// Copies, such as 3x, or Reed-Solomon pieces, such as rs:4+2.
-        #[arg(long)]
-        scheme: Scheme,
-        /// Placement groups; a power of two up to 65536.
-        #[arg(long, value_parser = parse_groups, default_value = "1024", value_name = "N")]
-        pgs: u8,
-    },
-    /// All pools.
-    Ls,
-}
-
-#[derive(Debug, Subcommand)]
-pub(crate) enum BucketCommand {
-    /// Make a bucket.
-    Create {
-        /// Its name.
-        name: BucketName,
-        /// Its pool. [default: the one that was made first]
-        #[arg(long)]
-        pool: Option<PoolName>,
-        #[command(flatten)]
-        rules: BucketRuleArgs,
-    },
-    /// Change what is asked of a bucket: retention, grace, quotas.
-    Set {
-        /// Its name.
-        name: BucketName,
-        #[command(flatten)]
-        rules: BucketRuleArgs,
-    },
-    /// All buckets.
-    Ls,
-    /// One bucket.
-    Show {
-        /// Its name.
-        name: BucketName,
-    },
-    /// How safe a bucket is: its objects by the worst grade of their chunks. Walks through all of them.
-    Grades {
-        /// Its name.
-        name: BucketName,
-    },
-    /// Remove an empty bucket.
-    Rm {
-        /// Its name.
-        name: BucketName,
-        /// And what was removed from it and could still be had back.
-        #[arg(long)]
-        purge: bool,
-    },
-}
-
-#[derive(Debug, Subcommand)]
-pub(crate) enum ClusterCommand {
-    /// Make the CA, an identity and a configuration for each first node, and those of the first users.
-    Init {
-        /// The folder; keep its `ca` part safe, and off the nodes.
-        #[arg(long)]
-        dir: PathBuf,
-        /// A metadata node, as NAME=HOST:PORT; 1, 3 or 5 of them.
-        #[arg(long = "metadata", required = true, value_name = "NAME=HOST:PORT")]
-        metadata: Vec<MetadataAddress>,
-        /// A data node, as NAME=HOST:PORT@ZONE.
-        #[arg(long = "data", value_name = "NAME=HOST:PORT@ZONE")]
-        data: Vec<String>,
-        /// The most bytes that each data node's disk may use.
-        #[arg(long, value_parser = parse_bytes, default_value = "64G", value_name = "N")]
-        disk_bytes: u64,
-    },
-    /// Issue a certificate by hand, with the CA's folder: for who can't renew theirs any more.
-    Issue(ClusterIssueArgs),
-}
-
-#[derive(Debug, Subcommand)]
-pub(crate) enum RoleCommand<J: clap::Args> {
-    /// Make the node's folders, once; with --join, its identity and configuration too.
-    Init(J),
-    /// Run the node.
-    Run {
-        /// Stop when standard input ends, that is with the process that started this one.
-        #[arg(long, hide = true)]
-        exit_with_parent: bool,
-    },
-    /// Read the configuration and say what is wrong with it.
-    CheckConfig,
-    /// Print every setting in effect, and its source: the file, the environment, or the default.
-    ShowConfig,
-}
-
-#[derive(Debug, Subcommand)]
-pub(crate) enum ConfigCommand {
-    /// Print every setting in effect.
-    Show {
-        /// With the source of each: the file, the environment, or the default.
-        #[arg(long)]
-        origin: bool,
-    },
-}
-
-#[derive(Debug, Subcommand)]
-pub(crate) enum ValidatorCommand {
-    #[command(flatten)]
-    Role(RoleCommand<ValidatorInitArgs>),
-    /// Take a snapshot of the last state that a quorum has signed. A validator that runs goes on meanwhile.
-    Snapshot,
 }
 
 pub(crate) use wmall_client::Source;

@@ -284,3 +284,16 @@ pub(crate) enum HealthCommand {
         code: String,
     },
 }
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct EventsArgs {
+    /// Go on showing lines as they come.
+    #[arg(short, long)]
+    pub(crate) follow: bool,
+    /// Begin with this line, instead of the last ones.
+    #[arg(long, value_name = "N")]
+    pub(crate) first: Option<u64>,
+    /// Show so many at most.
+    #[arg(long, default_value_t = 100, value_name = "N")]
+    pub(crate) limit: u32,
+}
