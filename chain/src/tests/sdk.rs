@@ -1,6 +1,10 @@
-//! The SDK's choice among validators: those that stall, and those whose index is short.
+//! The SDK's choice among validators: those that stall, and those whose index is short or lags.
 
+use std::sync::atomic::{AtomicU32, Ordering};
+
+use jsonrpsee::core::client::{ClientT, Error as CallError};
 use jsonrpsee::server::{RpcModule, Server, ServerHandle};
+use serde_json::{Value, json};
 use wmall_client::{ChainClient, ChainConfig, ChainError};
 use wmall_ledger::Transaction;
 
@@ -14,19 +18,43 @@ impl Chain {
     }
 }
 
-/// A validator that takes connections and answers no call, except with this status.
-async fn stalled(status: Option<StatusView>) -> (SocketAddr, ServerHandle) {
-    let mut calls = RpcModule::new(());
-    let never = |_, _, _| std::future::pending::<bool>();
-    calls.register_async_method("chain_submit", never).unwrap();
-    match status {
-        Some(status) => {
-            calls.register_method("chain_status", move |_, _, _| serde_json::json!(status)).unwrap()
-        }
-        None => calls.register_async_method("chain_status", never).unwrap(),
-    };
+async fn serve<C: Send + Sync + 'static>(calls: RpcModule<C>) -> (SocketAddr, ServerHandle) {
     let server = Server::builder().build("127.0.0.1:0").await.unwrap();
     (server.local_addr().unwrap(), server.start(calls))
+}
+
+/// A validator that tells this status after so long, and answers no submission.
+async fn stalled(status: &StatusView, after: Duration) -> (SocketAddr, ServerHandle) {
+    let mut calls = RpcModule::new(json!(status));
+    calls.register_async_method("chain_submit", |_, _, _| std::future::pending::<bool>()).unwrap();
+    let late = move |_, status: Arc<Value>, _| async move {
+        tokio::time::sleep(after).await;
+        Value::clone(&status)
+    };
+    calls.register_async_method("chain_status", late).unwrap();
+    serve(calls).await
+}
+
+/// A relay to a validator, whose index stands still for so many questions.
+async fn lagging(validator: SocketAddr, questions: u32) -> (SocketAddr, ServerHandle) {
+    let client = WsClientBuilder::default().build(format!("ws://{validator}")).await.unwrap();
+    let mut calls = RpcModule::new((client, AtomicU32::new(0)));
+    for name in
+        ["chain_status", "chain_account", "chain_estimate", "chain_submit", "chain_wait", "chain_history"]
+    {
+        let registered = calls.register_async_method(name, move |params, relay, _| async move {
+            let ((client, asked), params) = (&*relay, params.parse::<Vec<Value>>().unwrap_or_default());
+            if name == "chain_history" && asked.fetch_add(1, Ordering::Relaxed) < questions {
+                return Ok(json!({ "entries": [], "next": params[1] }));
+            }
+            client.request(name, params).await.map_err(|error| match error {
+                CallError::Call(refusal) => refusal,
+                other => panic!("{name}: {other}"),
+            })
+        });
+        registered.unwrap();
+    }
+    serve(calls).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -34,15 +62,27 @@ async fn a_transaction_gets_past_validators_that_stall_and_is_never_said_to_have
     let mut chain = Chain::new(4);
     (0..4).for_each(|i| chain.start(i));
     let status = chain.wait(0, "it votes", |s| s.state == "active").await;
-    let ((silent, _first), (taking, _second)) = (stalled(None).await, stalled(Some(status)).await);
+    let (silent, _first) = stalled(&status, Duration::MAX).await;
+    let (taking, _second) = stalled(&status, Duration::ZERO).await;
+    // Too slow for one of several, and waited for as the last one.
+    let (slow, _third) = stalled(&status, Duration::from_secs(6)).await;
     let transaction: Transaction = decode(&chain.record(0).0).unwrap();
     let mut validators = [silent, taking, chain.rpc(0)];
     validators.rotate_right(usize::from(chain.user.account().0[0]) % 3);
     let (patient, alone) = (chain.sdk(&validators, LONG), chain.sdk(&[taking], Duration::from_secs(1)));
-    let (proven, open) = tokio::join!(patient.send(&transaction), alone.send(&transaction));
+    let last = chain.sdk(&[slow], Duration::from_secs(11));
+    let (proven, open, late, connected) = tokio::join!(
+        patient.send(&transaction),
+        alone.send(&transaction),
+        last.send(&transaction),
+        last.any()
+    );
     assert_eq!(proven.unwrap().receipt.code, 0);
     let wanted = Hex::from(transaction.unsigned.id());
-    assert!(matches!(open, Err(ChainError::Timeout { id, .. }) if id == wanted), "{open:?}");
+    for outcome in [open, late] {
+        assert!(matches!(outcome, Err(ChainError::Timeout { id, .. }) if id == wanted), "{outcome:?}");
+    }
+    connected.unwrap();
     for i in 0..4 {
         chain.stop(i).await;
     }
@@ -63,11 +103,15 @@ async fn a_history_comes_from_an_index_that_has_all_of_it_and_a_short_one_does_f
     let all = chain.sdk(&[0, 1, 2].map(|i| chain.rpc(i)), LONG);
     let history = all.history(Subject::Topic("t".into()), PlaceView::default(), 1).await.unwrap();
     assert_eq!(history.entries.len(), 1);
-    let (short, file) = (chain.sdk(&[0, 1].map(|i| chain.rpc(i)), LONG), chain.root.path().join("file"));
+    let (lagging, _relay) = lagging(chain.rpc(1), 4).await;
+    let (short, file) = (chain.sdk(&[chain.rpc(0), lagging], LONG), chain.root.path().join("file"));
     std::fs::write(&file, b"a file").unwrap();
     let progress: wmall_client::Progress = Arc::new(|_| {});
     assert_eq!(short.ingest(&chain.user, &file, &progress).await.unwrap().sent, 1);
-    assert_eq!(short.check_ingested(&file).await.unwrap().parts, 1);
+    // The first of these has no index, and can't prove the blocks that the second one names.
+    let (unproving, _server) = stalled(&chain.wait(0, "it answers", |_| true).await, Duration::ZERO).await;
+    let reader = chain.sdk(&[unproving, chain.rpc(1)], LONG);
+    assert_eq!(reader.check_ingested(&file).await.unwrap().parts, 1);
     for i in 0..4 {
         chain.stop(i).await;
     }

@@ -89,6 +89,30 @@ impl FileParts {
             _ => None,
         })
     }
+
+    /// Notes the blocks of parts that are final, from a place on. Returns the place behind the last one.
+    async fn find(
+        &self,
+        client: &WsClient,
+        mut from: PlaceView,
+        found: &mut BTreeMap<u32, u64>,
+    ) -> Result<PlaceView, ChainError> {
+        loop {
+            let page = indexed_page(client, &self.topic, from, PAGE).await?;
+            for entry in page.entries.iter().filter(|entry| entry.code == 0) {
+                let transaction: Transaction = decode(&entry.transaction.0)?;
+                let record = Record::of(&transaction.unsigned.body);
+                if let Some(number) = record.map(|record| self.number_of(&record.data)).transpose()?.flatten()
+                {
+                    found.entry(number).or_insert(entry.place.height);
+                }
+            }
+            from = page.next;
+            if page.entries.len() < PAGE as usize {
+                return Ok(from);
+            }
+        }
+    }
 }
 
 /// So many records of a topic from a place on, or from where the validator's index begins.
@@ -139,7 +163,7 @@ impl ChainClient {
         let mut moved = Instant::now();
         loop {
             let before = found.len();
-            from = self.find_parts(&parts, from, &mut found).await?;
+            from = parts.find(&self.indexed(from).await?, from, &mut found).await?;
             progress(found.len() as u64 * PART as u64);
             let missing: Vec<u32> = (0..parts.count).filter(|number| !found.contains_key(number)).collect();
             if missing.is_empty() {
@@ -163,9 +187,11 @@ impl ChainClient {
     pub async fn check_ingested(&self, path: &Path) -> Result<IngestedFile, ChainError> {
         let parts = FileParts::open(path)?;
         let mut known = BTreeMap::new();
-        self.find_parts(&parts, PlaceView::default(), &mut known).await?;
+        // One validator names the blocks and proves them: at another one they may not be final yet.
+        let client = self.indexed(PlaceView::default()).await?;
+        parts.find(&client, PlaceView::default(), &mut known).await?;
         let heights: BTreeSet<u64> = known.values().copied().collect();
-        let (mut proven, client, mut followed) = (BTreeSet::new(), self.any().await?, None);
+        let (mut proven, mut followed) = (BTreeSet::new(), None);
         for height in &heights {
             let found = self.proven_block(&client, *height, &mut followed).await?;
             for batch in &found.block.batches {
@@ -183,32 +209,6 @@ impl ChainClient {
         }
         let blocks = heights.first().copied().zip(heights.last().copied());
         Ok(IngestedFile { topic: parts.topic, bytes: parts.bytes, parts: parts.count, sent: 0, blocks })
-    }
-
-    /// Notes the blocks of parts that are final, from a place on. Returns the place behind the last one.
-    async fn find_parts(
-        &self,
-        parts: &FileParts,
-        mut from: PlaceView,
-        found: &mut BTreeMap<u32, u64>,
-    ) -> Result<PlaceView, ChainError> {
-        let client = self.indexed(from).await?;
-        loop {
-            let page = indexed_page(&client, &parts.topic, from, PAGE).await?;
-            for entry in page.entries.iter().filter(|entry| entry.code == 0) {
-                let transaction: Transaction = decode(&entry.transaction.0)?;
-                let record = Record::of(&transaction.unsigned.body);
-                if let Some(number) =
-                    record.map(|record| parts.number_of(&record.data)).transpose()?.flatten()
-                {
-                    found.entry(number).or_insert(entry.place.height);
-                }
-            }
-            from = page.next;
-            if page.entries.len() < PAGE as usize {
-                return Ok(from);
-            }
-        }
     }
 
     /// Sends some of these parts by the validator whose index is read from this place on, and waits until
