@@ -83,7 +83,7 @@ bench: tools $(PEERS) ## How fast, against references in the same run; docs/benc
 	PATH="$(TOOLS)/bin:$(TOOLS)/seaweedfs/bin:$$PATH" WMALL_BIN=$(RELEASE) \
 	  $(CARGO) run --release -p wmall-benches $(if $(filter peers state,$(BENCH)),--features peers) -- $(BENCH)
 
-bench-chain: ## All benchmarks of the ledger and its archive, in all sizes; about half an hour
+bench-chain: ## All benchmarks of the ledger and its archive, in all sizes; about 40 minutes, 11 GiB of memory
 	for name in ledger opaque state archive recovery snapshots; do $(MAKE) bench BENCH=$$name; done
 	for name in state snapshots; do WMALL_LEAVES=10000000 $(MAKE) bench BENCH=$$name; done
 	WMALL_VALIDATORS=7 WMALL_TRANSACTIONS=20000 $(MAKE) bench BENCH=ledger

@@ -188,9 +188,9 @@ pub(crate) fn run(folder: &Path, report: &mut Report) -> Result<()> {
     );
     report.plain("likewise, memory", &format!("{:.0} MiB", mib(memory)), "");
     report.plain("the state opened again", &format!("{:.1} ms", restart.as_secs_f64() * 1e3), "");
-    // The other tree is all in memory, and takes minutes to fill beyond that.
+    // The other tree is all in memory, and would outgrow the machine beyond that.
     #[cfg(feature = "peers")]
-    if leaves <= 1_000_000 {
+    if leaves <= 10_000_000 {
         let other = jellyfish(leaves)?;
         let what = "likewise, as fast as a Jellyfish Merkle tree in memory";
         report.share(what, format!("{micros:.1} µs"), format!("{other:.1} µs"), other / micros, 2.0);
