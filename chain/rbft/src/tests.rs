@@ -401,6 +401,16 @@ fn who_is_lost_stays_silent_until_it_is_told() {
     }
 }
 
+/// Clients pass over a validator that is `negotiating`, and trust the state of one that is `locating`.
+#[test]
+fn only_the_first_search_for_the_others_counts_as_negotiating() {
+    let mut replica = alone(2, Durable::new(set(4)), None);
+    for (first, word) in [(true, "negotiating"), (false, "locating")] {
+        replica.recovery_handler().locate(first);
+        assert_eq!(replica.doing(), word);
+    }
+}
+
 /// A view that began while nothing of it came through: who asks where the chain is hears of that, too.
 #[test]
 fn who_has_missed_the_beginning_of_a_view_is_told() {

@@ -254,7 +254,8 @@ impl Rbft {
     pub fn doing(&self) -> &'static str {
         match (self.recovery.step(), self.present.phase()) {
             _ if self.checkpoints.has_diverged() => "diverged",
-            (Some(Step::Negotiating { .. }), _) => "negotiating",
+            // Until it first knows where the others are, its state may be an old one.
+            (Some(Step::Negotiating { .. } | Step::Locating { first: true, .. }), _) => "negotiating",
             (Some(Step::Locating { .. }), _) => "locating",
             (Some(Step::Updating { .. }), _) => "updating",
             _ if self.member.durable().amnesia.is_some() => "rejoining",
