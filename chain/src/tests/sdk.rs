@@ -108,10 +108,13 @@ async fn a_history_comes_from_an_index_that_has_all_of_it_and_a_short_one_does_f
     std::fs::write(&file, b"a file").unwrap();
     let progress: wmall_client::Progress = Arc::new(|_| {});
     assert_eq!(short.ingest(&chain.user, &file, &progress).await.unwrap().sent, 1);
-    // The first of these has no index, and can't prove the blocks that the second one names.
-    let (unproving, _server) = stalled(&chain.wait(0, "it answers", |_| true).await, Duration::ZERO).await;
+    // The first of these has no index, and the blocks that the second one names are not final there.
+    let earlier = StatusView { final_height: 1, ..chain.wait(0, "it votes", |s| s.state == "active").await };
+    let (unproving, _server) = stalled(&earlier, Duration::ZERO).await;
     let reader = chain.sdk(&[unproving, chain.rpc(1)], LONG);
-    assert_eq!(reader.check_ingested(&file).await.unwrap().parts, 1);
+    let (_, last) = reader.check_ingested(&file).await.unwrap().blocks.unwrap();
+    assert_eq!(reader.audit(last..=last, None, &progress).await.unwrap().blocks, 1);
+    reader.export(last).await.unwrap();
     for i in 0..4 {
         chain.stop(i).await;
     }

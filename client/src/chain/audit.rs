@@ -34,7 +34,7 @@ impl ChainClient {
         trusted: Option<&Checkpoint>,
         progress: &Progress,
     ) -> Result<Audited, ChainError> {
-        let (client, mut light) = (self.any().await?, None);
+        let (client, mut light) = (self.final_up_to(*heights.end()).await?, None);
         if let Some(trusted) = trusted {
             let now = self.proven_block(&client, trusted.sequence.0, &mut light).await?;
             if now.block.header.hash() != trusted.block {

@@ -112,6 +112,11 @@ impl ChainClient {
         self.choose(0, |status| status.first_indexed.map_or(u64::MAX, lacking)).await
     }
 
+    /// Connects to a validator at which this block is final; else to the one that has come closest.
+    async fn final_up_to(&self, height: u64) -> Result<WsClient, ChainError> {
+        self.choose(0, |status| height.saturating_sub(status.final_height)).await
+    }
+
     /// Connects to the first validator that is not behind and lacks nothing; else to the best that answers.
     async fn choose(&self, first: usize, lacks: impl Fn(&StatusView) -> u64) -> Result<WsClient, ChainError> {
         let (mut others, mut last) =
@@ -143,7 +148,7 @@ impl ChainClient {
 
     /// A final block whole, proven, with the checkpoints that lead from the genesis to its validators.
     pub async fn export(&self, height: u64) -> Result<(FinalBlock, Vec<CertifiedCheckpoint>), ChainError> {
-        let (client, mut followed) = (self.any().await?, None);
+        let (client, mut followed) = (self.final_up_to(height).await?, None);
         let block = self.proven_block(&client, height, &mut followed).await?;
         Ok((block, followed.map(|(_, ends)| ends).unwrap_or_default()))
     }
