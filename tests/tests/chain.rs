@@ -44,6 +44,14 @@ fn wait_for(cluster: &Cluster, what: &str, holds: impl Fn(&Value) -> bool) {
     });
 }
 
+/// Waits until a receipt is final at the first validator too, which answers questions.
+fn wait_for_receipt(cluster: &Cluster, receipt: &Value) {
+    let height = receipt["height"].as_u64().unwrap();
+    cluster.wait_answer(&["chain", "status"], "the first validator has come as far", LONG, |status| {
+        status["validators"][0]["final_height"].as_u64() >= Some(height)
+    });
+}
+
 fn is_active(validator: &Value) -> bool {
     validator["state"] == "active" && validator["connected"] == 4
 }
@@ -296,7 +304,9 @@ fn the_council_replaces_a_machine_under_load() {
         cluster.json(&[&["chain", "council"], arguments, &["--out", &file]].concat());
         let signed = cluster.json(&["chain", "council", "sign", "--key", &council, &file]);
         assert_eq!((&signed["needed"], signed["signed_by"].as_array().unwrap().len()), (&Value::from(1), 1));
-        assert_eq!(cluster.json(&["--timeout", "120s", "chain", "submit", &file])["code"], 0);
+        let decided = cluster.json(&["--timeout", "120s", "chain", "submit", &file]);
+        assert_eq!(decided["code"], 0);
+        wait_for_receipt(&cluster, &decided);
     };
     decide(&["parameters", "--set", "max_batches=8", "--set", "max_batch_bytes=4MiB"]);
     let (ready, key) = (cluster.path("ready"), home.join("validator.key").display().to_string());
@@ -339,14 +349,18 @@ fn users_transfer_record_and_read_by_commands() {
     let account = shown["account"].as_str().unwrap();
     let done = cluster.json(&["chain", "transfer", "--key", &key, account, "250"]);
     assert_eq!(done["code"], 0);
+    wait_for_receipt(&cluster, &done);
     let held = cluster.json(&["chain", "account", &other]);
     assert_eq!((&held["id"], &held["holdings"][0]["balance"]), (&shown["account"], &Value::from(250)));
     let file = cluster.write("note", b"a note");
     let recorded = cluster.json(&["chain", "record", "--key", &other, "--topic", "notes", &file]);
+    wait_for_receipt(&cluster, &recorded);
     let block = cluster.json(&["chain", "block", &recorded["height"].to_string()]);
     assert!(block["transactions"].as_array().unwrap().contains(&recorded["id"]), "{block}");
     assert_eq!(cluster.json(&["chain", "tx", recorded["id"].as_str().unwrap()]), recorded);
     // All that an account has done and got, and all under a topic.
+    let is_indexed = |history: &Value| history.as_array().is_some_and(|entries| entries.len() >= 2);
+    cluster.wait_answer(&["chain", "history", &other], "the index has both", LONG, is_indexed);
     let history = cluster.json(&["chain", "history", &other]);
     let ids: Vec<&Value> = history.as_array().unwrap().iter().map(|entry| &entry["id"]).collect();
     assert_eq!(ids, [&done["id"], &recorded["id"]]);

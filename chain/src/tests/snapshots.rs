@@ -84,6 +84,8 @@ async fn a_successor_goes_on_with_the_last_state() {
     (0..4).for_each(|i| chain.start(i));
     // Its nonces go on as well.
     chain.put(1, 15..20).await;
+    let height = chain.wait(1, "it answers", |_| true).await.final_height;
+    chain.wait(2, "another one has come as far", |s| s.final_height >= height).await;
     let account = chain.client(2).await.account(chain.user.account().into(), None).await.unwrap();
     assert_eq!((account.nonces[0], account.holdings[0].balance), (20, holdings[0].balance));
     for i in 0..4 {
