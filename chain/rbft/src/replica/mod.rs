@@ -255,9 +255,9 @@ impl Rbft {
         match (self.recovery.step(), self.present.phase()) {
             _ if self.checkpoints.has_diverged() => "diverged",
             // Until it first knows where the others are, its state may be an old one.
-            (Some(Step::Negotiating { .. } | Step::Locating { first: true, .. }), _) => "negotiating",
-            (Some(Step::Locating { .. }), _) => "locating",
+            _ if self.recovery.is_lost() => "negotiating",
             (Some(Step::Updating { .. }), _) => "updating",
+            (Some(_), _) => "locating",
             _ if self.member.durable().amnesia.is_some() => "rejoining",
             _ if self.member.seat().is_none() => "watching",
             (None, Phase::Changing { .. }) => "changing",
