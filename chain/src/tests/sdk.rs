@@ -112,7 +112,9 @@ async fn a_history_comes_from_an_index_that_has_all_of_it_and_a_short_one_does_f
     let earlier = StatusView { final_height: 1, ..chain.wait(0, "it votes", |s| s.state == "active").await };
     let (unproving, _server) = stalled(&earlier, Duration::ZERO).await;
     let reader = chain.sdk(&[unproving, chain.rpc(1)], LONG);
-    let (_, last) = reader.check_ingested(&file).await.unwrap().blocks.unwrap();
+    let checked = reader.check_ingested(&file).await.unwrap();
+    assert_eq!(checked.parts, 1);
+    let (_, last) = checked.blocks.unwrap();
     assert_eq!(reader.audit(last..=last, None, &progress).await.unwrap().blocks, 1);
     reader.export(last).await.unwrap();
     for i in 0..4 {
