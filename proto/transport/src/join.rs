@@ -16,6 +16,7 @@ use wmall_proto::{ErrorCode, NodeName, RpcError, codec};
 
 use crate::certificate::{CA_FILE, CERT_FILE, FORMER_FILE, KEY_FILE};
 use crate::clock::now_ms;
+use crate::connection_id::ephemeral_config;
 use crate::dial::{DialError, Resolver, dial};
 use crate::endpoint::BindError;
 use crate::error::{AuthorityError, IdentityError, TlsError};
@@ -56,7 +57,7 @@ impl JoinServer {
         let config = server_config(identity)?;
         let failed = |source| BindError::Socket { address, source };
         let socket = tuning::open(address).map_err(failed)?;
-        let (endpoint, runtime) = (quinn::EndpointConfig::default(), Arc::new(quinn::TokioRuntime));
+        let (endpoint, runtime) = (ephemeral_config(), Arc::new(quinn::TokioRuntime));
         Ok(Self(quinn::Endpoint::new(endpoint, Some(config), socket, runtime).map_err(failed)?))
     }
 
@@ -165,6 +166,16 @@ pub async fn join(
     if Identity::exists(folder) {
         return Err(JoinError::HasIdentity(folder.display().to_string()));
     }
+    join_again(folder, token, name).await
+}
+
+/// Like [`join`], but replaces the certificate of an identity that exists. The key is kept, and the old
+/// certificate may have expired. Nothing changes if the token is rejected.
+pub async fn join_again(
+    folder: &std::path::Path,
+    token: &JoinToken,
+    name: &NodeName,
+) -> Result<Identity, JoinError> {
     if let Some(bound) = token.name.as_ref().filter(|n| *n != name) {
         return Err(JoinError::OtherName(bound.clone()));
     }

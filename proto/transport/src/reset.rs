@@ -10,8 +10,8 @@ use std::sync::Arc;
 
 use quinn::EndpointConfig;
 use quinn::crypto::{CryptoError, HmacKey};
-use quinn_proto::HashedConnectionIdGenerator;
 
+use crate::connection_id::use_tagged_ids;
 use crate::identity::Identity;
 
 /// The source of tokens and connection ids; from an identity, for the sockets of a process.
@@ -31,9 +31,8 @@ impl ResetSecret {
             let input = [what, &port.to_le_bytes()].concat();
             *blake3::keyed_hash(&self.0, &input).as_bytes()
         };
-        let ids = derived(b"connection ids").first_chunk().map_or(0, |bytes| u64::from_le_bytes(*bytes));
         let mut config = EndpointConfig::new(Arc::new(TokenKey(derived(b"tokens"))));
-        config.cid_generator(move || Box::new(HashedConnectionIdGenerator::from_key(ids)));
+        use_tagged_ids(&mut config, derived(b"connection ids"));
         config
     }
 }

@@ -5,8 +5,9 @@ use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::{Arc, Mutex, PoisonError};
 
-use quinn::{EndpointConfig, Runtime, ServerConfig, TokioRuntime};
+use quinn::{Runtime, ServerConfig, TokioRuntime};
 
+use crate::connection_id::ephemeral_config;
 use crate::reset::ResetSecret;
 use crate::socket::Compact;
 use crate::tuning;
@@ -26,7 +27,7 @@ pub struct Sockets {
 fn open(address: SocketAddr, resets: Option<ResetSecret>) -> io::Result<(quinn::Endpoint, usize)> {
     let socket = tuning::bind(address)?;
     let port = socket.socket.local_addr()?.port();
-    let mut config = resets.map_or_else(EndpointConfig::default, |resets| resets.endpoint_config(port));
+    let mut config = resets.map_or_else(ephemeral_config, |resets| resets.endpoint_config(port));
     tuning::take_large_datagrams(&mut config);
     let wrapped = TokioRuntime.wrap_udp_socket(socket.socket)?;
     let runtime = Arc::new(TokioRuntime);

@@ -9,7 +9,7 @@ use std::time::Duration;
 use wmall_client::ClientConfig;
 use wmall_proto::join::JoinToken;
 use wmall_proto::rpc::{MetadataRequest, Response};
-use wmall_proto::{Address, MetadataAddress, NodeName, Role};
+use wmall_proto::{Address, ErrorCode, MetadataAddress, NodeName, Role};
 use wmall_runtime::ops::OpsConfig;
 use wmall_runtime::{ConfigError, OutFile};
 use wmall_transport::{Endpoint, Identity, Issuer, JoinError, Members};
@@ -55,16 +55,44 @@ impl Joining {
     }
 }
 
-/// The identity that is there already, if it is the one that is wanted; else one by the token.
-async fn identity(folder: &Path, token: &JoinToken, name: &NodeName) -> Result<Identity, Failure> {
-    if Identity::exists(folder) {
-        let there = Identity::load(folder).map_err(|e| Failure::local("the identity that is there", &e))?;
-        let peer = there.peer();
-        if (peer.cluster, peer.role, &peer.node) == (token.cluster, token.role, name) {
-            return Ok(there);
-        }
+/// Returns the identity in `folder` if the token is for the same principal.
+fn existing(folder: &Path, token: &JoinToken, name: &NodeName) -> Result<Option<Identity>, Failure> {
+    if !Identity::exists(folder) {
+        return Ok(None);
     }
-    Ok(wmall_transport::join(folder, token, name).await?)
+    let there = Identity::load(folder).map_err(|e| Failure::local("the identity that is there", &e))?;
+    let peer = there.peer();
+    Ok(((peer.cluster, peer.role, &peer.node) == (token.cluster, token.role, name)).then_some(there))
+}
+
+/// Returns a node's identity: the existing one while its certificate is valid, otherwise one for the token.
+async fn identity(folder: &Path, token: &JoinToken, name: &NodeName) -> Result<Identity, Failure> {
+    match existing(folder, token, name)? {
+        Some(there) if !has_expired(&there) => Ok(there),
+        Some(_) => Ok(wmall_transport::join_again(folder, token, name).await?),
+        None => Ok(wmall_transport::join(folder, token, name).await?),
+    }
+}
+
+fn has_expired(identity: &Identity) -> bool {
+    identity.peer().remaining(wmall_runtime::clock::now_ms()).is_zero()
+}
+
+/// Obtains a user's first certificate, or renews the existing one. Returns the outcome in words.
+async fn enrol_user(folder: &Path, token: &JoinToken, name: &NodeName) -> Result<&'static str, Failure> {
+    let Some(there) = existing(folder, token, name)? else {
+        wmall_transport::join(folder, token, name).await?;
+        return Ok("is in");
+    };
+    match wmall_transport::join_again(folder, token, name).await {
+        Ok(_) => Ok("is in, with a renewed certificate"),
+        // Provisioning scripts repeat the command long after its token has expired.
+        Err(JoinError::Refused(error)) if error.code == ErrorCode::BadToken && !has_expired(&there) => {
+            eprintln!("warning: the certificate was not renewed: {}", error.reason);
+            Ok("is in, with its existing certificate")
+        }
+        Err(error) => Err(error.into()),
+    }
 }
 
 pub(super) async fn data_node(args: DataJoinArgs) -> Result<(), Failure> {
@@ -153,11 +181,11 @@ pub(super) async fn user(token: &JoinToken, dir: &Path) -> Result<(), Failure> {
     let name = token.name.clone().ok_or_else(|| Failure::usage("the token names no user"))?;
     make_folder(dir)?;
     let dir = dir.canonicalize().map_err(|e| Failure::local(format!("cannot use {}", dir.display()), &e))?;
-    identity(&dir.join("identity"), token, &name).await?;
+    let outcome = enrol_user(&dir.join("identity"), token, &name).await?;
     let config = ClientConfig::new("identity".into(), token.addresses());
     let file = dir.join("client.toml");
     write_config(&file, config.to_text())?;
-    line(&format!("{} {name} is in; try: wmall --config {} status", token.role, file.display()))
+    line(&format!("{} {name} {outcome}; try: wmall --config {} status", token.role, file.display()))
 }
 
 /// A configuration that is there already is its operator's, and stays.
