@@ -61,6 +61,9 @@ impl Bucket {
 /// How long removed objects can be had back, unless the bucket says otherwise: a day.
 pub const DEFAULT_UNDELETE_MS: u64 = 86_400_000;
 
+/// The value of [`BucketRules::retention_ms`] that never expires.
+pub const RETAIN_FOREVER_MS: u64 = u64::MAX;
+
 /// The rules that a bucket's owner may set.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 pub struct BucketRules {

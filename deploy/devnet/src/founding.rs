@@ -8,7 +8,7 @@ use wmall_chain::{Config, InitOptions, RawConfig, init};
 use wmall_chain_api::{GenesisFiles, KeyFile};
 use wmall_client::Client;
 use wmall_proto::identity::{Access, Scope};
-use wmall_proto::pool::BucketRules;
+use wmall_proto::pool::{BucketRules, RETAIN_FOREVER_MS};
 use wmall_proto::{Address, ErrorCode};
 use wmall_rbft::ChainId;
 
@@ -32,10 +32,9 @@ pub fn write_validator(
 /// Makes the buckets of a chain's archive, unless they are there. Returns the scopes that its validators
 /// need.
 pub async fn make_buckets(store: &Client, chain: &ChainId) -> Result<Vec<Scope>, DevnetError> {
-    const YEARS_MS: u64 = 10 * 365 * 86_400_000;
     const UNDELETE_MS: u64 = 600_000;
     let (long, short) = (long_bucket(chain).map_err(failed)?, short_bucket(chain).map_err(failed)?);
-    let kept = BucketRules { retention_ms: YEARS_MS, ..BucketRules::default() };
+    let kept = BucketRules { retention_ms: RETAIN_FOREVER_MS, ..BucketRules::default() };
     let passing = BucketRules { undelete_ms: UNDELETE_MS, ..BucketRules::default() };
     for (bucket, rules) in [(&long, kept), (&short, passing)] {
         match store.create_bucket(bucket.clone(), None, rules).await {

@@ -37,6 +37,7 @@ pub fn buckets_page(head: Head<'_>, buckets: &[Bucket]) -> String {
     let row = |bucket: &Bucket| {
         let retention = match bucket.rules.retention_ms {
             0 => "none".into(),
+            wmall_proto::pool::RETAIN_FOREVER_MS => "forever".into(),
             ms => words::span(ms),
         };
         (bucket.name.to_string(), bucket.objects, words::bytes(bucket.bytes), retention)

@@ -3,7 +3,7 @@
 use clap::Subcommand;
 use wmall_proto::{BucketName, PoolName, Scheme};
 
-use super::parse::{Quota, parse_groups, parse_quota, parse_quota_bytes};
+use super::parse::{Quota, parse_groups, parse_quota, parse_quota_bytes, parse_retention};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum PoolCommand {
@@ -66,9 +66,9 @@ pub(crate) enum BucketCommand {
 /// The rules of a bucket, as its owner sets them.
 #[derive(Debug, clap::Args)]
 pub(crate) struct BucketRuleArgs {
-    /// For so long after it was written no object may be removed or replaced. Can be lengthened, never
-    /// shortened.
-    #[arg(long, value_parser = humantime::parse_duration, value_name = "TIME")]
+    /// How long an object is protected from removal and replacement after it is written, such as `365days`
+    /// or `forever`. Retention can be lengthened but never shortened.
+    #[arg(long, value_parser = parse_retention, value_name = "TIME")]
     pub(crate) retain: Option<std::time::Duration>,
     /// For so long a removed object can be had back. [default: 1day]
     #[arg(long, value_parser = humantime::parse_duration, value_name = "TIME")]

@@ -92,6 +92,14 @@ pub(super) fn parse_new_nodes(text: &str) -> Result<NewNodes, String> {
     })
 }
 
+/// Parses a duration, or the word `forever`.
+pub(super) fn parse_retention(text: &str) -> Result<std::time::Duration, String> {
+    if text.trim().eq_ignore_ascii_case("forever") {
+        return Ok(std::time::Duration::from_millis(wmall_proto::pool::RETAIN_FOREVER_MS));
+    }
+    humantime::parse_duration(text).map_err(|error| format!("{error}; try `365days` or `forever`"))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -185,6 +185,7 @@ pub(crate) async fn bucket(context: &Context, command: BucketCommand) -> Result<
 fn span(ms: u64) -> String {
     match ms {
         0 => "-".into(),
+        wmall_proto::pool::RETAIN_FOREVER_MS => "forever".into(),
         ms => humantime::format_duration(std::time::Duration::from_millis(ms)).to_string(),
     }
 }

@@ -262,6 +262,10 @@ fn check_retention(
     if bucket.rules.retention_ms == 0 || now_ms >= until {
         return Ok(());
     }
+    if bucket.rules.retention_ms == wmall_proto::pool::RETAIN_FOREVER_MS {
+        let reason = format!("{}/{name} is locked forever by the bucket's retention", bucket.name);
+        return Err(RpcError::new(ErrorCode::Locked, reason));
+    }
     let left = std::time::Duration::from_millis(until - now_ms);
     let reason = format!(
         "{}/{name} is locked by the bucket's retention for another {} s",
