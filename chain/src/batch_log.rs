@@ -14,7 +14,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 use bytes::Bytes;
 use wmall_journal::{AppendError, Disk, Journal, Position, Record};
-use wmall_ledger::{Malformed, Transaction, decode, encode, read_batch};
+use wmall_ledger::{Malformed, Transaction, TransactionId, Unsigned, decode, encode, read_batch};
 use wmall_proto::exact::lower;
 use wmall_rbft::{Batch, ChainId, Digest, Message};
 
@@ -58,6 +58,8 @@ struct Stored {
     is_open: bool,
     content: Option<Arc<HeldBatch>>,
     message: Weak<Vec<u8>>,
+    /// The first eight bytes of each transaction's id. Computed by the first search while the batch is open.
+    id_prefixes: Option<Arc<[u64]>>,
 }
 
 /// An encoded message that the streams to several peers hold.
@@ -77,7 +79,7 @@ impl AsRef<[u8]> for SharedMessage {
 
 impl Stored {
     fn new(place: Place, content: Option<Arc<HeldBatch>>) -> Self {
-        Self { place, is_open: content.is_some(), content, message: Weak::new() }
+        Self { place, is_open: content.is_some(), content, message: Weak::new(), id_prefixes: None }
     }
 
     fn bytes_in_memory(&self) -> usize {
@@ -122,6 +124,7 @@ impl Table {
         let Some(stored) = self.stored.get_mut(digest) else { return };
         lower(&mut self.in_memory, stored.bytes_in_memory());
         stored.is_open = content.is_some();
+        stored.id_prefixes.take_if(|_| content.is_none());
         stored.content = content.filter(|_| self.in_memory + stored.place.length <= MEMORY_BYTES);
         self.in_memory += stored.bytes_in_memory();
     }
@@ -260,6 +263,24 @@ impl BatchLog {
             .filter(|(_, stored)| stored.is_open)
             .map(|(digest, _)| *digest)
             .collect()
+    }
+
+    /// Searches the open batches for a transaction.
+    pub(crate) fn find_open(&self, id: &TransactionId) -> Option<Unsigned> {
+        let prefix = |id: &TransactionId| id.0.first_chunk().map_or(0, |bytes| u64::from_le_bytes(*bytes));
+        self.open_ones().into_iter().find_map(|digest| {
+            let prefixes = self.stored(&digest)?.id_prefixes.or_else(|| {
+                let held = self.get(&digest)?;
+                let prefixes: Arc<[u64]> =
+                    held.transactions.iter().map(|t| prefix(&t.unsigned.id())).collect();
+                let mut table = lock(&self.table);
+                table.stored.get_mut(&digest).filter(|stored| stored.is_open)?.id_prefixes =
+                    Some(prefixes.clone());
+                Some(prefixes)
+            })?;
+            let held = prefixes.contains(&prefix(id)).then(|| self.get(&digest))??;
+            held.transactions.iter().map(|t| &t.unsigned).find(|unsigned| unsigned.id() == *id).cloned()
+        })
     }
 
     /// Notes that a batch is open, and keeps its content in memory if there is room.

@@ -11,10 +11,12 @@ use std::sync::mpsc::{Receiver, channel};
 
 use bincode::{Decode, Encode};
 use bytes::Bytes;
-use wmall_archive::{ArchiveName, StoredBlock};
+use wmall_archive::StoredBlock;
 use wmall_journal::{AppendError, Disk, Found, Journal, Options, Position, Record};
 use wmall_kv::{Changes, Store, StoreError};
-use wmall_ledger::{StateError, SubtreeId, Subtrees, TreeBuilder, decode, encode, grow, leaf};
+use wmall_ledger::{
+    Frontier, StateError, SubtreeId, Subtrees, TreeBuilder, decode, encode, frontier_at, grow, leaf,
+};
 use wmall_rbft::{ChainId, Digest, Sequence};
 use wmall_runtime::folder::write_durably;
 use wmall_runtime::view::{Buffered, LsmStore, OnDisk};
@@ -29,8 +31,6 @@ const QUEUE_BYTES: usize = 256 << 20;
 /// Keys of the index.
 const PLACES: u8 = b'b';
 const SUBTREES: u8 = b's';
-/// Segments of the archive by their last block.
-const SEGMENTS: u8 = b'a';
 const REPLAY_FROM: &[u8] = b"r";
 /// Is there once the index has all that comes before the journal.
 const WHOLE: &[u8] = b"w";
@@ -255,8 +255,12 @@ impl BlockLog {
 
     /// Whether this is the hash of the block of a height, also of one that is not here any more.
     pub(crate) fn is_hash_of(&self, height: Sequence, hash: &Digest) -> Result<bool, StateError> {
-        let subtrees = IndexSubtrees { index: &*self.index, changes: &Changes::new() };
-        Ok(subtrees.subtree((0, height.0))? == leaf(hash))
+        Ok(self.leaf(height)? == leaf(hash))
+    }
+
+    /// Returns a block's leaf in the history tree, even if the block has been pruned.
+    pub(crate) fn leaf(&self, height: Sequence) -> Result<Digest, StateError> {
+        IndexSubtrees { index: &*self.index, changes: &Changes::new() }.subtree((0, height.0))
     }
 
     /// The first block that is kept; all later ones are here.
@@ -337,19 +341,9 @@ impl BlockLog {
         Ok(Some(block))
     }
 
-    /// Remembers a segment of the archive that has these blocks for sure. A search by names alone may have to
-    /// pass over as much junk as a hostile validator has put there.
-    pub(crate) fn note_segment(&self, name: &ArchiveName) -> Result<(), StoreError> {
-        let key = [&[SEGMENTS][..], &name.last.0.to_be_bytes()].concat();
-        self.index.apply(&Changes::from([(key, Some(name.to_string().into_bytes()))]))
-    }
-
-    /// The segment of the archive with a block, if this validator has seen it.
-    pub(crate) fn segment_with(&self, height: Sequence) -> Result<Option<ArchiveName>, StoreError> {
-        let before = [&[SEGMENTS][..], &height.0.saturating_sub(1).to_be_bytes()].concat();
-        let found = self.index.scan(&[SEGMENTS], Some(&before), 1)?.pop();
-        let name = found.and_then(|(_, name)| String::from_utf8(name).ok()?.parse::<ArchiveName>().ok());
-        Ok(name.filter(|name| name.first <= height))
+    /// Returns the right edge of the history tree over the chain's id and all blocks before `height`.
+    pub(crate) fn frontier_before(&self, height: Sequence) -> Result<Frontier, StateError> {
+        frontier_at(&IndexSubtrees { index: &*self.index, changes: &Changes::new() }, height.0)
     }
 
     /// The way from a block's hash to the history root of a later checkpoint.
@@ -398,10 +392,10 @@ pub(crate) fn write_error(log: &'static str, error: &AppendError) -> RunError {
 
 #[cfg(test)]
 mod tests {
-    use wmall_archive::Kind;
+
     use wmall_journal::sim::SimDisk;
     use wmall_ledger::Header;
-    use wmall_proto::FileId;
+
     use wmall_rbft::{Epoch, Time};
 
     use super::*;
@@ -441,23 +435,5 @@ mod tests {
         (3..=8).for_each(|height| write(&blocks, height));
         drop(blocks);
         assert_eq!(open().read(Sequence(8)).unwrap(), Some(block(8)));
-    }
-
-    #[test]
-    fn a_block_is_found_in_the_segment_that_has_it() {
-        let (folder, chain) = (tempfile::tempdir().unwrap(), ChainId(Digest([7; 32])));
-        let blocks =
-            BlockLog::open(folder.path(), Arc::new(SimDisk::new()), &chain, || None::<std::iter::Empty<_>>);
-        let blocks = blocks.unwrap();
-        let segment = |first: u64, last: u64| {
-            let file = FileId([last as u8; 32]);
-            ArchiveName { kind: Kind::Segment, last: Sequence(last), first: Sequence(first), file }
-        };
-        // The one between them was archived while this validator was away.
-        let known = [segment(1, 20), segment(41, 300)];
-        known.iter().for_each(|name| blocks.note_segment(name).unwrap());
-        let found = |height| blocks.segment_with(Sequence(height)).unwrap();
-        assert_eq!([1, 20, 41, 300].map(found), [0, 0, 1, 1].map(|n: usize| Some(known[n])));
-        assert_eq!([21, 40, 301].map(found), [None; 3]);
     }
 }

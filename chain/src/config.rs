@@ -40,6 +40,10 @@ pub struct RawConfig {
     pub archive: Option<PathBuf>,
     /// Where users are answered; nowhere if absent.
     pub rpc: Option<RpcConfig>,
+    /// Which peers without a seat may connect. If absent, a validator that `validator init` created with a
+    /// new key accepts none, and an older validator accepts all.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub followers: Option<FollowersConfig>,
     /// Transactions that may wait in the pool.
     #[serde(default = "default_pool")]
     pub pool_transactions: usize,
@@ -61,6 +65,17 @@ pub struct MovedValidator {
     pub key: Hex,
     /// Where it is now.
     pub address: Address,
+}
+
+/// The `[followers]` section. It is reloaded on SIGHUP.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct FollowersConfig {
+    /// Public keys of the peers that may read the chain and relay transactions without being validators.
+    pub allow: Vec<Hex>,
+    /// Lets any peer that has the genesis read the chain. Such a peer may relay transactions only if
+    /// `[rpc.access]` is not set.
+    pub open: bool,
 }
 
 /// The `[rpc]` section.
@@ -145,6 +160,7 @@ impl RawConfig {
             moved: Vec::new(),
             rpc: None,
             archive: None,
+            followers: Some(FollowersConfig::default()),
             pool_transactions: default_pool(),
             ops: None,
             log: LogConfig::default(),

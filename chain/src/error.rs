@@ -35,6 +35,9 @@ pub enum RunError {
     /// There is no snapshot, for this reason.
     #[error("{0}")]
     Snapshot(String),
+    /// The validator cannot resume from the given block.
+    #[error("cannot resume: {0}")]
+    Resume(String),
     /// A log can't be opened.
     #[error("the log of {log} can't be opened: {source}")]
     Log {
@@ -117,6 +120,10 @@ impl RunError {
             Self::NoStore => Some(
                 "an operator of the store makes a token (`wmall node token create --role validator`), and \
                  `wmall user init --join TOKEN --dir store` writes store/client.toml",
+            ),
+            Self::Resume(_) => Some(
+                "start all validators, wait until `wmall chain status` shows the same final height for each, stop \
+                 them, and pass that height; see CHAIN_STOPPED and CHAIN_FORKED in docs/runbook.md",
             ),
             Self::Folders(_) => Some("`wmall validator init` makes the folder of a new validator"),
             _ => None,

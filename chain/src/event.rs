@@ -5,7 +5,7 @@ use std::time::Instant;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::sync::mpsc::{Receiver, Sender, channel};
 use wmall_journal::AppendError;
-use wmall_ledger::Transaction;
+use wmall_ledger::{CertifiedCheckpoint, Transaction};
 use wmall_rbft::{Certificate, Digest, PublicKey, Sequence, Verified};
 
 use crate::error::RunError;
@@ -46,6 +46,8 @@ pub(crate) enum Own {
     Restored,
     /// The archive has a checkpoint that a quorum has signed, and that consensus may not know.
     Found(Box<Certificate>),
+    /// The archive has these verified checkpoints above the local stable checkpoint.
+    NewerCertificates(Vec<CertifiedCheckpoint>),
     /// The store has all blocks up to this one, and this validator has seen them there.
     Archived(Sequence),
     /// Validators with a seat were asked to take transactions. These wait again.

@@ -9,6 +9,7 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 
 use tokio::sync::oneshot;
 use wmall_archive::{StoredBatch, StoredBlock};
+use wmall_ledger::StateError;
 use wmall_rbft::{Certificate, Committed, Sequence};
 
 use crate::batch_log::HeldBatch;
@@ -233,6 +234,11 @@ fn restore_now(shared: &Shared, snapshot: &LocalSnapshot) -> Result<(), Snapshot
     if height <= shared.state().head().sequence {
         return Ok(());
     }
+    // A snapshot of a conflicting history must not silently replace final blocks.
+    let stable = Sequence(shared.heights.borrow().stable);
+    if !snapshots.extends(snapshot, &shared.blocks, stable)? {
+        return Err(StateError(shared.conditions.record_fork(stable).into()).into());
+    }
     // One that is being taken reads the state that goes.
     snapshots.interrupt();
     let new = shared.state().begin_new()?;
@@ -245,6 +251,7 @@ fn restore_now(shared: &Shared, snapshot: &LocalSnapshot) -> Result<(), Snapshot
     FaultPoint::LogBegun.reach();
     shared.state().tidy();
     shared.record_restored(height);
+    shared.tracker().skip_blocks();
     shared.announce(|heights| (heights.executed, heights.stable) = (height.0, height.0));
     Ok(())
 }

@@ -7,7 +7,9 @@
 
 use wmall_archive::{StoredBatch, StoredBlock};
 use wmall_chain_runtime::Modules;
-use wmall_ledger::{Block, Executed, Outcome, Receipt, Skipped, State, Transaction, execute, read_batch};
+use wmall_ledger::{
+    Block, Executed, Outcome, Receipt, Skipped, State, Transaction, TransactionId, execute, read_batch,
+};
 use wmall_rbft::{Digest, Proposal, PublicKey, Sequence, SetChange, Time};
 
 use crate::block_log::Appending;
@@ -40,8 +42,15 @@ pub(crate) struct PassedOver {
     /// The validator that had it in its batch.
     pub(crate) origin: PublicKey,
     pub(crate) transaction: Transaction,
-    /// Whether it came before one that is missing, and is to wait for that.
-    pub(crate) is_early: bool,
+    pub(crate) id: TransactionId,
+    pub(crate) why: Skipped,
+}
+
+impl PassedOver {
+    /// Whether an earlier nonce of its lane is missing, so that it can execute later.
+    pub(crate) fn is_early(&self) -> bool {
+        matches!(self.why, Skipped::Gap { .. })
+    }
 }
 
 /// Certified checkpoints whose changes may wait in memory while blocks are replayed.
@@ -131,13 +140,13 @@ pub(crate) fn add_block(
                 lanes.push(((unsigned.sender, unsigned.lane), unsigned.nonce + 1));
                 receipts.push(receipt);
             }
-            Outcome::Skipped(_, why) => {
-                let is_early = matches!(why, Skipped::Gap { .. });
+            Outcome::Skipped(id, why) => {
+                let passed = PassedOver { origin, transaction, id, why };
                 // The one before it may come later, in a batch of another validator: no fault of this one.
-                if !is_early {
+                if !passed.is_early() {
                     shared.record_skipped(origin);
                 }
-                passed_over.push(PassedOver { origin, transaction, is_early });
+                passed_over.push(passed);
             }
         }
     }

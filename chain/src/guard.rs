@@ -1,6 +1,7 @@
 //! Finds out that this validator has cast a vote which its log does not have: the log was put back to an
 //! older copy, or another process signs with the key. It must not go on, or it might vote twice.
 
+use wmall_ledger::CertifiedCheckpoint;
 use wmall_rbft::{
     Certificate, Durable, Message, PublicKey, Seat, SignedVote, View, ViewChange, Vote, VoteKind,
 };
@@ -32,6 +33,17 @@ pub(crate) fn foreign_promise(durable: &Durable, key: &PublicKey, message: &Mess
         _ => None,
     };
     vote.map(Foreign::Vote)
+}
+
+/// Whether a verified checkpoint proves that the vote log is out of date.
+///
+/// A validator signs a checkpoint only after its log has recorded the checkpoint's block as committed, or the
+/// checkpoint as stable. A signature without either record was made after the log ended.
+pub(crate) fn proves_log_stale(durable: &Durable, key: &PublicKey, certified: &CertifiedCheckpoint) -> bool {
+    let CertifiedCheckpoint { checkpoint, certificate } = certified;
+    let has_signed =
+        certificate.seats().any(|seat| checkpoint.validators.get(usize::from(seat.0)) == Some(key));
+    has_signed && checkpoint.sequence > durable.low() && durable.committed.get(&checkpoint.sequence).is_none()
 }
 
 struct Guard<'a> {

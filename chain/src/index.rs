@@ -6,12 +6,13 @@
 
 use std::ops::Range;
 use std::path::Path;
+use std::sync::{Mutex, PoisonError};
 
 use tokio::sync::watch;
 use wmall_archive::StoredBlock;
 use wmall_chain_api::{PlaceView, Subject};
-use wmall_kv::{Changes, Store};
-use wmall_ledger::{StateError, Transaction, TransactionId, decode, encode, read_batch};
+use wmall_kv::{Changes, Store, StoreError};
+use wmall_ledger::{AccountId, StateError, Transaction, TransactionId, decode, encode, read_batch};
 use wmall_rbft::Sequence;
 use wmall_runtime::view::{Buffered, LsmStore, OnDisk};
 
@@ -20,9 +21,15 @@ use crate::tracker::ReceiptPosition;
 
 /// Keys: transactions by id, places by account and by topic, and the blocks that are in it.
 const TRANSACTIONS: u8 = b't';
-const ACCOUNTS: u8 = b'a';
+const ACCOUNTS: u8 = b'A';
 const TOPICS: u8 = b'r';
-const BLOCKS: &[u8] = b"b";
+const BLOCKS: &[u8] = b"B";
+/// The same keys of format 2, which indexed accounts by their whole id. A release that finds no range under its
+/// own key rebuilds the index.
+const FORMER_ACCOUNTS: u8 = b'a';
+const FORMER_BLOCKS: &[u8] = b"b";
+/// Keys that are migrated together.
+const MIGRATED_KEYS: usize = 10_000;
 /// Blocks that are entered in one go.
 const AT_ONCE: u64 = 32;
 
@@ -33,6 +40,8 @@ pub(crate) struct Index {
     most: u64,
     /// The first block that it has, and the first that it does not have yet.
     blocks: watch::Sender<(u64, u64)>,
+    /// Held while the range of blocks changes, at either end.
+    writing: Mutex<()>,
 }
 
 fn failed(error: &dyn std::fmt::Display) -> StateError {
@@ -46,7 +55,8 @@ fn transaction_key(id: &TransactionId) -> Vec<u8> {
 /// The prefix of a subject's keys. Topics have any length, so their hash stands for them.
 fn subject_key(subject: &Subject) -> Vec<u8> {
     match subject {
-        Subject::Account(id) => [&[ACCOUNTS][..], &id.0].concat(),
+        // The state identifies an account by this prefix, and the index must agree with the state.
+        Subject::Account(id) => [&[ACCOUNTS][..], &AccountId(id.0).prefix()].concat(),
         Subject::Topic(topic) => [&[TOPICS][..], blake3::hash(topic.as_bytes()).as_bytes()].concat(),
     }
 }
@@ -97,16 +107,42 @@ fn entries(block: &StoredBlock) -> Result<Vec<Entry>, StateError> {
     Ok(all)
 }
 
+/// Rewrites the account keys of a format 2 index. It continues where it stopped if it is interrupted.
+fn migrate(store: &dyn Store) -> Result<(), StoreError> {
+    let Some(blocks) = store.get(FORMER_BLOCKS)? else { return Ok(()) };
+    let mut after = None;
+    loop {
+        let page = store.scan(&[FORMER_ACCOUNTS], after.as_deref(), MIGRATED_KEYS)?;
+        let Some((last, _)) = page.last() else { break };
+        after = Some(last.clone());
+        let mut changes = Changes::new();
+        for (key, value) in page {
+            if let Some((prefix, place)) = key.get(1..17).zip(key.get(33..)) {
+                changes.insert([&[ACCOUNTS], prefix, place].concat(), Some(value));
+            }
+            changes.insert(key, None);
+        }
+        store.apply(&changes)?;
+    }
+    store.apply(&Changes::from([(FORMER_BLOCKS.to_vec(), None), (BLOCKS.to_vec(), Some(blocks))]))
+}
+
 impl Index {
     /// Opens the index, or begins a new one.
     pub(crate) fn open(folder: &Path, most: u64) -> Result<Self, StateError> {
         let path = folder.join("transactions");
         let store = LsmStore::open_trusted(&path).map_or_else(|| LsmStore::create_anew(&path), Ok);
         let store = Buffered::new(store.map_err(|e| failed(&e))?);
+        migrate(&store).map_err(|e| failed(&e))?;
         let known = store.get(BLOCKS).map_err(|e| failed(&e))?;
         let blocks = known.and_then(|bytes| decode(&bytes).ok()).filter(|(first, next)| first <= next);
         let blocks = blocks.unwrap_or((1, 1));
-        Ok(Self { store: Box::new(store), most, blocks: watch::Sender::new(blocks) })
+        Ok(Self {
+            store: Box::new(store),
+            most,
+            blocks: watch::Sender::new(blocks),
+            writing: Mutex::default(),
+        })
     }
 
     /// The first block that it has.
@@ -134,6 +170,7 @@ impl Index {
         executed: u64,
         leaving: &[StoredBlock],
     ) -> Result<(), StateError> {
+        let _writing = self.writing.lock().unwrap_or_else(PoisonError::into_inner);
         let (mut first, mut next) = *self.blocks.borrow();
         let oldest = (executed + 1).saturating_sub(self.most).max(blocks.first().0);
         let mut changes = Changes::new();
@@ -143,7 +180,11 @@ impl Index {
             self.blocks.send_replace((first, next));
             self.store.clear().map_err(|e| failed(&e))?;
         } else {
-            for block in leaving {
+            // A refill may have lowered the first block since the caller chose these.
+            let expected = first..;
+            for (block, _) in
+                leaving.iter().zip(expected).take_while(|(b, height)| b.header.sequence.0 == *height)
+            {
                 changes.extend(entries(block)?.into_iter().map(|(key, _)| (key, None)));
                 first = block.header.sequence.0 + 1;
             }
@@ -159,6 +200,35 @@ impl Index {
         self.blocks.send_replace((first, next));
         self.store.apply(&changes).map_err(|e| failed(&e))?;
         self.blocks.send_replace((first, end));
+        Ok(())
+    }
+
+    /// Returns the blocks below the first indexed one that the index should also have.
+    pub(crate) fn lacking(&self, executed: u64) -> Range<u64> {
+        (executed + 1).saturating_sub(self.most).max(1)..self.first()
+    }
+
+    /// Indexes the consecutive blocks of `heights`, which end right before the first indexed block. Readers see
+    /// none of them until all are indexed.
+    pub(crate) fn prepend(
+        &self,
+        heights: Range<u64>,
+        mut blocks: impl Iterator<Item = Result<StoredBlock, StateError>>,
+    ) -> Result<(), StateError> {
+        let _writing = self.writing.lock().unwrap_or_else(PoisonError::into_inner);
+        let (first, next) = *self.blocks.borrow();
+        if heights.end != first {
+            return Ok(());
+        }
+        for height in heights.clone() {
+            let block = blocks.next().transpose()?.filter(|block| block.header.sequence.0 == height);
+            let block = block.ok_or_else(|| failed(&format!("block {height} is missing")))?;
+            let changes = entries(&block)?.into_iter().map(|(key, value)| (key, Some(value)));
+            self.store.apply(&changes.collect()).map_err(|e| failed(&e))?;
+        }
+        let range = Changes::from([(BLOCKS.to_vec(), Some(encode(&(heights.start, next))))]);
+        self.store.apply(&range).map_err(|e| failed(&e))?;
+        self.blocks.send_replace((heights.start, next));
         Ok(())
     }
 
@@ -253,6 +323,25 @@ mod tests {
             batches: vec![StoredBatch { origin: key.public(), payload: encode(&vec![encode(&transaction)]) }],
             receipts: vec![Receipt { id, code: 0, fee: 0, events }],
         }
+    }
+
+    #[test]
+    fn format_2_index_is_migrated_and_finds_an_account_by_its_prefix() {
+        let folder = tempfile::tempdir().unwrap();
+        let (id, mut alias) = ([5; 32], [5; 32]);
+        alias[31] = 0;
+        let key = |id: [u8; 32], height: u64| [&b"a"[..], &id, &height.to_be_bytes(), &[0; 4]].concat();
+        let store = Buffered::new(LsmStore::create_anew(&folder.path().join("transactions")).unwrap());
+        let former =
+            [(key(id, 3), Vec::new()), (key(alias, 7), Vec::new()), (b"b".to_vec(), encode(&(1u64, 10u64)))];
+        store.apply(&former.into_iter().map(|(key, value)| (key, Some(value))).collect()).unwrap();
+        store.flush();
+        drop(store);
+
+        let index = Index::open(folder.path(), 100).unwrap();
+        let (places, _) = index.places(&Subject::Account(Hex(id)), (PlaceView::default(), 9), 10).unwrap();
+        assert_eq!(places.iter().map(|place| place.height).collect::<Vec<_>>(), [3, 7]);
+        assert_eq!((index.first(), index.next(), index.store.scan(b"a", None, 1).unwrap().len()), (1, 10, 0));
     }
 
     #[test]

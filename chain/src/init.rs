@@ -53,6 +53,10 @@ pub(crate) struct Born {
     chain: Option<Hex>,
     /// Whether the key can't have voted before.
     fresh: bool,
+    /// Whether the validator was created with a new key and without a `[followers]` section. Validators that
+    /// predate that section lack this field and stay open.
+    #[serde(default)]
+    closed: bool,
 }
 
 fn at(path: &Path) -> impl FnOnce(std::io::Error) -> InitError + '_ {
@@ -76,7 +80,9 @@ pub fn init(config: &Config, options: InitOptions) -> Result<Hex, InitError> {
         KeyFile::load(key_path)?
     };
     put_votes_aside(folder).map_err(at(folder))?;
-    let born = Born { version: 1, key: Hex(key.public()), chain: None, fresh };
+    let was_closed = || Some(serde_json::from_slice::<Born>(&fs::read(folder.join(BORN)).ok()?).ok()?.closed);
+    let closed = (fresh && config.raw.followers.is_none()) || was_closed() == Some(true);
+    let born = Born { version: 1, key: Hex(key.public()), chain: None, fresh, closed };
     born.write(folder).map_err(at(folder))?;
     Ok(born.key)
 }
@@ -125,6 +131,10 @@ impl Born {
     /// is noted, any other only behind that.
     pub(crate) fn may_have_votes(&self) -> bool {
         self.fresh || self.chain.is_some()
+    }
+
+    pub(crate) fn is_closed(&self) -> bool {
+        self.closed
     }
 
     /// Whether the key can't have voted before.

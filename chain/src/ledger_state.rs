@@ -8,8 +8,8 @@ use bincode::{Decode, Encode};
 use wmall_archive::Leaf;
 use wmall_kv::{Changes, Freeze, Store, StoreError};
 use wmall_ledger::{
-    AccountId, AccountProof, AssetId, CertifiedCheckpoint, Checkpoint, Genesis, Header, Holding, Key,
-    KeyProof, PageId, PagedState, Pages, State, StateError, Writes, decode, encode, page_leaves, update,
+    AccountId, AccountProof, AssetId, CertifiedCheckpoint, Checkpoint, Genesis, Header, Holding, InEpoch,
+    Key, KeyProof, PageId, PagedState, Pages, State, StateError, Writes, decode, encode, page_leaves, update,
 };
 use wmall_rbft::{Certificate, Digest, Epoch, Sequence, Time};
 
@@ -184,6 +184,22 @@ impl LedgerState {
         Epoch(self.head.epoch.0 + u64::from(has_ended))
     }
 
+    /// Calls `read` with the state as the next block will see it. After the last block of an epoch, that is
+    /// with the next epoch's fees and validators.
+    pub(crate) fn with_next_rules<T>(
+        &self,
+        read: impl FnOnce(&dyn State) -> Result<T, StateError>,
+    ) -> Result<T, StateError> {
+        let newest = self.layers.back().map(|layer| &layer.checkpoint);
+        let newest = newest.or(self.stable.as_ref().map(|stable| &stable.checkpoint));
+        let end = newest.and_then(|checkpoint| checkpoint.next.as_ref()).map(|(end, _)| *end);
+        if end == Some(self.head.sequence) {
+            read(&InEpoch::new(self, Epoch(self.head.epoch.0 + 1))?)
+        } else {
+            read(self)
+        }
+    }
+
     /// The newest checkpoint of an epoch that names the validators of the next one.
     pub(crate) fn end_of(&self, epoch: Epoch) -> Result<Option<Vec<u8>>, StateError> {
         self.store.get(&epoch_key(epoch)).map_err(unreadable)
@@ -336,6 +352,16 @@ impl LedgerState {
     /// Proves all that an account has under the stable checkpoint.
     pub(crate) fn prove(&self, account: &AccountId) -> Result<AccountProof, StateError> {
         PagedState(&StablePages(&*self.store)).prove(account)
+    }
+
+    /// Proves a page of at most `max` entries of an account under the stable checkpoint.
+    pub(crate) fn prove_page(
+        &self,
+        account: &AccountId,
+        from: Option<&Key>,
+        max: usize,
+    ) -> Result<AccountProof, StateError> {
+        PagedState(&StablePages(&*self.store)).prove_page(account, from, max)
     }
 
     /// Proves one entry of the stable checkpoint's state.

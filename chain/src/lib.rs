@@ -10,6 +10,7 @@ mod archive;
 mod batch_log;
 mod block_log;
 mod clock;
+mod conditions;
 mod config;
 mod engine;
 mod error;
@@ -23,13 +24,18 @@ mod history;
 mod index;
 mod init;
 mod ledger_state;
+mod lookup;
 mod metrics;
+mod monitor;
 mod ops;
 mod peers;
 mod pending;
 mod pool;
 mod progress;
+mod refill;
 mod relay;
+mod reservations;
+mod resume;
 mod rpc;
 mod run;
 mod shared;
@@ -49,13 +55,14 @@ mod workers;
 #[cfg(test)]
 mod tests;
 
-pub use config::{AccessConfig, Config, MovedValidator, RawConfig, RpcConfig};
+pub use config::{AccessConfig, Config, FollowersConfig, MovedValidator, RawConfig, RpcConfig};
 pub use error::RunError;
 #[cfg(feature = "testing")]
 pub use fault_point::abort_at;
 pub use init::{InitError, InitOptions, init};
 #[cfg(feature = "testing")]
 pub use peers::{attack::attack, lying::begin_lying};
+pub use resume::resume;
 pub use run::run;
 pub use snapshot_command::take_snapshot;
 pub use snapshots::{SuccessionError, check_succession, succeed};

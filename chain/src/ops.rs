@@ -15,7 +15,7 @@ pub(crate) const ROLE: &str = "validator";
 type Reading = fn(&StatusView) -> u64;
 
 /// Gauges that show a value of the status: name, help, value.
-const GAUGES: [(&str, &str, Reading); 14] = [
+const GAUGES: [(&str, &str, Reading); 23] = [
     ("wmall_chain_height", "The last executed block.", |s| s.height),
     ("wmall_chain_final_height", "The last block under a stable checkpoint.", |s| s.final_height),
     ("wmall_chain_persisted_height", "Up to which block the chain is archived.", |s| s.persisted_height),
@@ -34,6 +34,31 @@ const GAUGES: [(&str, &str, Reading); 14] = [
         u64::from(s.state == "diverged")
     }),
     ("wmall_chain_pool_transactions", "Transactions in the pool.", |s| s.pool),
+    ("wmall_chain_disk_free_bytes", "Free bytes on the volume of the data directory.", |s| {
+        s.disk.map_or(0, |disk| disk.free_bytes)
+    }),
+    ("wmall_chain_time_ahead_seconds", "How far the last block's time is ahead of the wall clock.", |s| {
+        s.chain_time_ahead_ms / 1000
+    }),
+    ("wmall_chain_rejoining", "1 if the validator has lost its votes and has not rejoined.", |s| {
+        s.rejoin.is_some().into()
+    }),
+    ("wmall_chain_rejoin_wait_seconds", "Time until the validator may ask to rejoin.", |s| {
+        s.rejoin.map_or(0, |rejoin| rejoin.wait_ms / 1000)
+    }),
+    ("wmall_chain_stalled_seconds", "How long transactions have waited without a new block.", |s| {
+        s.stalled_ms / 1000
+    }),
+    ("wmall_chain_forked", "1 if a quorum has certified a conflicting history.", |s| s.fork.is_some().into()),
+    ("wmall_chain_archive_gap", "1 if archived files are missing from the store.", |s| {
+        s.archive.as_ref().is_some_and(|archive| archive.gap.is_some()).into()
+    }),
+    ("wmall_chain_archive_weak", "1 if the archive is too weak for the validator to prune.", |s| {
+        s.archive.as_ref().is_some_and(|archive| archive.weakness.is_some()).into()
+    }),
+    ("wmall_chain_followers_open", "1 if any peer that has the genesis may follow the chain.", |s| {
+        s.followers_open.into()
+    }),
 ];
 
 /// The answers.
@@ -83,7 +108,9 @@ impl Ops for ValidatorOps {
             state if !matches!(state, "active" | "waiting" | "changing" | "watching") => {
                 return Readiness::NotReady(format!("it is {state}"));
             }
-            _ if !self.api.has_room() => "its disk is nearly full, and it takes no transactions".into(),
+            _ if status.disk.is_some_and(|disk| disk.full) => {
+                return Readiness::NotReady("its disk is nearly full, and it rejects transactions".into());
+            }
             _ if status.is_clock_off() => {
                 format!("its clock is {} ms ahead of the primary's", status.clock_ahead_ms)
             }

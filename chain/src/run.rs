@@ -11,16 +11,18 @@ use wmall_runtime::metrics::Metrics;
 use wmall_runtime::ops::Telemetry;
 use wmall_runtime::{FolderLock, Running, Shutdown, supervisor};
 
-use crate::archive::{ArchiveSettings, Library, Recovery, archive, archive_snapshots, outgrown};
-use crate::config::Config;
+use crate::archive::{ArchiveSettings, Catalog, Library, Recovery, archive, archive_snapshots, outgrown};
+use crate::config::{Config, FollowersConfig};
 use crate::engine::{Engine, EngineParts, Events};
 use crate::error::RunError;
 use crate::event::{Own, queues};
 use crate::execution::Executor;
 use crate::history::keep_index;
 use crate::metrics::EngineMetrics;
+use crate::monitor::monitor;
 use crate::ops::{ROLE, ValidatorOps};
-use crate::peers::Peers;
+use crate::peers::{Followers, Peers};
+use crate::refill::refill_index;
 use crate::rpc;
 use crate::shared::Shared;
 use crate::snapshot_command::answers;
@@ -55,14 +57,15 @@ pub(crate) async fn run_on(
     let (own_key, settings) = (key.clone(), config.clone());
     // A replay may take a while.
     let opened = tokio::task::spawn_blocking(move || open(&settings, &disks, &own_key, &genesis)).await;
-    let Opened { shared, votes, config: parameters } =
+    let Opened { shared, votes, config: parameters, is_closed } =
         opened.map_err(|_| RunError::Ended("opening the folder"))??;
     let _ = inside.send(Arc::downgrade(&shared));
 
     let (own, own_events) = mpsc::unbounded_channel();
     let (to_engine, heard) = queues();
     let address = config.raw.listen;
-    let peers = Peers::bind(address, key.clone(), shared.clone(), to_engine);
+    let peers =
+        Peers::bind_with(address, key.clone(), shared.clone(), to_engine, followers(&config, is_closed));
     let peers = peers.map_err(|why| RunError::Listen { address, why })?;
     let report = own.clone();
     let executor = Executor::start(shared.clone(), move |block| {
@@ -92,16 +95,22 @@ pub(crate) async fn run_on(
     let mut tasks = tokio::task::JoinSet::new();
     tasks.spawn(control.serve(answers(executor.clone())));
     let outgrown = outgrown(store.clone(), &name);
-    let recovery = rule.zip(store).map(|(rule, store)| {
-        // It is set once.
-        let _ = shared.library.set(Library::new(store.clone(), shared.chain));
-        let recovery =
-            Recovery::new((rule, store.clone()), peers.clone(), &config.raw.data_dir, shared.client.clone());
-        tasks.spawn(archive_snapshots(shared.clone(), store.clone()));
-        let settings = ArchiveSettings { rule, time, store, peers: peers.clone(), archived };
-        tasks.spawn(archive(shared.clone(), own.clone(), settings));
-        Arc::new(recovery)
-    });
+    let (found, newer_certificates) = oneshot::channel();
+    let recovery = match rule.zip(store) {
+        Some((rule, store)) => {
+            let catalog = Catalog::open(&shared.folder);
+            let catalog =
+                Arc::new(catalog.map_err(|e| RunError::Folders(format!("the segment catalog: {e}")))?);
+            let peers = peers.clone();
+            let settings =
+                ArchiveSettings { rule, time, store, peers, archived, catalog, newer_certificates: found };
+            Some(start_archive(&shared, &own, settings, &mut tasks))
+        }
+        None => {
+            drop(found);
+            None
+        }
+    };
     let advertise = config.raw.advertise.as_ref().map(ToString::to_string);
     let parts = EngineParts {
         shared: shared.clone(),
@@ -115,8 +124,12 @@ pub(crate) async fn run_on(
         moved: config.raw.moved.clone(),
         metrics: engine_metrics,
     };
-    let events = Events { own: own_events, heard };
-    shared.index.clone().map(|index| tasks.spawn(keep_index(index, shared.clone())));
+    let events = Events { own: own_events, heard, newer_certificates };
+    if let Some(index) = &shared.index {
+        tasks.spawn(keep_index(index.clone(), shared.clone()));
+        tasks.spawn(refill_index(index.clone(), shared.clone()));
+    }
+    tasks.spawn(monitor(api, shared.clone()));
     let outcome = tokio::select! {
         outcome = Engine::new(parts, replica).run(events, shutdown.clone()) => outcome,
         refused = outgrown => Err(RunError::OtherRelease(refused)),
@@ -128,6 +141,30 @@ pub(crate) async fn run_on(
     peers.close().await;
     flush(&shared).await;
     outcome
+}
+
+/// Returns the follower policy. `is_closed` applies if the configuration has no `[followers]` section.
+fn followers(config: &Config, is_closed: bool) -> Arc<Followers> {
+    let unset = FollowersConfig { allow: Vec::new(), open: !is_closed };
+    let has_rpc_tokens = config.raw.rpc.as_ref().is_some_and(|rpc| rpc.access.is_some());
+    Followers::live(config.raw.followers.as_ref().unwrap_or(&unset), has_rpc_tokens)
+}
+
+/// Starts the tasks that write and maintain the archive, and returns the handle for catching up from it.
+fn start_archive(
+    shared: &Arc<Shared>,
+    own: &mpsc::UnboundedSender<Own>,
+    settings: ArchiveSettings,
+    tasks: &mut tokio::task::JoinSet<()>,
+) -> Arc<Recovery> {
+    let ArchiveSettings { rule, store, peers, catalog, .. } = &settings;
+    // It is set once.
+    let _ = shared.library.set(Library::new(store.clone(), shared.chain, catalog.clone()));
+    let recovery =
+        Recovery::new((*rule, store.clone()), peers.clone(), &shared.folder, shared.client.clone());
+    tasks.spawn(archive_snapshots(shared.clone(), store.clone()));
+    tasks.spawn(archive(shared.clone(), own.clone(), settings));
+    Arc::new(recovery)
 }
 
 /// Writes the views out, so that the next start has less to replay.

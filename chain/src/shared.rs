@@ -9,12 +9,13 @@ use std::time::Duration;
 use tokio::sync::watch;
 use wmall_archive::{SegmentStart, StoredBlock};
 use wmall_ledger::{LightClient, MAX_BLOCK_BYTES, Reader, StateError};
-use wmall_rbft::{ChainId, Committed, Config, PublicKey, Sequence, ValidatorSets};
+use wmall_rbft::{ChainId, Committed, Config, Digest, PublicKey, Sequence, ValidatorSets};
 
 use crate::archive::Library;
 use crate::batch_log::BatchLog;
 use crate::block_log::BlockLog;
 use crate::clock::Clock;
+use crate::conditions::Conditions;
 use crate::index::Index;
 use crate::ledger_state::LedgerState;
 use crate::pending::Lane;
@@ -45,6 +46,8 @@ pub(crate) struct Consensus {
     pub(crate) persisted: u64,
     pub(crate) doing: &'static str,
     pub(crate) takes_part: bool,
+    /// Whether the validator has lost its votes and has not rejoined yet.
+    pub(crate) has_lost_votes: bool,
     /// Batches of this validator that are in no executed block yet.
     pub(crate) open_batches: usize,
     /// Milliseconds by which this validator's clock was ahead of the primary's at the last proposals:
@@ -62,6 +65,7 @@ pub(crate) struct Contents {
     pub(crate) index: Option<Arc<Index>>,
     /// Snapshots of the state.
     pub(crate) snapshots: Arc<Snapshots>,
+    pub(crate) conditions: Conditions,
 }
 
 /// The parts.
@@ -75,6 +79,7 @@ pub(crate) struct Shared {
     most_batches: AtomicUsize,
     most_batch_bytes: AtomicUsize,
     pub(crate) clock: Clock,
+    pub(crate) conditions: Conditions,
     state: RwLock<LedgerState>,
     pub(crate) blocks: BlockLog,
     pub(crate) batches: BatchLog,
@@ -130,7 +135,7 @@ impl Shared {
     ) -> Self {
         let stable = state.stable().map_or(0, |s| s.checkpoint.sequence.0);
         let heights = Heights { executed: state.head().sequence.0, stable };
-        let Contents { client, blocks, batches, index, snapshots } = contents;
+        let Contents { client, blocks, batches, index, snapshots, conditions } = contents;
         Self {
             folder,
             chain,
@@ -138,6 +143,7 @@ impl Shared {
             most_batches: AtomicUsize::new(config.max_batches),
             most_batch_bytes: AtomicUsize::new(MAX_BLOCK_BYTES / config.max_batches.max(1)),
             clock: Clock::new(),
+            conditions,
             state: RwLock::new(state),
             blocks,
             batches,
@@ -213,9 +219,24 @@ impl Shared {
         matches!(held(self.consensus.lock()).doing, "" | "negotiating" | "locating")
     }
 
-    /// Whether a quorum has another state than this validator.
+    /// Whether a quorum has certified another state or history than this validator has.
     pub(crate) fn is_diverged(&self) -> bool {
-        held(self.consensus.lock()).doing == "diverged"
+        self.conditions.fork().is_some() || held(self.consensus.lock()).doing == "diverged"
+    }
+
+    /// Returns the height up to which consensus regards the chain as archived.
+    pub(crate) fn persisted(&self) -> Sequence {
+        Sequence(held(self.consensus.lock()).persisted)
+    }
+
+    /// Records a fork if `hash` differs from the local final block at `height`. The caller must have proven
+    /// that a quorum certified `hash`. The error describes the fork.
+    pub(crate) fn check_final(&self, height: Sequence, hash: &Digest) -> Result<(), String> {
+        let is_final = height.0 <= self.heights.borrow().stable;
+        if is_final && self.blocks.is_hash_of(height, hash).is_ok_and(|is_same| !is_same) {
+            return Err(self.conditions.record_fork(height).into());
+        }
+        Ok(())
     }
 
     /// Whether this validator has a seat, and its batches are proposed.
@@ -281,13 +302,14 @@ impl Shared {
         pool: &WorkerPool,
         height: Sequence,
     ) -> Result<Option<StoredBlock>, StateError> {
-        // Looked at first: a block that comes during the read is not one that was let go of.
-        let executed = self.heights.borrow().executed;
+        // The log may hold blocks above the executed height that `validator resume` has discarded.
+        if height.0 == 0 || height.0 > self.heights.borrow().executed {
+            return Ok(None);
+        }
         let this = self.clone();
         let read = pool.run(move || this.blocks.read(height)).await;
-        let found = read.map_err(|e| StateError(e.to_string()))??;
-        if found.is_some() || height.0 == 0 || height.0 > executed {
-            return Ok(found);
+        if let Some(found) = read.map_err(|e| StateError(e.to_string()))?? {
+            return Ok(Some(found));
         }
         let missing = || StateError(format!("block {height} is not here"));
         let library = self.library.get().ok_or_else(missing)?;

@@ -12,6 +12,7 @@ use wmall_runtime::view::{Buffered, LsmStore, OnDisk};
 
 use crate::batch_log::BatchLog;
 use crate::block_log::{BlockLog, log_error};
+use crate::conditions::Conditions;
 use crate::config::Config;
 use crate::error::RunError;
 use crate::extend::{conclude, must_settle, replay_block};
@@ -33,6 +34,8 @@ pub(crate) struct Opened {
     pub(crate) votes: VoteLog,
     /// By the parameters that are in force.
     pub(crate) config: wmall_rbft::Config,
+    /// Whether unlisted followers are rejected when the configuration has no `[followers]` section.
+    pub(crate) is_closed: bool,
 }
 
 /// Opens the disk of a log, by the log's name.
@@ -97,7 +100,9 @@ pub(crate) fn open(
     let (sets, pool) = (durable.sets.clone(), Pool::new(config.raw.pool_transactions));
     let client = LightClient::new(genesis).map_err(wmall_ledger::BadGenesis::from);
     let client = client.map_err(wmall_chain_api::GenesisError::from)?;
-    let contents = Contents { client, blocks, batches, index, snapshots };
+    let conditions = Conditions::open(folder);
+    let conditions = conditions.map_err(|e| RunError::Folders(format!("{}: {e}", folder.display())))?;
+    let contents = Contents { client, blocks, batches, index, snapshots, conditions };
     let shared = Shared::new(folder.clone(), chain, parameters.config(), state, contents, sets, pool);
     let shared = Arc::new(shared);
     recall(&shared);
@@ -107,7 +112,7 @@ pub(crate) fn open(
     let most = parameters.max_batches as usize;
     shared.allow_batches(most, MAX_BLOCK_BYTES / most.max(1));
     let config = parameters.config();
-    Ok(Opened { shared, votes, config })
+    Ok(Opened { shared, votes, config, is_closed: born.is_closed() })
 }
 
 /// A log of votes that is damaged, or was brought here, is as good as none: the validator has forgotten.

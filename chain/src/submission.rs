@@ -6,19 +6,24 @@ use std::path::Path;
 use wmall_chain_api::{Hex, RefusalCode, Stage, Submitted, TransactionView};
 use wmall_chain_runtime::Modules;
 use wmall_ledger::{
-    AccountId, MAX_VALID_MS, Rejected, Skipped, Transaction, TransactionId, Unsigned, would_skip,
+    AccountId, FeeRule, MAX_VALID_MS, Reader, Rejected, Skipped, Transaction, TransactionId, Unsigned,
+    would_skip,
 };
 use wmall_rbft::Time;
 
 use crate::pool::Refused;
+use crate::reservations::claims;
 use crate::rpc::Source;
 use crate::shared::Shared;
 use crate::signatures::check_each;
-use crate::tracker::ReceiptPosition;
+use crate::tracker::{Dropped, ReceiptPosition};
 
 /// Free bytes below which no transactions are taken: room for the next segment of each log, so that votes and
 /// the blocks of others go on for a while.
-const RESERVED: u64 = 384 << 20;
+pub(crate) const RESERVED: u64 = 384 << 20;
+/// The least remaining validity of a transaction that pays a fee. One that expires on its way into a block is
+/// stored without paying.
+const MIN_VALID_MS: u64 = 5_000;
 /// When a full pool may have room again.
 const RETRY_AFTER_MS: u64 = 500;
 
@@ -50,10 +55,14 @@ impl Shared {
         if !has_room(&self.folder) {
             return unavailable("the validator's disk is nearly full");
         }
-        check_each(&self.chain, transactions).into_iter().map(|checked| self.take(checked, source)).collect()
+        let Ok(parameters) = self.state().with_next_rules(|state| Reader(state).parameters()) else {
+            return unavailable("the validator cannot read its state");
+        };
+        let checked = check_each(&self.chain, transactions).into_iter();
+        checked.map(|checked| self.take(checked, source, &parameters.fees)).collect()
     }
 
-    fn take(&self, checked: Result<Transaction, Rejected>, source: &Source) -> Submitted {
+    fn take(&self, checked: Result<Transaction, Rejected>, source: &Source, fees: &FeeRule) -> Submitted {
         let transaction = match checked {
             Ok(transaction) => transaction,
             Err(why) => return refused(None, RefusalCode::Invalid, why),
@@ -64,7 +73,9 @@ impl Shared {
         match self.find(&id) {
             None => {}
             Some((_, Some(_))) => return taken(id.into()),
-            Some(_) if self.is_replaced(&transaction.unsigned, &id) => self.tracker().forget(&id),
+            Some(_) if self.is_replaced(&transaction.unsigned, &id) => {
+                self.tracker().drop_pending(&id, Dropped::Replaced)
+            }
             Some(_) => {
                 if !self.has_seat() && !self.pool().has(&lane, transaction.unsigned.nonce) {
                     // Another validator has taken it, and may have lost it.
@@ -74,7 +85,7 @@ impl Shared {
                 return taken(id.into());
             }
         }
-        let answer = self.take_new(transaction, id, source);
+        let answer = self.take_new(transaction, id, source, fees);
         // A block with it may be on its way to the disk, or has got there meanwhile.
         let may_be_used = matches!(answer.code, Some(RefusalCode::NonceUsed | RefusalCode::CannotPay));
         if may_be_used && self.tracker().is_used(&id) { taken(id.into()) } else { answer }
@@ -88,34 +99,58 @@ impl Shared {
     }
 
     /// Takes a transaction that is in no durable block.
-    fn take_new(&self, transaction: Transaction, id: TransactionId, source: &Source) -> Submitted {
+    fn take_new(
+        &self,
+        transaction: Transaction,
+        id: TransactionId,
+        source: &Source,
+        fees: &FeeRule,
+    ) -> Submitted {
         let shown = Some(Hex::from(id));
         let lane = (transaction.unsigned.sender, transaction.unsigned.lane);
         let now = self.state().head().time;
         let end = transaction.unsigned.valid_until_ms;
-        if end < now.0 || end > now.0.max(self.clock.now().0) + MAX_VALID_MS {
-            let why = "it is not valid now, or for longer than a day";
+        let next_block = now.0.max(self.clock.now().0);
+        if end < now.0 || end > next_block + MAX_VALID_MS {
+            let why = format!(
+                "its expiry time must be within a day after the chain's time, but is {} s from it; check the \
+                 clocks and `wmall health`",
+                (i128::from(end) - i128::from(next_block)) / 1000
+            );
             return refused(shown, RefusalCode::NotValidNow, why);
         }
         let next = match self.next_nonce(&lane) {
             Ok(next) => next,
             Err(why) => return refused(shown, RefusalCode::Unavailable, why),
         };
-        match would_skip(&Modules, &*self.state(), &transaction, now) {
-            Ok(None) => {}
-            Ok(Some(why @ Skipped::CannotPay { .. })) => return refused(shown, RefusalCode::CannotPay, why),
-            Ok(Some(why)) => return refused(shown, RefusalCode::NotAllowed, why),
+        let checked = self.state().with_next_rules(|state| {
+            Ok(match would_skip(&Modules, state, &transaction, now)? {
+                Some(why) => Err(why),
+                None => Ok(claims(state, fees, &transaction)?),
+            })
+        });
+        let claims = match checked {
+            Ok(Ok(claims)) => claims,
+            Ok(Err(why @ Skipped::CannotPay { .. })) => return refused(shown, RefusalCode::CannotPay, why),
+            Ok(Err(why)) => return refused(shown, RefusalCode::NotAllowed, why),
             Err(why) => return refused(shown, RefusalCode::Unavailable, why),
+        };
+        if !claims.is_empty() && end < next_block + MIN_VALID_MS {
+            let why = "a transaction that pays a fee must remain valid for at least 5 s";
+            return refused(shown, RefusalCode::NotValidNow, why);
         }
         // Before it is in the pool: it may go from there at once, in favour of another.
-        if !self.tracker().admit(&transaction.unsigned, &id) {
+        let admitted = self.tracker().admit(&transaction.unsigned, &id, claims);
+        match admitted {
+            Ok(true) => {}
             // Another call has brought it meanwhile.
-            return taken(id.into());
+            Ok(false) => return taken(id.into()),
+            Err(why) => return refused(shown, RefusalCode::CannotPay, why),
         }
         let added = self.pool().add(transaction, next, source);
         match added {
             // Their senders may send them again.
-            Ok(gone) => gone.iter().for_each(|gone| self.tracker().forget(gone)),
+            Ok(gone) => gone.iter().for_each(|gone| self.tracker().drop_pending(gone, Dropped::Evicted)),
             Err(why) => {
                 self.tracker().forget(&id);
                 let code = match why {
@@ -137,15 +172,19 @@ impl Shared {
         let pool = self.pool();
         let waiting: BTreeSet<AccountId> =
             senders.filter(|sender| pool.firsts_of(*sender).next().is_some()).collect();
-        let mut void: Vec<Transaction> =
+        let firsts: Vec<Transaction> =
             waiting.into_iter().flat_map(|sender| pool.firsts_of(sender)).cloned().collect();
         drop(pool);
         let state = self.state();
-        void.retain(|waiting| matches!(would_skip(&Modules, &*state, waiting, now), Ok(Some(_))));
+        let skipped = |waiting: Transaction| {
+            let why = state.with_next_rules(|state| would_skip(&Modules, state, &waiting, now)).ok()??;
+            Some((waiting.unsigned, why))
+        };
+        let void: Vec<(Unsigned, Skipped)> = firsts.into_iter().filter_map(skipped).collect();
         drop(state);
-        for Transaction { unsigned, .. } in void {
+        for (unsigned, why) in void {
             self.pool().remove(&(unsigned.sender, unsigned.lane), unsigned.nonce);
-            self.tracker().forget(&unsigned.id());
+            self.tracker().drop_pending(&unsigned.id(), why.into());
         }
     }
 
@@ -187,7 +226,10 @@ mod tests {
         let id = transaction.unsigned.id();
         // Both have looked for it before either has noted it.
         for _ in 0..2 {
-            assert_eq!(shared.take_new(transaction.clone(), id, &Source::default()).refused, None);
+            assert_eq!(
+                shared.take_new(transaction.clone(), id, &Source::default(), &FeeRule::FREE).refused,
+                None
+            );
         }
         assert_eq!(shared.find(&id).map(|(view, _)| view.stage), Some(Stage::Pending));
         assert_eq!(shared.pool().len(), 1);

@@ -13,7 +13,7 @@ use tokio::io::AsyncWriteExt;
 use wmall_archive::StoredBlock;
 use wmall_chain_api::Hex;
 use wmall_ledger::{Checkpoint, verify_inclusion};
-use wmall_rbft::{Certificate, Digest, PublicKey};
+use wmall_rbft::{Certificate, Digest, PublicKey, Sequence};
 use wmall_traces::Frame;
 
 use crate::execution::{Task, replay, restore};
@@ -215,7 +215,13 @@ async fn sync_from(
         };
         // An empty block has its header.
         pace.add(waited, blocks.iter().map(|block| 1000 + block.payload_bytes() as u64).sum());
-        check_blocks((next.0, parent), &blocks, &path, &checkpoint, shared)?;
+        if check_blocks(next.0, &blocks, &path, &checkpoint, shared)? != parent {
+            // The certified history does not extend the local one. It is a fork if a final block differs.
+            let stable = Sequence(shared.heights.borrow().stable);
+            let (blocks, path, _) = ask(stable.0 + 1).await?;
+            shared.check_final(stable, &check_blocks(stable.0 + 1, &blocks, &path, &checkpoint, shared)?)?;
+            return Err(format!("block {next} does not follow the one before it"));
+        }
         let (step, done, of) = ("executing blocks", next.0 - 1, vote.sequence.0);
         shared.record_progress(Some(Progress { step, done, of }));
         // The next ones come while these are executed.
@@ -230,14 +236,16 @@ async fn sync_from(
     }
 }
 
-/// Whether these are the blocks behind the present one, and part of the checkpoint's history.
+/// Checks that `blocks` start at height `first` and belong to the checkpoint's history. Returns the hash of
+/// the block before them.
 fn check_blocks(
-    (first, parent): (u64, Digest),
+    first: u64,
     blocks: &[StoredBlock],
     path: &[Digest],
     checkpoint: &Checkpoint,
     shared: &Shared,
-) -> Result<(), String> {
+) -> Result<Digest, String> {
+    let parent = blocks.first().ok_or("the peer has sent no blocks")?.header.parent;
     let (mut height, mut before) = (first, parent);
     for block in blocks {
         let header = &block.header;
@@ -250,8 +258,8 @@ fn check_blocks(
         (height, before) = (height + 1, header.hash());
     }
     let place = (height - 1, checkpoint.sequence.0 + 1);
-    if blocks.is_empty() || !verify_inclusion(&checkpoint.history, place, &before, path) {
+    if !verify_inclusion(&checkpoint.history, place, &before, path) {
         return Err(format!("block {} is not part of the chain", height - 1));
     }
-    Ok(())
+    Ok(parent)
 }

@@ -25,12 +25,15 @@ use wmall_runtime::{Shutdown, ports};
 use crate::run::run_on;
 use crate::shared::Shared;
 use crate::start::{open, real_disks};
-use crate::{Config, InitOptions, MovedValidator, RawConfig, RpcConfig, RunError, init};
+use crate::{Config, FollowersConfig, InitOptions, MovedValidator, RawConfig, RpcConfig, RunError, init};
 
 mod amnesia;
 mod crash;
+mod followers;
 mod golden;
 mod interface;
+mod liars;
+mod payments;
 mod sdk;
 mod snapshots;
 
@@ -137,6 +140,22 @@ impl Chain {
         self.running.push(None);
         self.disks.push(None);
         added
+    }
+
+    /// Lists a node as a follower at all validators, from their next start on.
+    fn allow(&mut self, follower: usize) {
+        let allow = vec![Hex(KeyFile::load(&self.configs[follower].raw.key).unwrap().public())];
+        for config in &mut self.configs {
+            config.raw.followers = Some(FollowersConfig { allow: allow.clone(), open: false });
+        }
+    }
+
+    async fn stop_all(&mut self) {
+        for i in 0..self.running.len() {
+            if self.running[i].is_some() {
+                self.stop(i).await;
+            }
+        }
     }
 
     pub(crate) fn start(&mut self, i: usize) {
@@ -359,6 +378,8 @@ async fn a_new_validator_comes_to_a_chain_of_many_epochs() {
     let mut chain = Chain::with(4, |file| {
         (file.parameters.checkpoint_interval, file.archive) = (2, ArchiveEntry::Store(rule));
     });
+    let added = chain.add();
+    chain.allow(added);
     (0..4).for_each(|i| chain.start(i));
     let mut keys: Vec<_> = chain.genesis.validators.iter().map(|validator| validator.key).collect();
     for epoch in 0..EPOCHS {
@@ -366,7 +387,6 @@ async fn a_new_validator_comes_to_a_chain_of_many_epochs() {
         chain.decide(epoch, council::Act::Membership { keys: keys.clone(), joining: Vec::new() }).await;
         chain.wait(0, "the next epoch", |s| s.epoch == epoch + 1).await;
     }
-    let added = chain.add();
     chain.start(added);
     let height = chain.wait(0, "some blocks", |s| s.final_height > 0).await.final_height;
     chain.wait(added, "it follows", |s| s.final_height >= height && s.epoch == EPOCHS).await;

@@ -1,15 +1,20 @@
-//! Where transactions are, for those who wait for them: this validator's own until they are in a block, and
-//! those of the last blocks.
+//! Tracks transactions for clients: those that this validator admitted until they are in a block, those of
+//! recent blocks, and those that were recently dropped.
 
 use std::collections::{BTreeSet, HashMap, VecDeque};
 
 use bincode::{Decode, Encode};
 use wmall_chain_api::Stage;
-use wmall_ledger::{Receipt, TransactionId, Unsigned};
+use wmall_ledger::{Receipt, Skipped, TransactionId, Unsigned};
 use wmall_rbft::Time;
+
+use crate::pending::Lane;
+use crate::reservations::{Claim, Overdrawn, Reservations};
 
 /// Transactions of blocks that are remembered. Older ones are found by their block only.
 const MOST: usize = 200_000;
+/// Dropped transactions that are remembered.
+const MAX_DROPPED: usize = 50_000;
 
 /// The place of a transaction that has a receipt.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
@@ -21,14 +26,53 @@ pub(crate) struct ReceiptPosition {
     pub(crate) fee: u64,
 }
 
+/// Why a transaction will not execute unless it is submitted again.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum Dropped {
+    #[error("it expired before it was executed")]
+    Expired,
+    #[error("another transaction used its nonce")]
+    Replaced,
+    #[error("the pool was full, and it was waiting for an earlier nonce")]
+    Evicted,
+    #[error("{0}")]
+    Skipped(Skipped),
+}
+
+impl From<Skipped> for Dropped {
+    fn from(why: Skipped) -> Self {
+        match why {
+            Skipped::Expired => Self::Expired,
+            Skipped::Used => Self::Replaced,
+            why => Self::Skipped(why),
+        }
+    }
+}
+
+/// A transaction that this validator admitted and that is not in a block yet.
+#[derive(Debug)]
+struct Waiting {
+    /// [`Stage::Pending`] or [`Stage::Stored`].
+    stage: Stage,
+    valid_until_ms: u64,
+    lane: Lane,
+    nonce: u64,
+    claims: Vec<Claim>,
+    /// Whether a snapshot has skipped blocks since admission. The transaction may be in one of them.
+    has_missed_blocks: bool,
+}
+
 /// The table.
 #[derive(Debug, Default)]
 pub(crate) struct Tracker {
-    /// Of this validator's users, and not in a block yet: [`Stage::Pending`] or [`Stage::Stored`], and the
-    /// last block time at which they are valid.
-    own: HashMap<TransactionId, (Stage, u64)>,
-    /// By that time.
+    own: HashMap<TransactionId, Waiting>,
+    /// The same transactions by expiry time.
     ends: BTreeSet<(u64, TransactionId)>,
+    reservations: Reservations,
+    /// The reason and the expiry time of each dropped transaction.
+    dropped: HashMap<TransactionId, (Dropped, u64)>,
+    /// Their ids, oldest first.
+    drop_order: VecDeque<TransactionId>,
     placed: HashMap<TransactionId, ReceiptPosition>,
     /// The oldest first.
     order: VecDeque<TransactionId>,
@@ -37,30 +81,88 @@ pub(crate) struct Tracker {
 }
 
 impl Tracker {
-    /// A transaction of a user has come so far.
-    pub(crate) fn record(&mut self, transaction: &Unsigned, stage: Stage) {
-        self.enter(transaction.id(), transaction.valid_until_ms, stage);
-    }
-
-    fn enter(&mut self, id: TransactionId, end: u64, stage: Stage) {
-        self.own.insert(id, (stage, end));
-        self.ends.insert((end, id));
-    }
-
-    /// Notes a new transaction of a user as pending. Returns false if it is known already.
-    pub(crate) fn admit(&mut self, transaction: &Unsigned, id: &TransactionId) -> bool {
-        let is_new = !self.own.contains_key(id);
-        if is_new {
-            self.enter(*id, transaction.valid_until_ms, Stage::Pending);
+    /// Records that a transaction is in one of this validator's batches on disk.
+    pub(crate) fn record_stored(&mut self, transaction: &Unsigned) {
+        let id = transaction.id();
+        if !self.own.contains_key(&id) {
+            self.enter(id, transaction, Vec::new());
         }
-        is_new
+        self.own.entry(id).and_modify(|waiting| waiting.stage = Stage::Stored);
     }
 
-    /// A transaction is in the pool no more, or in a block.
+    fn enter(&mut self, id: TransactionId, transaction: &Unsigned, claims: Vec<Claim>) {
+        let &Unsigned { sender, lane, nonce, valid_until_ms, .. } = transaction;
+        let (stage, lane) = (Stage::Pending, (sender, lane));
+        self.own.insert(id, Waiting { stage, valid_until_ms, lane, nonce, claims, has_missed_blocks: false });
+        self.ends.insert((valid_until_ms, id));
+    }
+
+    /// Records a new transaction as pending and reserves its claims. Returns false if it is pending already.
+    pub(crate) fn admit(
+        &mut self,
+        transaction: &Unsigned,
+        id: &TransactionId,
+        claims: Vec<Claim>,
+    ) -> Result<bool, Overdrawn> {
+        if self.own.contains_key(id) {
+            return Ok(false);
+        }
+        self.reservations.reserve(&claims)?;
+        self.dropped.remove(id);
+        self.enter(*id, transaction, claims);
+        Ok(true)
+    }
+
+    fn remove(&mut self, id: &TransactionId) -> Option<Waiting> {
+        let waiting = self.own.remove(id)?;
+        self.ends.remove(&(waiting.valid_until_ms, *id));
+        self.reservations.release(&waiting.claims);
+        Some(waiting)
+    }
+
+    /// Forgets a pending transaction without recording a reason.
     pub(crate) fn forget(&mut self, id: &TransactionId) {
-        if let Some((_, end)) = self.own.remove(id) {
-            self.ends.remove(&(end, *id));
+        self.remove(id);
+    }
+
+    /// Drops a pending transaction and remembers why.
+    pub(crate) fn drop_pending(&mut self, id: &TransactionId, why: Dropped) {
+        if let Some(waiting) = self.remove(id).filter(|waiting| !waiting.has_missed_blocks) {
+            self.record_dropped(*id, why, waiting.valid_until_ms);
         }
+    }
+
+    /// Drops a transaction that left the pool because it expired before `now` or its nonce was used.
+    pub(crate) fn drop_void(&mut self, id: &TransactionId, now: Time) {
+        let has_expired = self.own.get(id).is_some_and(|waiting| waiting.valid_until_ms < now.0);
+        self.drop_pending(id, if has_expired { Dropped::Expired } else { Dropped::Replaced });
+    }
+
+    /// Remembers why a transaction had no effect.
+    pub(crate) fn record_dropped(&mut self, id: TransactionId, why: Dropped, valid_until_ms: u64) {
+        if self.dropped.insert(id, (why, valid_until_ms)).is_none() {
+            self.drop_order.push_back(id);
+        }
+        if self.drop_order.len() > MAX_DROPPED
+            && let Some(oldest) = self.drop_order.pop_front()
+        {
+            self.dropped.remove(&oldest);
+        }
+    }
+
+    /// Records that a snapshot replaced the state, so that pending transactions may have executed unseen.
+    pub(crate) fn skip_blocks(&mut self) {
+        self.own.values_mut().for_each(|waiting| waiting.has_missed_blocks = true);
+    }
+
+    /// Returns the reason and the expiry time of a dropped transaction.
+    pub(crate) fn dropped(&self, id: &TransactionId) -> Option<(Dropped, u64)> {
+        self.dropped.get(id).copied()
+    }
+
+    /// Returns the lane, nonce and expiry time of a pending transaction.
+    pub(crate) fn pending(&self, id: &TransactionId) -> Option<(Lane, u64, u64)> {
+        self.own.get(id).map(|waiting| (waiting.lane, waiting.nonce, waiting.valid_until_ms))
     }
 
     /// A block with these transactions is executed, and on its way to the disk.
@@ -78,7 +180,7 @@ impl Tracker {
         while self.writing.pop_front_if(|(writing, _)| *writing <= height).is_some() {}
         let valid = self.ends.split_off(&(time.0, TransactionId([0; 32])));
         for (_, id) in std::mem::replace(&mut self.ends, valid) {
-            self.own.remove(&id);
+            self.drop_pending(&id, Dropped::Expired);
         }
         for (index, receipt) in (0..).zip(receipts) {
             self.forget(&receipt.id);
@@ -101,6 +203,6 @@ impl Tracker {
 
     /// How far a transaction of a user has come that is in no block yet.
     pub(crate) fn own(&self, id: &TransactionId) -> Option<Stage> {
-        self.own.get(id).map(|(stage, _)| *stage)
+        self.own.get(id).map(|waiting| waiting.stage)
     }
 }

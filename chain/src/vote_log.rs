@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use wmall_journal::{AppendError, Disk, Journal, Position, Record as Entry};
-use wmall_rbft::{ChainId, Durable, PublicKey, Record, ValidatorSet};
+use wmall_rbft::{ChainId, Durable, Nonce, PublicKey, Record, ValidatorSet, View};
 
 use crate::block_log::{log_error, options, write_error};
 use crate::error::RunError;
@@ -135,12 +135,27 @@ impl VoteLog {
         written.map(|_| ()).map_err(|e| write_error("votes", &e))
     }
 
+    /// Durably discards everything above the stable checkpoint, including the view and a loss of votes.
+    /// `rejoining` is the nonce of a rejoin request that the chain has already accepted.
+    pub(crate) fn discard_votes(&mut self, rejoining: Option<Nonce>) -> Result<(), RunError> {
+        let Durable { view, new_view, accepted, prepared, committed, amnesia, .. } = &mut self.durable;
+        (*view, *new_view, *amnesia) = (View(0), None, rejoining);
+        (*accepted, *prepared, *committed) = Default::default();
+        let written = self.journal.append_and_wait(self.compacted());
+        written.map(|_| ()).map_err(|e| write_error("votes", &e))
+    }
+
+    /// Returns the entries that replace all earlier ones.
+    fn compacted(&self) -> Vec<Entry> {
+        let records = self.durable.records();
+        let entries = records.iter().map(|record| self.entry(COMPACTED, record.encode()));
+        entries.chain([self.entry(END, Vec::new())]).collect()
+    }
+
     /// Writes the log anew, and lets the old records go once the new ones are durable.
     fn compact(&mut self) {
         self.written = 0;
-        let mut entries: Vec<Entry> =
-            self.durable.records().iter().map(|record| self.entry(COMPACTED, record.encode())).collect();
-        entries.push(self.entry(END, Vec::new()));
+        let entries = self.compacted();
         let journal = Arc::downgrade(&self.journal);
         self.journal.append(entries, move |written| {
             // A failure fences the journal, and the next append says so.
@@ -165,7 +180,7 @@ impl VoteLog {
 mod tests {
     use wmall_chain_api::KeyFile;
     use wmall_journal::sim::{Crash, SimDisk};
-    use wmall_rbft::{Digest, Epoch, Sequence, View};
+    use wmall_rbft::{Digest, Epoch, Sequence};
 
     use super::*;
 

@@ -22,8 +22,9 @@ mod store;
 mod verify;
 
 pub use chain::{
-    Acknowledged, Audited, CHAIN_PROMISES, ChainAccess, ChainClient, ChainConfig, ChainError, ChainPromise,
-    Following, IngestedFile, chain_health, finding_codes, harm_of_stop,
+    Acknowledged, Audited, CHAIN_CHECKS, CHAIN_PROMISES, ChainAccess, ChainClient, ChainConfig, ChainError,
+    ChainPromise, Executed, Following, IngestedFile, SendError, TransactionStatus, chain_health,
+    finding_codes, halt_of, harm_of_deletion, harm_of_membership, harm_of_stop,
 };
 pub use config::ClientConfig;
 pub use error::ClientError;

@@ -81,10 +81,10 @@ groups:
           summary: The metadata nodes have held more than five elections in a quarter of an hour.
           runbook: docs/alerts.md#wmallleaderchanges
       # All findings of `wmall health`, by their codes. Another leader tells of the same ones, so its name is left out.
-      # Four have alerts by the validators' own series below, which need no metadata node.
+      # The excluded codes have alerts by the validators' own series below, which need no metadata node.
       - alert: WmallPromiseBroken
         expr: >
-          max by (cluster, code) (wmall_health{severity="error",code!~"CHAIN_AT_RISK|CHAIN_STOPPED|CHAIN_WAITS|VALIDATOR_DIVERGED"}) == 1
+          max by (cluster, code) (wmall_health{severity="error",code!~"CHAIN_AT_RISK|CHAIN_STOPPED|CHAIN_WAITS|VALIDATOR_DIVERGED|CHAIN_FORKED|ARCHIVE_GAP|VALIDATOR_DISK_FULL"}) == 1
           unless on (cluster, code) wmall_health_muted == 1
         for: 1m
         labels:
@@ -93,7 +93,9 @@ groups:
           summary: '`wmall health` says {{ $labels.code }}.'
           runbook: 'docs/runbook.md#{{ $labels.code | toLower }}'
       - alert: WmallPromiseAtRisk
-        expr: max by (cluster, code) (wmall_health{severity="warning"}) == 1 unless on (cluster, code) wmall_health_muted == 1
+        expr: >
+          max by (cluster, code) (wmall_health{severity="warning",code!~"ARCHIVE_WEAK|VALIDATOR_DISK_LOW|CHAIN_TIME_AHEAD|VALIDATOR_REJOINING|FOLLOWERS_OPEN"}) == 1
+          unless on (cluster, code) wmall_health_muted == 1
         for: 10m
         labels:
           severity: warning
@@ -161,7 +163,7 @@ groups:
           runbook: docs/alerts.md#wmallchainatrisk
       - alert: WmallChainStopped
         expr: >
-          max by (cluster) (wmall_chain_block_wanted) > 0
+          (max by (cluster) (wmall_chain_block_wanted) > 0 or max by (cluster) (wmall_chain_stalled_seconds) > 0)
           and max by (cluster) (delta(wmall_chain_height[5m])) == 0
         for: 1m
         labels:
@@ -206,3 +208,83 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} has another state than a quorum, and votes no more.'
           runbook: docs/alerts.md#wmallvalidatordiverged
+      - alert: WmallChainForked
+        expr: >
+          wmall_chain_forked == 1
+          unless on (cluster) wmall_health_muted{code="CHAIN_FORKED"} == 1
+        for: 1m
+        labels:
+          severity: error
+        annotations:
+          summary: '{{ $labels.instance }} has found two certified histories and has stopped.'
+          runbook: docs/alerts.md#wmallchainforked
+      - alert: WmallArchiveGap
+        expr: >
+          wmall_chain_archive_gap == 1
+          unless on (cluster) wmall_health_muted{code="ARCHIVE_GAP"} == 1
+        for: 1m
+        labels:
+          severity: error
+        annotations:
+          summary: '{{ $labels.instance }} reports files missing from the archive.'
+          runbook: docs/alerts.md#wmallarchivegap
+      - alert: WmallArchiveWeak
+        expr: >
+          wmall_chain_archive_weak == 1
+          unless on (cluster) wmall_health_muted{code="ARCHIVE_WEAK"} == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $labels.instance }} does not prune, because the archive is not durable enough.'
+          runbook: docs/alerts.md#wmallarchiveweak
+      - alert: WmallValidatorDiskFull
+        expr: >
+          wmall_chain_disk_free_bytes < 384 * 1024 * 1024
+          unless on (cluster) wmall_health_muted{code="VALIDATOR_DISK_FULL"} == 1
+        for: 1m
+        labels:
+          severity: error
+        annotations:
+          summary: 'The disk of {{ $labels.instance }} is nearly full, and it rejects transactions.'
+          runbook: docs/alerts.md#wmallvalidatordiskfull
+      - alert: WmallValidatorDiskLow
+        expr: >
+          wmall_chain_disk_free_bytes >= 384 * 1024 * 1024 < 2 * 1024 * 1024 * 1024
+          unless on (cluster) wmall_health_muted{code="VALIDATOR_DISK_LOW"} == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $labels.instance }} has too little disk space for snapshots.'
+          runbook: docs/alerts.md#wmallvalidatordisklow
+      - alert: WmallChainTimeAhead
+        expr: >
+          wmall_chain_time_ahead_seconds > 10
+          unless on (cluster) wmall_health_muted{code="CHAIN_TIME_AHEAD"} == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Chain time is {{ $value | humanizeDuration }} ahead of the clock of {{ $labels.instance }}.'
+          runbook: docs/alerts.md#wmallchaintimeahead
+      - alert: WmallValidatorRejoining
+        expr: >
+          (wmall_chain_rejoin_wait_seconds and wmall_chain_rejoining == 1)
+          unless on (cluster) wmall_health_muted{code="VALIDATOR_REJOINING"} == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $labels.instance }} has lost its votes; its turn to rejoin comes in {{ $value | humanizeDuration }}.'
+          runbook: docs/alerts.md#wmallvalidatorrejoining
+      - alert: WmallFollowersOpen
+        expr: >
+          wmall_chain_followers_open == 1
+          unless on (cluster) wmall_health_muted{code="FOLLOWERS_OPEN"} == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Any peer that has the genesis can read the chain from {{ $labels.instance }}.'
+          runbook: docs/alerts.md#wmallfollowersopen

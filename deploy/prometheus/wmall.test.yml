@@ -352,6 +352,128 @@ tests:
       - expr: count(ALERTS{alertname="WmallValidatorDiverged",alertstate="firing"}) or vector(0)
         eval_time: 25m
         exp_samples: [{ labels: '{}', value: 0 }]
+  - name: WmallChainForked
+    interval: 1m
+    input_series:
+      - series: 'wmall_chain_forked{cluster="c",instance="a"}'
+        values: 0x9 1x9 0x30
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="WmallChainForked",alertstate="firing"}) or vector(0)
+        eval_time: 5m
+        exp_samples: [{ labels: '{}', value: 0 }]
+      - expr: count(ALERTS{alertname="WmallChainForked",alertstate="firing"}) or vector(0)
+        eval_time: 17m
+        exp_samples: [{ labels: '{}', value: 1 }]
+      - expr: count(ALERTS{alertname="WmallChainForked",alertstate="firing"}) or vector(0)
+        eval_time: 25m
+        exp_samples: [{ labels: '{}', value: 0 }]
+  - name: WmallArchiveGap
+    interval: 1m
+    input_series:
+      - series: 'wmall_chain_archive_gap{cluster="c",instance="a"}'
+        values: 0x9 1x9 0x30
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="WmallArchiveGap",alertstate="firing"}) or vector(0)
+        eval_time: 5m
+        exp_samples: [{ labels: '{}', value: 0 }]
+      - expr: count(ALERTS{alertname="WmallArchiveGap",alertstate="firing"}) or vector(0)
+        eval_time: 17m
+        exp_samples: [{ labels: '{}', value: 1 }]
+      - expr: count(ALERTS{alertname="WmallArchiveGap",alertstate="firing"}) or vector(0)
+        eval_time: 25m
+        exp_samples: [{ labels: '{}', value: 0 }]
+  - name: WmallArchiveWeak
+    interval: 1m
+    input_series:
+      - series: 'wmall_chain_archive_weak{cluster="c",instance="a"}'
+        values: 0x9 1x9 0x30
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="WmallArchiveWeak",alertstate="firing"}) or vector(0)
+        eval_time: 5m
+        exp_samples: [{ labels: '{}', value: 0 }]
+      - expr: count(ALERTS{alertname="WmallArchiveWeak",alertstate="firing"}) or vector(0)
+        eval_time: 17m
+        exp_samples: [{ labels: '{}', value: 1 }]
+      - expr: count(ALERTS{alertname="WmallArchiveWeak",alertstate="firing"}) or vector(0)
+        eval_time: 25m
+        exp_samples: [{ labels: '{}', value: 0 }]
+  - name: WmallValidatorDiskFull
+    interval: 1m
+    input_series:
+      - series: 'wmall_chain_disk_free_bytes{cluster="c",instance="a"}'
+        values: 9000000000x9 1000x9 9000000000x30
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="WmallValidatorDiskFull",alertstate="firing"}) or vector(0)
+        eval_time: 5m
+        exp_samples: [{ labels: '{}', value: 0 }]
+      - expr: count(ALERTS{alertname="WmallValidatorDiskFull",alertstate="firing"}) or vector(0)
+        eval_time: 17m
+        exp_samples: [{ labels: '{}', value: 1 }]
+      - expr: count(ALERTS{alertname="WmallValidatorDiskFull",alertstate="firing"}) or vector(0)
+        eval_time: 25m
+        exp_samples: [{ labels: '{}', value: 0 }]
+  - name: WmallValidatorDiskLow
+    interval: 1m
+    input_series:
+      - series: 'wmall_chain_disk_free_bytes{cluster="c",instance="a"}'
+        values: 9000000000x9 1000000000x9 9000000000x30
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="WmallValidatorDiskLow",alertstate="firing"}) or vector(0)
+        eval_time: 5m
+        exp_samples: [{ labels: '{}', value: 0 }]
+      - expr: count(ALERTS{alertname="WmallValidatorDiskLow",alertstate="firing"}) or vector(0)
+        eval_time: 17m
+        exp_samples: [{ labels: '{}', value: 1 }]
+      - expr: count(ALERTS{alertname="WmallValidatorDiskLow",alertstate="firing"}) or vector(0)
+        eval_time: 25m
+        exp_samples: [{ labels: '{}', value: 0 }]
+  - name: WmallChainTimeAhead
+    interval: 1m
+    input_series:
+      - series: 'wmall_chain_time_ahead_seconds{cluster="c",instance="a"}'
+        values: 0x9 3000x9 0x30
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="WmallChainTimeAhead",alertstate="firing"}) or vector(0)
+        eval_time: 5m
+        exp_samples: [{ labels: '{}', value: 0 }]
+      - expr: count(ALERTS{alertname="WmallChainTimeAhead",alertstate="firing"}) or vector(0)
+        eval_time: 17m
+        exp_samples: [{ labels: '{}', value: 1 }]
+      - expr: count(ALERTS{alertname="WmallChainTimeAhead",alertstate="firing"}) or vector(0)
+        eval_time: 25m
+        exp_samples: [{ labels: '{}', value: 0 }]
+  - name: WmallValidatorRejoining
+    interval: 1m
+    input_series:
+      - series: 'wmall_chain_rejoin_wait_seconds{cluster="c",instance="a"}'
+        values: 0x9 1x9 0x30
+      - series: 'wmall_chain_rejoining{cluster="c",instance="a"}'
+        values: 0x9 1x9 0x30
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="WmallValidatorRejoining",alertstate="firing"}) or vector(0)
+        eval_time: 5m
+        exp_samples: [{ labels: '{}', value: 0 }]
+      - expr: count(ALERTS{alertname="WmallValidatorRejoining",alertstate="firing"}) or vector(0)
+        eval_time: 17m
+        exp_samples: [{ labels: '{}', value: 1 }]
+      - expr: count(ALERTS{alertname="WmallValidatorRejoining",alertstate="firing"}) or vector(0)
+        eval_time: 25m
+        exp_samples: [{ labels: '{}', value: 0 }]
+  - name: WmallFollowersOpen
+    interval: 1m
+    input_series:
+      - series: 'wmall_chain_followers_open{cluster="c",instance="a"}'
+        values: 0x9 1x9 0x30
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="WmallFollowersOpen",alertstate="firing"}) or vector(0)
+        eval_time: 5m
+        exp_samples: [{ labels: '{}', value: 0 }]
+      - expr: count(ALERTS{alertname="WmallFollowersOpen",alertstate="firing"}) or vector(0)
+        eval_time: 17m
+        exp_samples: [{ labels: '{}', value: 1 }]
+      - expr: count(ALERTS{alertname="WmallFollowersOpen",alertstate="firing"}) or vector(0)
+        eval_time: 25m
+        exp_samples: [{ labels: '{}', value: 0 }]
   # Beyond the greatest number there is infinity, which has no notation here.
   - name: WmallNoBackup
     interval: 5m

@@ -4,7 +4,7 @@
 //! absent, so that a sum over the members counts everything once.
 
 use prometheus::{Gauge, GaugeVec, IntGauge, IntGaugeVec};
-use wmall_client::{CHAIN_PROMISES, finding_codes};
+use wmall_client::{CHAIN_CHECKS, finding_codes};
 use wmall_proto::capacity::CapacityLevel;
 use wmall_proto::grade::Grade;
 use wmall_proto::health::{Finding, MEMBER_SILENT_MS, Severity, TABLE, health_with};
@@ -168,7 +168,7 @@ impl ClusterMetrics {
     /// Shows findings and mutes. Those of a chain have series only where this member asks its validators.
     pub(crate) fn show_health(&self, status: &ClusterStatus, of_chain: Option<&[Finding]>) {
         let found = health_with(status, of_chain.unwrap_or_default());
-        let chain = CHAIN_PROMISES.iter().filter(|_| of_chain.is_some()).map(|p| (p.code, p.severity));
+        let chain = CHAIN_CHECKS.iter().filter(|_| of_chain.is_some()).map(|p| (p.code, p.severity));
         for (code, severity) in TABLE.iter().map(|p| (p.code, p.severity)).chain(chain) {
             let is_broken = found.iter().any(|finding| finding.code == code);
             self.health.with_label_values(&[code, severity_name(severity)]).set(i64::from(is_broken));

@@ -83,6 +83,16 @@ pub fn health(status: &ClusterStatus) -> Vec<Finding> {
     health_with(status, &[])
 }
 
+/// The codes of the findings that mean a chain produces no blocks, the most serious first.
+pub const CHAIN_HALTS: [&str; 3] = ["CHAIN_FORKED", "CHAIN_STOPPED", "CHAIN_WAITS"];
+
+/// Replaces the advice of `DELETION_HELD` while a chain's archive may depend on data that the restore forgot.
+pub fn keep_deletion_held(findings: &mut [Finding]) {
+    for finding in findings.iter_mut().filter(|finding| finding.code == "DELETION_HELD") {
+        finding.advice = "keep it held until the validators have checked and repaired the chain's archive";
+    }
+}
+
 /// Likewise, with the findings about a chain among them. The cluster's mutes count for these too.
 pub fn health_with(status: &ClusterStatus, of_chain: &[Finding]) -> Vec<Finding> {
     let finding = |promise: &Promise| {
@@ -92,6 +102,9 @@ pub fn health_with(status: &ClusterStatus, of_chain: &[Finding]) -> Vec<Finding>
     let mut findings: Vec<Finding> = TABLE.iter().filter_map(finding).chain(of_chain.to_vec()).collect();
     for finding in &mut findings {
         finding.muted = status.mutes.iter().any(|mute| mute.code == finding.code);
+    }
+    if of_chain.iter().any(|finding| finding.code == "ARCHIVE_GAP") {
+        keep_deletion_held(&mut findings);
     }
     findings.sort_by_key(|f| (f.muted, std::cmp::Reverse(f.severity)));
     findings

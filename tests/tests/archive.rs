@@ -2,6 +2,8 @@
 //! offline, also what the validators have let go of; and a store that is away, or loses a node, while the
 //! chain goes on.
 
+#[path = "archive/incidents.rs"]
+mod incidents;
 #[path = "archive/recovery.rs"]
 mod recovery;
 
@@ -399,27 +401,4 @@ fn assert_a_bucket_must_keep_its_files(cluster: &Cluster) {
     wait_until("it says what is wrong", LONG, || validator.log().contains("keeps nothing for a year"));
     cluster.run(&["bucket", "set", &long, "--retain", "10years"]);
     wait_until("it archives", LONG, || validator.log().contains("archiving goes on"));
-}
-
-/// Whichever process is killed, each block is in one segment, and in the segments of all validators.
-#[test]
-#[ignore = "long; `make soak` runs it"]
-fn the_archive_is_whole_whoever_is_killed() {
-    let rounds = std::env::var("WMALL_ROUNDS").map_or(50, |n| n.parse().unwrap());
-    let cluster = up("1000", SNAPSHOT);
-    let nodes = ["validator", "metadata", "data"].map(|role| (1..=3).map(move |n| format!("{role}-{n}")));
-    let nodes: Vec<String> = nodes.into_iter().flatten().collect();
-    let (mut random, mut blocks) = (Rng::new(18), 0);
-    for _ in 0..rounds {
-        let node = &nodes[random.roll(nodes.len() as u64) as usize];
-        cluster.devnet("kill", node, &[]);
-        blocks = grow_to(&cluster, blocks + 10).1;
-        cluster.devnet("start", node, &[]);
-    }
-    for validator in 1..=4 {
-        let has_all = |v: &Value| v["persisted_height"].as_u64() >= Some(blocks);
-        wait_for(&cluster, &format!("validator-{validator}"), has_all);
-    }
-    assert_eq!(cluster.json(&["chain", "audit", "--to", &blocks.to_string()])["blocks"], blocks);
-    println!("{rounds} processes killed, {blocks} blocks archived, none of them lost");
 }

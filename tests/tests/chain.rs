@@ -5,6 +5,8 @@
 mod full_disk;
 #[path = "chain/load.rs"]
 mod load;
+#[path = "chain/payments.rs"]
+mod payments;
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -58,7 +60,7 @@ fn is_active(validator: &Value) -> bool {
 
 /// Every validator has the same blocks, and in them each acknowledged transaction once.
 fn assert_one_chain(cluster: &Cluster, acknowledged: &BTreeSet<Hex>) {
-    let height = cluster.json(&["chain", "status"])["final_height"].as_u64().unwrap();
+    let height = cluster.json_any(&["chain", "status"])["final_height"].as_u64().unwrap();
     wait_for(cluster, "all have come that far", |v| v["height"].as_u64() >= Some(height));
     let config = ClientConfig::load(Path::new(&cluster.config())).unwrap().chain.unwrap();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
@@ -182,7 +184,7 @@ fn a_validator_that_is_wiped_doubled_or_put_back_never_votes_twice() {
     copy(&folder, &older);
     cluster.devnet("start", victim, &[]);
     wait_for(&cluster, "it votes", is_active);
-    let height = cluster.json(&["chain", "status"])["final_height"].as_u64();
+    let height = cluster.json_any(&["chain", "status"])["final_height"].as_u64();
     wait_for(&cluster, "blocks with its votes", |v| v["final_height"].as_u64() > height.map(|h| h + 10));
     halt_behind_votes_of(&cluster, victim);
     cluster.devnet("kill", victim, &[]);
@@ -281,6 +283,16 @@ fn the_council_replaces_a_machine_under_load() {
         raw.insert("listen".into(), address.clone().into());
         remote = let_in(&cluster, &home, raw);
     });
+    // The validators admit the new machine, and the old one once it has lost its seat.
+    let fifth = Hex(KeyFile::load(&home.join("validator.key")).unwrap().public());
+    let leaving = cluster.json(&["chain", "status"])["validators"][0]["key"].as_str().unwrap().to_string();
+    for validator in VALIDATORS {
+        cluster.reconfigure(validator, |raw| {
+            let keys = vec![fifth.to_string(), leaving.clone()];
+            wmall_tests::section(raw, "followers").insert("allow".into(), keys.into());
+        });
+        wait_for(&cluster, "it is back", is_active);
+    }
     // It has no seat yet, and has others take what its users send it, who come over TLS with a token.
     let note = cluster.write("note", b"from afar");
     let key = cluster.folder().join("accounts/operator.key").display().to_string();
@@ -311,7 +323,6 @@ fn the_council_replaces_a_machine_under_load() {
     decide(&["parameters", "--set", "max_batches=8", "--set", "max_batch_bytes=4MiB"]);
     let (ready, key) = (cluster.path("ready"), home.join("validator.key").display().to_string());
     cluster.run(&["chain", "ready", "--key", &key, "--address", &address, "--out", &ready]);
-    let leaving = cluster.json(&["chain", "status"])["validators"][0]["key"].as_str().unwrap().to_string();
     decide(&["seats", "--add", &ready, "--remove", &leaving]);
     wait_until("the new seats", LONG, || {
         let seats = cluster.json_any(&["chain", "seats"]);

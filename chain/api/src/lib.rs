@@ -6,6 +6,7 @@
 
 #![warn(missing_docs)]
 
+mod conditions;
 mod encoded;
 mod files;
 mod genesis_files;
@@ -17,6 +18,7 @@ mod token;
 mod units;
 mod views;
 
+pub use conditions::{ArchiveView, DiskView, RejoinView};
 pub use encoded::{Bytes, Hex};
 pub use files::FileError;
 pub use genesis_files::{
@@ -29,7 +31,7 @@ pub use rpc::{ApiCode, ChainApiClient, ChainApiServer};
 pub use sealed_key::SealError;
 pub use token::Token;
 pub use views::{
-    AccountView, BlockView, EntryView, EstimateView, FeeView, HistoryView, HoldingView, ParametersView,
-    PlaceView, ProgressView, ProofView, RefusalCode, ReleaseView, ReportView, SeatView, Stage, StatusView,
-    Subject, Submitted, TransactionView, ValidatorsView,
+    AccountView, BlockView, EntryView, EstimateView, FeeView, HistoryView, HoldingView, LookupView,
+    ParametersView, PlaceView, ProgressView, ProofView, RefusalCode, ReleaseView, ReportView, SeatView,
+    Stage, StatusView, Subject, Submitted, TransactionState, TransactionView, ValidatorsView,
 };

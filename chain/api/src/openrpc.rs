@@ -6,8 +6,8 @@ use serde_json::{Value, json};
 
 use crate::encoded::{Bytes, Hex};
 use crate::views::{
-    AccountView, BlockView, EstimateView, HistoryView, ParametersView, PlaceView, ProofView, ReportView,
-    Stage, StatusView, Subject, Submitted, TransactionView, ValidatorsView,
+    AccountView, BlockView, EstimateView, HistoryView, LookupView, ParametersView, PlaceView, ProofView,
+    ReportView, Stage, StatusView, Subject, Submitted, TransactionView, ValidatorsView,
 };
 
 /// Collects methods, and the schemas that they share.
@@ -53,6 +53,9 @@ pub fn openrpc() -> Value {
     all.method::<TransactionView>("wait", "Waits until a transaction has come so far.", until);
     let known = "A transaction, with the proof of its receipt if it is final.";
     all.method::<TransactionView>("transaction", known, vec![id.clone()]);
+    let lookup =
+        "Reports whether a transaction is pending, ordered, final, dropped, expired or unknown here.";
+    all.method::<LookupView>("lookup", lookup, vec![id.clone()]);
     let ordered = "The proof that a transaction has its place, until it is final.";
     all.method::<Bytes>("orderProof", ordered, vec![id.clone()]);
     let draft = vec![all.parameter::<Bytes>("transaction")];
@@ -73,6 +76,12 @@ pub fn openrpc() -> Value {
         "accountProof",
         "The proof of all that an account holds, up to 10,000 assets.",
         vec![id.clone()],
+    );
+    let page = vec![id.clone(), all.parameter::<Option<Hex>>("from")];
+    all.method::<ProofView>(
+        "accountPage",
+        "Proves up to 4,096 entries of an account, from a state key.",
+        page,
     );
     let entry = vec![id, all.parameter::<Option<u32>>("asset")];
     all.method::<ProofView>(

@@ -2,11 +2,12 @@
 
 use jsonrpsee::core::RpcResult;
 use jsonrpsee::proc_macros::rpc;
+use jsonrpsee::types::{ErrorCode, ErrorObjectOwned};
 
 use crate::encoded::{Bytes, Hex};
 use crate::views::{
-    AccountView, BlockView, EntryView, EstimateView, HistoryView, ParametersView, PlaceView, ProofView,
-    ReportView, Stage, StatusView, Subject, Submitted, TransactionView, ValidatorsView,
+    AccountView, BlockView, EntryView, EstimateView, HistoryView, LookupView, ParametersView, PlaceView,
+    ProofView, ReportView, Stage, StatusView, Subject, Submitted, TransactionView, ValidatorsView,
 };
 
 /// Codes of errors, beside those of JSON-RPC 2.0.
@@ -23,6 +24,11 @@ pub enum ApiCode {
     Unavailable = 4,
     /// The token has no right to that.
     Denied = 5,
+}
+
+/// The default response of methods that were added after the trait was first released.
+fn unsupported<P>(_parameters: P) -> ErrorObjectOwned {
+    ErrorCode::MethodNotFound.into()
 }
 
 /// The interface. Names are in hexadecimal, values in base64, times in milliseconds since the Unix epoch.
@@ -43,6 +49,12 @@ pub trait ChainApi {
     /// A transaction, with the proof of its receipt if it is final.
     #[method(name = "transaction")]
     async fn transaction(&self, id: Hex) -> RpcResult<TransactionView>;
+
+    /// Reports what this validator knows of a transaction, including that it was dropped or has expired.
+    #[method(name = "lookup")]
+    async fn lookup(&self, id: Hex) -> RpcResult<LookupView> {
+        Err(unsupported(id))
+    }
 
     /// The proof that a transaction is `ordered`, until it is `final`: a `wmall_ledger::OrderedTransaction`.
     #[method(name = "orderProof")]
@@ -72,6 +84,13 @@ pub trait ChainApi {
     /// The proof of all that an account holds, if these are no more than 10,000 assets.
     #[method(name = "accountProof")]
     async fn account_proof(&self, id: Hex) -> RpcResult<ProofView>;
+
+    /// Proves up to 4,096 entries of an account, from the state key `from` or from the account's first key.
+    /// `wmall_ledger::AccountProof::verify_page` checks the proof and returns the next key.
+    #[method(name = "accountPage")]
+    async fn account_page(&self, id: Hex, from: Option<Hex>) -> RpcResult<ProofView> {
+        Err(unsupported((id, from)))
+    }
 
     /// The proof of what an account holds of one asset, or without one of its keys and nonces.
     #[method(name = "entryProof")]

@@ -3,6 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::conditions::{ArchiveView, DiskView, RejoinView};
 use crate::encoded::{Bytes, Hex};
 
 /// How far a transaction has come.
@@ -34,6 +35,35 @@ pub struct TransactionView {
     pub fee: Option<u64>,
     /// For a final one that was asked for with proof: a `wmall_ledger::FinalReceipt`.
     pub proof: Option<Bytes>,
+}
+
+/// What has become of a transaction.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum TransactionState {
+    /// It waits in a pool or a batch and can still execute.
+    Pending,
+    /// It is in a committed block that is not final yet.
+    Ordered,
+    /// Its block is final.
+    Final,
+    /// A pool removed it, or a block skipped it. It had no effect.
+    Dropped,
+    /// Its expiry time passed before it executed.
+    Expired,
+    /// There is no record of it.
+    Unknown,
+}
+
+/// One validator's knowledge of a transaction. Only `ordered` and `final` can be proven.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct LookupView {
+    /// The transaction's state.
+    pub state: TransactionState,
+    /// Why the transaction was dropped.
+    pub reason: Option<String>,
+    /// The latest block time at which the transaction can execute, if it is known and has not executed.
+    pub valid_until_ms: Option<u64>,
 }
 
 /// Why a transaction is not taken.
@@ -96,7 +126,8 @@ pub struct StatusView {
     pub height: u64,
     /// The last block under a stable checkpoint.
     pub final_height: u64,
-    /// Up to which block the chain is archived, by the word of one correct validator at least.
+    /// The height up to which at least one correct validator has seen every block in the archive. It stops
+    /// short of any gap that this validator has found.
     pub persisted_height: u64,
     /// Its view.
     pub view: u64,
@@ -128,6 +159,36 @@ pub struct StatusView {
     /// Milliseconds by which its clock was ahead of the primary's at the last proposals; negative if behind.
     #[serde(default)]
     pub clock_ahead_ms: i64,
+    /// Milliseconds by which the last block's time is ahead of this validator's wall clock.
+    #[serde(default)]
+    pub chain_time_ahead_ms: u64,
+    /// Milliseconds for which executable transactions have waited here without a new block.
+    #[serde(default)]
+    pub stalled_ms: u64,
+    /// Free space on the volume of the data directory. Absent in older releases.
+    #[serde(default)]
+    pub disk: Option<DiskView>,
+    /// Present while the validator has lost its votes and must rejoin before it votes again.
+    #[serde(default)]
+    pub rejoin: Option<RejoinView>,
+    /// The height of a certified checkpoint in the archive that the validator must reach before it votes.
+    #[serde(default)]
+    pub adopting_height: Option<u64>,
+    /// Describes a fork: a quorum has certified a history that conflicts with this validator's final blocks.
+    #[serde(default)]
+    pub fork: Option<String>,
+    /// The condition of the archive. Absent if the chain has none, and in older releases.
+    #[serde(default)]
+    pub archive: Option<ArchiveView>,
+    /// The highest block that this process took from the archive while catching up, or 0.
+    #[serde(default)]
+    pub height_from_archive: u64,
+    /// Keys of the connected peers that are not validators of this epoch.
+    #[serde(default)]
+    pub followers: Vec<Hex>,
+    /// Whether any peer that has the genesis may connect as a follower.
+    #[serde(default)]
+    pub followers_open: bool,
 }
 
 /// The release of a validator.
@@ -150,7 +211,18 @@ impl StatusView {
 
     /// Whether the validator has a seat and must not vote with it.
     pub fn abstains(&self) -> bool {
-        self.seat.is_some() && matches!(&*self.state, "rejoining" | "diverged")
+        let is_barred = self.rejoin.is_some() || self.adopting_height.is_some();
+        self.seat.is_some() && (is_barred || matches!(&*self.state, "rejoining" | "diverged" | "forked"))
+    }
+
+    /// Whether the chain's time is further ahead of this validator's clock than a proposal may be.
+    pub fn is_chain_time_ahead(&self) -> bool {
+        self.chain_time_ahead_ms > 10_000
+    }
+
+    /// Whether transactions have waited here for 30 seconds without a new block.
+    pub fn is_stalled(&self) -> bool {
+        self.stalled_ms >= 30_000
     }
 
     /// Whether an operator should look at its clock: it is off by half of what a proposal may be.
@@ -161,7 +233,7 @@ impl StatusView {
     /// Whether the validator does not have the chain's present state, so that others know better. One that
     /// is `locating` asks where the others are, as all do now and then.
     pub fn is_behind(&self) -> bool {
-        matches!(&*self.state, "" | "negotiating" | "updating" | "diverged")
+        matches!(&*self.state, "" | "negotiating" | "updating" | "diverged" | "forked")
     }
 }
 

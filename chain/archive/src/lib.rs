@@ -14,6 +14,7 @@ pub const CHUNK_SIZE: u32 = 4 << 20;
 
 mod block;
 mod cut;
+mod cutter;
 mod entry;
 mod error;
 mod name;
@@ -26,8 +27,9 @@ mod writer;
 
 pub use block::{StoredBatch, StoredBlock};
 pub use cut::{Open, turn_delay_ms};
+pub use cutter::{CutPart, MAX_PART_BYTES, PartCutter};
 pub use error::BadSegment;
-pub use name::{ArchiveName, Kind, long_bucket, short_bucket};
+pub use name::{ArchiveName, Kind, is_long_bucket, long_bucket, short_bucket};
 pub use proof::{FinalBlock, SegmentProof};
 pub use reader::SegmentReader;
 pub use snapshot::{BadSnapshot, Leaf, MAX_INDEX, SnapshotIndex, SnapshotPart, check_history, write_leaf};

@@ -119,6 +119,12 @@ pub fn long_bucket(chain: &ChainId) -> Result<BucketName, NameError> {
     BucketName::new(format!("chain-{digits}"))
 }
 
+/// Whether a bucket has the name that [`long_bucket`] gives to some chain.
+pub fn is_long_bucket(name: &BucketName) -> bool {
+    let digits = name.as_str().strip_prefix("chain-");
+    digits.is_some_and(|digits| digits.len() == 16 && digits.bytes().all(|digit| digit.is_ascii_hexdigit()))
+}
+
 /// The bucket of what later files replace: tails, and snapshots.
 pub fn short_bucket(chain: &ChainId) -> Result<BucketName, NameError> {
     BucketName::new(format!("{}-short", long_bucket(chain)?))

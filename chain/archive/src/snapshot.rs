@@ -5,16 +5,23 @@
 //! state there are the leaves of the tree over all blocks, by which a validator that begins here proves old
 //! blocks as the others do.
 
+use bincode::de::Decoder;
+use bincode::enc::Encoder;
+use bincode::error::{DecodeError, EncodeError};
 use bincode::{Decode, Encode};
-use wmall_ledger::{Checkpoint, Frontier, Key, decode, encode, join_parts, part_bits, part_of, part_root};
+use wmall_ledger::{Checkpoint, Frontier, Key, KeyRange, decode, encode, join_ranges, part_bits, range_root};
 use wmall_proto::FileId;
 use wmall_rbft::{ChainId, Digest, Sequence};
 
 const MAGIC: &[u8; 16] = b"wmall.snapshot.1";
+/// Opens a version 2 index, which lists the key range of each part.
+const MAGIC_2: &[u8; 16] = b"wmall.snapshot.2";
+/// Stands in the place of a version 1 index's sequence, where no magic precedes the encoding.
+const VERSION_2: Sequence = Sequence(u64::MAX);
 /// The most bytes of an index.
 pub const MAX_INDEX: u64 = 32 << 20;
 /// Bytes of a leaf beside its value.
-const HEAD: usize = 36;
+pub(crate) const HEAD: usize = 36;
 
 /// A leaf of the state.
 pub type Leaf = (Key, Vec<u8>);
@@ -31,15 +38,43 @@ pub struct SnapshotPart {
 }
 
 /// The index of a snapshot.
-#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SnapshotIndex {
     /// The checkpoint of whose state it is.
     pub sequence: Sequence,
     /// Leaves of the tree over the chain's id and all blocks up to there: 32 bytes each.
     pub history: FileId,
-    /// As many as a power of two, in the order of the keys.
+    /// The parts, in key order.
     pub parts: Vec<SnapshotPart>,
+    /// The key range of each part. Empty in version 1, where all ranges have [`part_bits`] bits.
+    pub ranges: Vec<KeyRange>,
 }
+
+impl Encode for SnapshotIndex {
+    fn encode<E: Encoder>(&self, encoder: &mut E) -> Result<(), EncodeError> {
+        let Self { sequence, history, parts, ranges } = self;
+        if ranges.is_empty() {
+            (sequence, history, parts).encode(encoder)
+        } else {
+            (VERSION_2, ranges, sequence, history, parts).encode(encoder)
+        }
+    }
+}
+
+impl<C> Decode<C> for SnapshotIndex {
+    fn decode<D: Decoder<Context = C>>(decoder: &mut D) -> Result<Self, DecodeError> {
+        let (mut sequence, mut ranges) = (Sequence::decode(decoder)?, Vec::new());
+        if sequence == VERSION_2 {
+            (ranges, sequence) = Decode::decode(decoder)?;
+            if ranges.is_empty() {
+                return Err(DecodeError::Other("a version 2 snapshot index has no ranges"));
+            }
+        }
+        Ok(Self { sequence, history: Decode::decode(decoder)?, parts: Decode::decode(decoder)?, ranges })
+    }
+}
+
+bincode::impl_borrow_decode!(SnapshotIndex);
 
 /// Files that are no snapshot of the chain's state.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -61,12 +96,14 @@ pub enum BadSnapshot {
 impl SnapshotIndex {
     /// Its bytes.
     pub fn to_bytes(&self, chain: &ChainId) -> Vec<u8> {
-        [&MAGIC[..], &chain.0.0, &encode(self)].concat()
+        let magic = if self.ranges.is_empty() { MAGIC } else { MAGIC_2 };
+        [&magic[..], &chain.0.0, &encode(self)].concat()
     }
 
     /// The index that these bytes are.
     pub fn read(bytes: &[u8], chain: &ChainId) -> Result<Self, BadSnapshot> {
-        let body = bytes.strip_prefix(MAGIC).and_then(|rest| rest.strip_prefix(&chain.0.0));
+        let body = bytes.strip_prefix(MAGIC).or_else(|| bytes.strip_prefix(MAGIC_2));
+        let body = body.and_then(|rest| rest.strip_prefix(&chain.0.0));
         let body = body.ok_or_else(|| BadSnapshot::Index("it is of another version or chain".into()))?;
         decode(body).map_err(|e| BadSnapshot::Index(e.to_string()))
     }
@@ -78,23 +115,40 @@ impl SnapshotIndex {
 
     /// Whether it leads to the state of a checkpoint.
     pub fn check(&self, checkpoint: &Checkpoint) -> Result<(), BadSnapshot> {
-        let roots: Vec<Digest> = self.parts.iter().map(|part| part.root).collect();
+        let uniform = 1u64 << part_bits(checkpoint.leaves);
+        let count = self.parts.len() as u64;
+        let is_counted = match self.ranges.len() as u64 {
+            0 => count == uniform,
+            // Splitting a part adds at most one part per key bit, and only large parts are split.
+            ranges => count == ranges && count <= uniform + 256 * (1 + checkpoint.leaves / 1024),
+        };
+        let bits = part_bits(self.leaves());
+        let roots = self.parts.iter().enumerate().map(|(number, part)| (self.range(number, bits), part.root));
         let is_its = self.sequence == checkpoint.sequence
             && self.leaves() == checkpoint.leaves
-            && 1usize.checked_shl(part_bits(checkpoint.leaves).into()) == Some(roots.len())
-            && join_parts(&roots) == checkpoint.state;
+            && is_counted
+            && join_ranges(roots) == Some(checkpoint.state);
         if is_its { Ok(()) } else { Err(BadSnapshot::OtherState) }
+    }
+
+    fn range(&self, number: usize, bits: u8) -> KeyRange {
+        self.ranges.get(number).copied().unwrap_or_else(|| {
+            let prefix = (number as u64).checked_shl(u64::BITS - u32::from(bits)).unwrap_or(0);
+            let mut first = [0; 32];
+            first[..8].copy_from_slice(&prefix.to_be_bytes());
+            KeyRange { first, depth: bits.into() }
+        })
     }
 
     /// Reads the leaves of a part, if these bytes are it.
     pub fn read_part(&self, number: usize, bytes: &[u8]) -> Result<Vec<Leaf>, BadSnapshot> {
-        let bits = part_bits(self.leaves());
+        let range = self.range(number, part_bits(self.leaves()));
         let wrong = || BadSnapshot::Part(number);
         let part = self.parts.get(number).ok_or_else(wrong)?;
         let leaves = read_leaves(bytes).ok_or_else(wrong)?;
         let in_order = leaves.is_sorted_by(|(a, _), (b, _)| a < b);
-        let in_place = leaves.iter().all(|(key, _)| part_of(key, bits) == number);
-        let root = || part_root(bits, leaves.iter().map(|(key, value)| (key, value)));
+        let in_place = leaves.iter().all(|(key, _)| range.contains(key));
+        let root = || range_root(&range, leaves.iter().map(|(key, value)| (key, value)));
         if leaves.len() as u64 == part.leaves && in_order && in_place && root() == part.root {
             Ok(leaves)
         } else {

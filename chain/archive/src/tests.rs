@@ -165,6 +165,7 @@ fn a_snapshot_proves_itself_part_by_part() {
     let file = wmall_proto::FileId([1; 32]);
     let root = wmall_ledger::part_root(0, &state);
     let index = SnapshotIndex {
+        ranges: Vec::new(),
         sequence: Sequence(30),
         history: file,
         parts: vec![SnapshotPart { file, root, leaves: 999 }],

@@ -54,6 +54,11 @@ impl Header {
     pub fn hash(&self) -> Digest {
         Digest(blake3::derive_key("wmall 2026 block v1", &encode(self)))
     }
+
+    /// Whether `ids` are exactly the transactions that have a receipt in this block, in order.
+    pub fn lists(&self, ids: &[Digest]) -> bool {
+        ids.len() as u64 == u64::from(self.count) && root(ids) == self.transactions
+    }
 }
 
 /// Something that happened, for those who follow a topic.

@@ -57,6 +57,16 @@ pub struct Frontier {
 }
 
 impl Frontier {
+    /// Builds the frontier of the first `count` hashes from the roots of stored subtrees.
+    pub(crate) fn from_peaks<E>(
+        count: u64,
+        peak: impl Fn((u8, u64)) -> Result<Digest, E>,
+    ) -> Result<Self, E> {
+        let levels = (0..64u8).rev().filter(|level| count >> level & 1 == 1);
+        let peaks = levels.map(|level| peak((level, count >> level & !1))).collect::<Result<_, _>>()?;
+        Ok(Self { count, peaks })
+    }
+
     /// Whether it has as many peaks as its count asks for. One that does not comes from somebody who made it
     /// up.
     pub fn is_whole(&self) -> bool {

@@ -39,6 +39,12 @@ impl AccountId {
     pub fn of(key: &PublicKey) -> Self {
         Self(blake3::derive_key("wmall 2026 account v1", key))
     }
+
+    /// Returns the first 16 bytes, which are all that the keys of the state contain. Ids with the same prefix
+    /// share their balances.
+    pub fn prefix(&self) -> [u8; 16] {
+        self.0.first_chunk().copied().unwrap_or_default()
+    }
 }
 
 /// An asset, by the order in which they were made. 0 is the first of the genesis.

@@ -5,7 +5,8 @@ use wmall_rbft::Digest;
 
 use crate::keys::Key;
 use crate::pages::above;
-use crate::trie::subtree;
+use crate::range::KeyRange;
+use crate::trie::{KEY_BITS, subtree};
 
 /// Leaves of a part, if keys are spread evenly: some 16 MiB.
 const PART_LEAVES: u64 = 1 << 17;
@@ -37,6 +38,32 @@ pub fn join_parts(roots: &[Digest]) -> Digest {
             Digest(above(join_parts(left).0, join_parts(right).0))
         }
     }
+}
+
+/// Returns the root over the leaves of a range, which must be sorted by key.
+pub fn range_root<'a>(range: &KeyRange, leaves: impl IntoIterator<Item = (&'a Key, &'a Vec<u8>)>) -> Digest {
+    Digest(subtree(usize::from(range.depth), leaves))
+}
+
+/// Computes the state root from the roots of consecutive ranges.
+///
+/// Returns `None` unless the ranges cover every key exactly once, in order.
+pub fn join_ranges(ranges: impl IntoIterator<Item = (KeyRange, Digest)>) -> Option<Digest> {
+    let mut expected = Some(KeyRange { first: [0; 32], depth: 0 });
+    let mut open: Vec<(u16, Digest)> = Vec::new();
+    for (range, mut root) in ranges {
+        let largest = expected?;
+        if range.first != largest.first || !(largest.depth..=KEY_BITS as u16).contains(&range.depth) {
+            return None;
+        }
+        expected = range.following();
+        let mut depth = range.depth;
+        while let Some((_, left)) = open.pop_if(|(other, _)| *other == depth) {
+            (depth, root) = (depth.checked_sub(1)?, Digest(above(left.0, root.0)));
+        }
+        open.push((depth, root));
+    }
+    open.pop().filter(|_| expected.is_none()).map(|(_, root)| root)
 }
 
 #[cfg(test)]

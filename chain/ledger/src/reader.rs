@@ -12,7 +12,32 @@ use crate::ids::{AccountId, AssetId};
 use crate::keys::{self, Key};
 use crate::parameters::Parameters;
 use crate::seats::Seats;
-use crate::state::{Overlay, State, StateError};
+use crate::state::{Overlay, State, StateError, Writes};
+
+/// A state with the validators and parameters of an epoch in force.
+///
+/// The stored state changes only with an epoch's first block, which an idle chain does not produce. Admission
+/// and estimates use this type to apply the rules that the next block will apply.
+pub struct InEpoch<'a> {
+    below: &'a dyn State,
+    changes: Writes,
+}
+
+impl<'a> InEpoch<'a> {
+    /// Enters `epoch` on top of `below`. Changes nothing if `below` is already in that epoch.
+    pub fn new(below: &'a dyn State, epoch: Epoch) -> Result<Self, StateError> {
+        let mut state = Overlay::new(below);
+        enter_epoch(&mut state, epoch);
+        state.keep();
+        Ok(Self { below, changes: state.finish()? })
+    }
+}
+
+impl State for InEpoch<'_> {
+    fn get(&self, key: &Key) -> Result<Option<Vec<u8>>, StateError> {
+        self.changes.get(key).map_or_else(|| self.below.get(key), |value| Ok(value.clone()))
+    }
+}
 
 /// A state to be read.
 #[derive(Clone, Copy)]
@@ -55,10 +80,8 @@ impl Reader<'_> {
     /// The validators and the parameters as the next block finds them, if it is of this epoch. The state has
     /// those of an epoch only from its first block on, and an idle chain makes none.
     pub fn in_epoch(&self, epoch: Epoch) -> Result<(Seats, Parameters), StateError> {
-        let mut state = Overlay::new(self.0);
-        enter_epoch(&mut state, epoch);
-        let found = (Seats::of(&state), Parameters::of(&state));
-        state.finish().map(|_| found)
+        let state = InEpoch::new(self.0, epoch)?;
+        Ok((Reader(&state).seats()?, Reader(&state).parameters()?))
     }
 
     /// When a block is needed next, though there may be no transactions.

@@ -108,9 +108,14 @@ impl Seats {
         Ok(())
     }
 
+    /// Returns the earliest block time at which the next validator may rejoin.
+    pub fn next_rejoin(&self) -> Time {
+        self.rejoined.map_or(Time(0), |last| last.plus(REJOIN_PAUSE_MS))
+    }
+
     /// Notes that a validator rejoins.
     pub(crate) fn rejoin(&mut self, now: Time) -> Result<(), SeatsError> {
-        if self.rejoined.is_some_and(|last| now < last.plus(REJOIN_PAUSE_MS)) {
+        if now < self.next_rejoin() {
             return Err(SeatsError::TooSoon);
         }
         self.rejoined = Some(now);

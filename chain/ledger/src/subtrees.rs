@@ -3,7 +3,7 @@
 
 use wmall_rbft::Digest;
 
-use crate::history::{inner, leaf};
+use crate::history::{Frontier, inner, leaf};
 use crate::state::StateError;
 
 /// The name of a full subtree: number `index` of those that stand for `1 << level` hashes each.
@@ -53,6 +53,11 @@ impl TreeBuilder {
         self.peaks.push(root);
         self.count = self.count.saturating_add(1);
     }
+}
+
+/// Returns the right edge of the tree over the first `count` hashes.
+pub fn frontier_at(subtrees: &dyn Subtrees, count: u64) -> Result<Frontier, StateError> {
+    Frontier::from_peaks(count, |id| subtrees.subtree(id))
 }
 
 /// The largest power of two below a number of 2 or more.
@@ -123,6 +128,11 @@ mod tests {
                 let path = prove_block(&subtrees, index as u64, so_far.len() as u64).unwrap();
                 assert_eq!(Some(path), prove_inclusion(so_far, index), "{index} of {}", so_far.len());
             }
+        }
+        let mut frontier = Frontier::default();
+        for (count, hash) in (0..).zip(&hashes) {
+            assert_eq!(frontier_at(&subtrees, count).unwrap(), frontier);
+            frontier.push(hash);
         }
         assert!(prove_block(&subtrees, 77, 77).is_err());
     }

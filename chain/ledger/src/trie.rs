@@ -16,6 +16,7 @@ use crate::account::{Account, Holding};
 use crate::codec::decode;
 use crate::ids::{AccountId, AssetId};
 use crate::keys::{self, Key};
+use crate::range::KeyRange;
 
 /// Bits of a key, and those that name the account.
 pub(crate) const KEY_BITS: usize = 256;
@@ -63,6 +64,17 @@ pub struct AccountProof {
     beside: Vec<Node>,
     /// All leaves below its end, in the order of their keys.
     leaves: Vec<(Key, Vec<u8>)>,
+}
+
+/// The verified contents of one page of an account.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct AccountPage {
+    /// The account's keys and nonces. Only the first page has them, and only if the account has been used.
+    pub account: Option<Account>,
+    /// The holdings on this page, sorted by asset.
+    pub holdings: Vec<Holding>,
+    /// The key at which the next page starts, or `None` on the last page.
+    pub next: Option<Key>,
 }
 
 /// Proof of the value at one key, or that there is none. Its length does not grow with the account's other
@@ -149,19 +161,36 @@ impl AccountProof {
 
     /// Checks the proof. Returns the account, if it was ever used, and all that it holds, by asset.
     pub fn verify(&self, root: &Digest, id: &AccountId) -> Result<(Option<Account>, Vec<Holding>), BadProof> {
+        if self.beside.len() > ACCOUNT_BITS {
+            return Err(BadProof);
+        }
+        let AccountPage { account, holdings, .. } = self.verify_page(root, id, None)?;
+        Ok((account, holdings))
+    }
+
+    /// Checks one page of an account's entries, starting at key `from` or at the account's first key.
+    pub fn verify_page(
+        &self,
+        root: &Digest,
+        id: &AccountId,
+        from: Option<&Key>,
+    ) -> Result<AccountPage, BadProof> {
         let (first, last) = keys::range_of(id);
-        let depth = self.beside.len();
-        let in_place = |key: &Key| (0..depth).all(|at| bit(key, at) == bit(&first, at));
+        let (from, depth) = (*from.unwrap_or(&first), self.beside.len());
+        if depth > KEY_BITS || !(first..=last).contains(&from) {
+            return Err(BadProof);
+        }
+        let range = KeyRange::around(&from, depth as u16);
         let rising = self.leaves.windows(2).all(|pair| matches!(pair, [a, b] if a.0 < b.0));
-        if depth > ACCOUNT_BITS || !rising || !self.leaves.iter().all(|(key, _)| in_place(key)) {
+        if !rising || !self.leaves.iter().all(|(key, _)| range.contains(key)) {
             return Err(BadProof);
         }
         let node = subtree(depth, self.leaves.iter().map(|(key, value)| (key, value)));
-        if ascend(node, &first, &self.beside) != root.0 {
+        if ascend(node, &from, &self.beside) != root.0 {
             return Err(BadProof);
         }
         let (mut account, mut holdings) = (None, Vec::new());
-        for (key, value) in self.leaves.iter().filter(|(key, _)| (first..=last).contains(key)) {
+        for (key, value) in self.leaves.iter().filter(|(key, _)| (from..=last).contains(key)) {
             if *key == first {
                 account = Some(decode(value).map_err(|_| BadProof)?);
             } else {
@@ -169,7 +198,8 @@ impl AccountProof {
             }
         }
         holdings.sort_by_key(|holding| holding.asset);
-        Ok((account, holdings))
+        let next = range.following().map(|next| next.first).filter(|next| *next <= last);
+        Ok(AccountPage { account, holdings, next })
     }
 
     /// The balance of one asset, by a proof that was checked.

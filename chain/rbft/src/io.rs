@@ -102,6 +102,9 @@ pub enum Input {
     },
     /// The chain is archived up to here, and this replica has seen to it.
     Archived(Sequence),
+    /// The vote log is proven to be out of date. The replica stops voting until it has rejoined with this
+    /// random nonce.
+    VotesLost(Nonce),
     /// The state of a checkpoint is here, in place of executing.
     StateSynced {
         /// Of which checkpoint.

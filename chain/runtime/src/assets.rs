@@ -68,6 +68,17 @@ impl Act {
     pub fn body(&self) -> Body {
         body::<Assets>(self)
     }
+
+    /// Returns the units of `of` that the act takes from its sender.
+    pub(crate) fn outgoing(&self, of: AssetId) -> u64 {
+        match self {
+            Self::Transfer { asset, outputs } if *asset == of => {
+                outputs.iter().fold(0, |sum, (_, units)| sum.saturating_add(*units))
+            }
+            Self::Burn { asset, units } | Self::Schedule { asset, units, .. } if *asset == of => *units,
+            _ => 0,
+        }
+    }
 }
 
 impl fmt::Display for Act {

@@ -36,7 +36,7 @@ mod tests;
 use std::collections::BTreeSet;
 
 use bincode::{Decode, Encode};
-use wmall_ledger::{AccountId, Body, Context, Runtime, Transaction, Unsigned, decode, encode};
+use wmall_ledger::{AccountId, AssetId, Body, Context, Runtime, Transaction, Unsigned, decode, encode};
 
 pub use codes::Code;
 pub use statement::{BadStatement, Change, Statement};
@@ -78,6 +78,17 @@ pub fn accounts(unsigned: &Unsigned) -> BTreeSet<AccountId> {
         _ => Ok(Vec::new()),
     };
     named.unwrap_or_default().into_iter().chain([unsigned.sender]).chain(unsigned.fee_payer).collect()
+}
+
+/// Returns how many units of `asset` a transaction can take from its sender, apart from the fee.
+///
+/// A change of keys counts as everything, because it can invalidate all other pending transactions.
+pub fn outgoing(body: &Body, asset: AssetId) -> u64 {
+    match body.module {
+        assets::Assets::NUMBER => decode(&body.payload).map_or(0, |act: assets::Act| act.outgoing(asset)),
+        keys::Keys::NUMBER => u64::MAX,
+        _ => 0,
+    }
 }
 
 /// An act in a few words, for people.

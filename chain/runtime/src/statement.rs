@@ -85,10 +85,15 @@ impl Statement {
             self.add_act((by, time), unsigned.sender, act)?;
         }
         let payer = unsigned.fee_payer.unwrap_or(unsigned.sender);
-        if fee > 0 && payer == self.account && self.fees == self.holding.asset {
+        if fee > 0 && self.is_own(&payer) && self.fees == self.holding.asset {
             self.change((by, time), pot(0, "fees"), |has| has.checked_sub(fee))?;
         }
         Ok(())
+    }
+
+    /// Whether `id` shares this account's balances. The state compares prefixes only.
+    fn is_own(&self, id: &AccountId) -> bool {
+        id.prefix() == self.account.prefix()
     }
 
     fn add_act(
@@ -97,31 +102,31 @@ impl Statement {
         sender: AccountId,
         act: Act,
     ) -> Result<(), BadStatement> {
-        let (own, held) = (self.account, self.holding.asset);
+        let held = self.holding.asset;
         match act {
             Act::Transfer { asset, outputs } if asset == held => {
                 for (to, units) in outputs {
-                    if sender == own {
+                    if self.is_own(&sender) {
                         self.change(at, to, |has| has.checked_sub(units))?;
                     }
-                    if to == own {
+                    if self.is_own(&to) {
                         self.change(at, sender, |has| has.checked_add(units))?;
                     }
                 }
                 Ok(())
             }
-            Act::Issue { asset, to, units } if asset == held && to == own => {
-                self.change(at, own, |has| has.checked_add(units))
+            Act::Issue { asset, to, units } if asset == held && self.is_own(&to) => {
+                self.change(at, to, |has| has.checked_add(units))
             }
-            Act::Burn { asset, units } if asset == held && sender == own => {
-                self.change(at, own, |has| has.checked_sub(units))
+            Act::Burn { asset, units } if asset == held && self.is_own(&sender) => {
+                self.change(at, sender, |has| has.checked_sub(units))
             }
             Act::Schedule { asset, to, units, at_ms } if asset == held => {
-                if to == own {
+                if self.is_own(&to) {
                     self.waiting.insert((Time(at_ms), self.scheduled), (at.0, units));
                     self.scheduled = self.scheduled.saturating_add(1);
                 }
-                if sender == own {
+                if self.is_own(&sender) {
                     self.change(at, scheduled(), |has| has.checked_sub(units))
                 } else {
                     Ok(())

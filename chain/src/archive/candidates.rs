@@ -64,6 +64,8 @@ impl Junk {
 pub(super) struct Placed {
     pub(super) name: ArchiveName,
     pub(super) object: ObjectName,
+    /// When the object was written. Its retention counts from then.
+    pub(super) written_ms: u64,
 }
 
 /// Names of junk, so that each is reported once.
@@ -125,7 +127,11 @@ impl<'a> Candidates<'a> {
             for entry in entries {
                 match entry.name.as_str().parse::<ArchiveName>() {
                     Ok(name) if name.file == entry.record.file => {
-                        self.page.push_back(Placed { name, object: entry.name });
+                        self.page.push_back(Placed {
+                            name,
+                            object: entry.name,
+                            written_ms: entry.record.modified_ms,
+                        });
                     }
                     _ => self.reported.report(entry.name),
                 }

@@ -74,7 +74,8 @@ impl Draft {
         Ok(())
     }
 
-    fn begin(folder: &Path, chain: &ChainId, start: SegmentStart) -> Result<Self, ArchiveError> {
+    /// Starts an empty draft at `start`, without recording that position durably.
+    pub(super) fn begin(folder: &Path, chain: &ChainId, start: SegmentStart) -> Result<Self, ArchiveError> {
         let mut file = BufWriter::new(File::create(folder.join("draft"))?);
         let (writer, head) = SegmentWriter::begin(chain, start);
         file.write_all(&head)?;

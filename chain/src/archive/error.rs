@@ -18,7 +18,7 @@ pub(crate) enum ArchiveError {
     #[error("the store has not answered within {} s", .0.as_secs())]
     Late(Duration),
     /// The bucket lets archived files be removed.
-    #[error("bucket {0} keeps nothing for a year: `wmall bucket set {0} --retain 10years`")]
+    #[error("bucket {0} keeps nothing for a year: `wmall bucket set {0} --retain forever`")]
     Retention(BucketName),
     /// The validator's own files.
     #[error("its folder: {0}")]
@@ -26,9 +26,6 @@ pub(crate) enum ArchiveError {
     /// The block log.
     #[error(transparent)]
     State(#[from] StateError),
-    /// The index of the block log.
-    #[error(transparent)]
-    Index(#[from] wmall_kv::StoreError),
     /// A block is not in the log.
     #[error("block {0} is not in the block log")]
     Block(Sequence),
@@ -41,6 +38,9 @@ pub(crate) enum ArchiveError {
     /// A file of the archive is not what it should be.
     #[error("{0}")]
     NotProven(String),
+    /// The archive holds a certified history that does not extend the local one.
+    #[error("{0}")]
+    Conflict(String),
     /// A name of the archive is none for the store.
     #[error(transparent)]
     Name(#[from] NameError),

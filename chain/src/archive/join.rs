@@ -26,16 +26,13 @@ const ASKING: Duration = Duration::from_secs(1);
 impl Archiver {
     /// Takes one step for a draft that lacks this block. Returns true if there is more to do at once.
     pub(super) async fn join(&mut self, lacking: Sequence) -> Result<bool, ArchiveError> {
-        let persisted = {
-            let consensus = self.shared.consensus.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
-            Sequence(consensus.persisted)
-        };
+        let persisted = self.shared.persisted();
         if persisted > self.archived {
             self.archived = persisted;
             // The engine is gone only when the process stops.
             let _ = self.own.send(Own::Archived(persisted));
         }
-        (self.due, self.due_since) = (None, None);
+        (self.due, self.due_since, self.tail) = (None, None, None);
         if let Some(start) = self.agreed_start().await.filter(|start| start.first > lacking) {
             // The chain may not have come so far here.
             let before = Sequence(start.first.0 - 1);

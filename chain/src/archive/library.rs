@@ -1,13 +1,17 @@
 //! Old blocks for readers: those that this validator has let go of are in the store.
 
+use std::fs::File;
+use std::io::BufReader;
+use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use tokio::sync::{OnceCell, Semaphore};
-use wmall_archive::{ArchiveName, Kind, StoredBlock};
+use wmall_archive::{ArchiveName, Kind, SegmentReader, StoredBlock};
 use wmall_client::ClientConfig;
 use wmall_rbft::{ChainId, Sequence};
 
 use super::candidates::Junk;
+use super::catalog::Catalog;
 use super::error::ArchiveError;
 use super::shelf::Shelf;
 use crate::block_log::BlockLog;
@@ -19,6 +23,7 @@ const AT_ONCE: usize = 4;
 pub(crate) struct Library {
     store: ClientConfig,
     chain: ChainId,
+    catalog: Arc<Catalog>,
     /// Connected by the first reader.
     shelf: OnceCell<Shelf>,
     /// Files that are not what their names say: any validator may have put some there, for years.
@@ -27,13 +32,29 @@ pub(crate) struct Library {
 }
 
 impl Library {
-    pub(crate) fn new(store: ClientConfig, chain: ChainId) -> Self {
+    pub(crate) fn new(store: ClientConfig, chain: ChainId, catalog: Arc<Catalog>) -> Self {
         let (shelf, junk) = (OnceCell::new(), Mutex::default());
-        Self { store, chain, shelf, junk, readers: Arc::new(Semaphore::new(AT_ONCE)) }
+        Self { store, chain, catalog, shelf, junk, readers: Arc::new(Semaphore::new(AT_ONCE)) }
     }
 
     fn junk(&self) -> MutexGuard<'_, Junk> {
         self.junk.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Downloads the catalogued segment that contains `height` to `path`, and returns an unverified reader of
+    /// its blocks. Returns `None` if the catalog has no such segment.
+    pub(crate) async fn open_segment(
+        &self,
+        height: Sequence,
+        path: &Path,
+    ) -> Result<Option<SegmentReader<BufReader<File>>>, ArchiveError> {
+        let Some(name) = self.catalog.covering(height) else { return Ok(None) };
+        let shelf = self.shelf.get_or_try_init(|| Shelf::open(&self.store, &self.chain)).await?;
+        let room = wmall_runtime::volume::free_bytes(path.parent().unwrap_or(path))? / 2;
+        shelf.fetch(&name, path, (room, room)).await?;
+        let file = File::open(path)?;
+        std::fs::remove_file(path)?;
+        Ok(Some(SegmentReader::open(BufReader::new(file), &self.chain)?))
     }
 
     /// Reads a block. Its hash has to be the one that the block log remembers. No archived file goes beyond
@@ -45,7 +66,7 @@ impl Library {
     ) -> Result<StoredBlock, ArchiveError> {
         let _reader = self.readers.acquire().await.map_err(|_| ArchiveError::Ended)?;
         let shelf = self.shelf.get_or_try_init(|| Shelf::open(&self.store, &self.chain)).await?;
-        if let Some(name) = blocks.segment_with(height)? {
+        if let Some(name) = self.catalog.covering(height) {
             match shelf.block(&name, height, &self.chain).await {
                 Ok(block) if blocks.is_hash_of(height, &block.header.hash())? => return Ok(block),
                 Err(error) if !error.is_for_good() => return Err(error),

@@ -11,32 +11,42 @@
 
 mod calls;
 mod candidates;
+mod catalog;
+mod compare;
 mod draft;
 mod error;
 mod join;
 mod level;
 mod library;
 mod pipe;
+mod proofs;
+mod prune;
 mod recovery;
+mod repair;
+mod scan;
 mod segments;
 mod shelf;
 mod snapshots;
+mod tail;
 #[cfg(test)]
 mod tests;
+mod turn;
+mod upkeep;
 
-use std::collections::VecDeque;
 use std::path::PathBuf;
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use tokio::sync::mpsc::UnboundedSender;
+use tokio::sync::oneshot;
 use tracing::Instrument;
-use wmall_archive::{ArchiveName, Kind, SegmentProof, turn_delay_ms};
+use wmall_archive::{ArchiveName, Kind};
 use wmall_client::ClientConfig;
-use wmall_ledger::{ArchiveRule, CertifiedCheckpoint, encode};
+use wmall_ledger::{ArchiveRule, CertifiedCheckpoint};
 use wmall_rbft::{Epoch, Sequence, Time};
 use wmall_traces::Frame;
 
+pub(crate) use self::catalog::Catalog;
 pub(crate) use self::level::outgrown;
 pub(crate) use self::library::Library;
 pub(crate) use self::recovery::{Distance, Recovery};
@@ -45,13 +55,20 @@ pub(crate) use self::snapshots::archive_snapshots;
 use self::candidates::{FIRST_ANSWER, Junk, Placed};
 use self::draft::{Draft, Extent};
 use self::error::ArchiveError;
+use self::proofs::put_proof;
+use self::scan::Sealed;
 use self::shelf::Shelf;
+
+use self::turn::turn;
+use crate::conditions::ArchivePart;
 use crate::event::Own;
 use crate::peers::Peers;
 use crate::shared::Shared;
 
 /// Between looks at the chain and at the store.
 const POLL: Duration = Duration::from_millis(500);
+/// Between checks that the tail is still in the store.
+const CHECK_TAIL: Duration = Duration::from_secs(3);
 /// After an error.
 const PAUSE: Duration = Duration::from_secs(2);
 /// How long outdated tails may be removed in one round. A hostile validator may have put names without number
@@ -74,13 +91,17 @@ pub(crate) struct Archiver {
     shared: Arc<Shared>,
     own: UnboundedSender<Own>,
     rule: ArchiveRule,
-    shelf: Shelf,
+    shelf: Arc<Shelf>,
+    catalog: Arc<Catalog>,
     /// The time of the genesis.
     time: Time,
     /// None while a thread has it, and after an error: then it is made anew.
     draft: Option<Draft>,
     /// Up to where this validator has seen the chain archived.
     archived: Sequence,
+    /// The newest tail of the open segment that this process has verified in the store.
+    tail: Option<ArchiveName>,
+    check_tail_at: Instant,
     due: Option<Due>,
     /// Since when something is due that is not archived.
     due_since: Option<Instant>,
@@ -88,8 +109,6 @@ pub(crate) struct Archiver {
     outdated: Option<(Sequence, Instant)>,
     /// Tails and segments that are not what their names say.
     junk: Junk,
-    /// Where the newest two sealed segments begin.
-    sealed: VecDeque<Sequence>,
     peers: Arc<Peers>,
     /// The first epoch whose end is not archived by this process.
     epoch: Epoch,
@@ -104,62 +123,83 @@ pub(crate) struct ArchiveSettings {
     pub(crate) peers: Arc<Peers>,
     /// Up to where this validator had seen the chain archived when it started.
     pub(crate) archived: Sequence,
+    pub(crate) catalog: Arc<Catalog>,
+    /// Receives the archive's certificates above the local checkpoint. Consensus starts after that.
+    pub(crate) newer_certificates: oneshot::Sender<Vec<CertifiedCheckpoint>>,
 }
 
 /// Archives until the process stops.
 pub(crate) async fn archive(shared: Arc<Shared>, own: UnboundedSender<Own>, settings: ArchiveSettings) {
-    let ArchiveSettings { rule, time, store, peers, archived } = settings;
+    let ArchiveSettings { rule, time, store, peers, archived, catalog, mut newer_certificates } = settings;
     let shelf = loop {
         match Shelf::open(&store, &shared.chain).await {
-            Ok(shelf) => break shelf,
+            Ok(shelf) => break Arc::new(shelf),
             Err(error) => shared.record_archive(Some(error.to_string())),
         }
+        // Closing the channel lets consensus start without the archive.
+        newer_certificates = oneshot::channel().0;
         tokio::time::sleep(PAUSE).await;
     };
     // Ends of earlier epochs are archived: blocks go only behind these.
     let first = shared.blocks.read(shared.blocks.first()).ok().flatten();
     let epoch = first.map_or_else(|| shared.state().head().epoch, |block| block.header.epoch);
     let mut archiver = Archiver {
-        shared,
-        own,
+        shared: shared.clone(),
+        own: own.clone(),
         rule,
-        shelf,
+        shelf: shelf.clone(),
+        catalog: catalog.clone(),
         time,
         draft: None,
         archived,
+        tail: None,
+        check_tail_at: Instant::now(),
         due: None,
         due_since: None,
         // The writer of the newest tail may have stopped before it removed the others.
         outdated: Some((archived, Instant::now())),
         junk: Junk::default(),
-        sealed: VecDeque::new(),
+
         peers,
         epoch,
     };
-    archiver.run().await;
-    archiver.shelf.close().await;
+    tokio::join!(
+        Box::pin(archiver.run()),
+        Box::pin(compare::compare((&shared, &shelf), archived, newer_certificates, &own)),
+        Box::pin(upkeep::upkeep(Sealed { shared: &shared, shelf: &shelf, catalog: &catalog, rule }, time)),
+    );
+    shelf.close().await;
 }
 
 impl Archiver {
     async fn run(&mut self) {
         let _frame = Frame::enter("archive");
         let mut heights = self.shared.heights.subscribe();
-        loop {
+        while self.shared.conditions.fork().is_none() {
             let outcome = self.round().instrument(wmall_traces::task("archive", None, None)).await;
-            self.shared.record_archive(outcome.as_ref().err().map(ToString::to_string));
+            // Until the first comparison succeeds, its error is the reason why nothing is archived.
+            if outcome.is_err() || self.shared.conditions.has_compared() {
+                self.shared.record_archive(outcome.as_ref().err().map(ToString::to_string));
+            }
             let pause = match outcome {
                 Ok(true) => Duration::ZERO,
                 Ok(false) => POLL,
                 Err(_) => PAUSE,
             };
             tokio::time::sleep(pause).await;
-            // An idle chain has nothing to archive.
+            // An idle chain has nothing to archive, but its tail is still checked.
             let is_tidy = self.outdated.is_none_or(|(before, _)| turn(&self.shared, before).is_none());
-            let is_done = self.archived.0 >= heights.borrow_and_update().stable && is_tidy;
-            if is_done && matches!(outcome, Ok(false)) && heights.changed().await.is_err() {
-                return;
+            let is_done = self.verified().0 >= heights.borrow_and_update().stable && is_tidy;
+            if is_done && matches!(outcome, Ok(false)) {
+                let _ = tokio::time::timeout(CHECK_TAIL, heights.changed()).await;
             }
         }
+    }
+
+    /// Returns the last block that this process has verified in the store, in a tail or a sealed segment.
+    fn verified(&self) -> Sequence {
+        let sealed = self.draft.as_ref().map_or(0, |draft| draft.first().0.saturating_sub(1));
+        self.tail.map_or(Sequence(sealed), |tail| tail.last)
     }
 
     /// Gives the draft to a thread for a while: files are read and written there.
@@ -200,23 +240,23 @@ impl Archiver {
             self.shared.record_segment(None);
             return self.join(block).await;
         }
-        let start = self.draft.as_ref().map(|draft| draft.start().clone());
-        self.shared.record_segment(start.clone());
+        let Some(start) = self.draft.as_ref().map(|draft| draft.start().clone()) else { return Ok(false) };
+        let first = start.first;
+        self.shared.record_segment(Some(start));
+        self.check_tail(first).await?;
         if let Extent::Full(last) = extent {
             if !self.keep(Kind::Segment, last).await? {
                 return Ok(false);
             }
             self.with_draft(|draft, _| draft.seal()).await?;
-            self.sealed.extend(start.map(|start| start.first));
-            self.prune().await?;
             return Ok(true);
         }
-        if stable <= self.archived || self.take_tail(stable).await? {
+        if stable <= self.verified() || self.take_tail(stable).await? {
             return Ok(false);
         }
-        let next = self.archived.next();
-        let oldest = self.draft.as_ref().and_then(|draft| draft.time_of(next.max(draft.first())));
-        let age = oldest.map_or(0, |time| self.shared.clock.now().0.saturating_sub(time.0));
+        let oldest = self.draft.as_ref().and_then(|draft| draft.time_of(self.verified().next()));
+        // The chain's time is ahead of the clock after the clocks were set back.
+        let age = oldest.map_or(0, |time| self.shared.clock.now().0.abs_diff(time.0));
         if age >= TAIL_AFTER_MS {
             let last =
                 self.due.as_ref().filter(|due| due.name.kind == Kind::Tail).map_or(stable, |d| d.name.last);
@@ -247,7 +287,7 @@ impl Archiver {
         let Some(Due { name, path, certified }) = self.due.clone() else { return Ok(false) };
         let found = self.shelf.find(&name).await?;
         let is_turn =
-            || turn(&self.shared, self.archived.next()).is_some_and(|delay| since.elapsed() >= delay);
+            || turn(&self.shared, self.verified().next()).is_some_and(|delay| since.elapsed() >= delay);
         if found.is_none() && !is_turn() {
             return Ok(false);
         }
@@ -255,7 +295,7 @@ impl Archiver {
             // Where the file is, its proof is, and all that leads to that. Those of segments come from all
             // validators: one that leaves them out does no harm.
             self.put_epochs().await?;
-            self.put_proof(&name, certified).await?;
+            put_proof(&self.shared, &self.shelf, (kind, last), certified).await?;
         }
         let placed = match found {
             Some(placed) => placed,
@@ -283,26 +323,6 @@ impl Archiver {
         Ok(())
     }
 
-    /// Removes old blocks from the local log: blocks that this validator has seen in the store itself, and
-    /// that neither a snapshot nor the newest two segments need.
-    async fn prune(&mut self) -> Result<(), ArchiveError> {
-        if self.sealed.len() > 2 {
-            self.sealed.pop_front();
-        }
-        let newest = self.sealed.front().filter(|_| self.sealed.len() == 2);
-        let needed = self.shared.snapshots.needed_from();
-        let Some((newest, needed)) = newest.copied().zip(needed) else { return Ok(()) };
-        let indexed = self.shared.index.as_ref().map_or(needed, |index| Sequence(index.next()));
-        let (shared, before) = (self.shared.clone(), newest.min(needed).min(indexed));
-        let pruned = tokio::task::spawn_blocking(move || {
-            // After a kill the index could not be made of these blocks again.
-            shared.index.iter().for_each(|index| index.flush());
-            shared.blocks.prune(before)
-        });
-        let pruned = pruned.await;
-        pruned.map_err(|_| ArchiveError::Ended)?.map_err(|e| ArchiveError::Io(std::io::Error::other(e)))
-    }
-
     /// Looks for a tail of another validator that has more than what is archived. Returns true if one counts.
     async fn take_tail(&mut self, stable: Sequence) -> Result<bool, ArchiveError> {
         let first = self.draft.as_ref().map(Draft::first);
@@ -311,7 +331,7 @@ impl Archiver {
             let is_at_checkpoint = name.last.0.is_multiple_of(interval);
             Some(name.first) == first && is_at_checkpoint && !self.junk.has(name)
         };
-        let found = self.shelf.between(Kind::Tail, self.archived.next(), stable)?.newest(fits);
+        let found = self.shelf.between(Kind::Tail, self.verified().next(), stable)?.newest(fits);
         // Names that lead nowhere may be without number. They are no reason to wait with an own tail.
         let mut found = tokio::time::timeout(FIRST_ANSWER, found).await.unwrap_or(Ok(Vec::new()))?;
         let Some(theirs) = found.pop() else { return Ok(false) };
@@ -328,8 +348,12 @@ impl Archiver {
 
     /// Checks that the store has a file for good, and tells consensus of it.
     async fn accept(&mut self, placed: &Placed) -> Result<(), ArchiveError> {
-        self.shelf.check(placed).await?;
+        let manifest = self.shelf.check(placed).await?;
         let name = placed.name;
+        self.tail = Some(name).filter(|name| name.kind == Kind::Tail);
+        if name.last >= self.archived || name.kind == Kind::Segment {
+            self.shared.conditions.set_gap(ArchivePart::Tail, None);
+        }
         (self.due, self.due_since) = (None, None);
         let before = if name.kind == Kind::Tail { name.last } else { name.last.next() };
         self.outdated = Some((before, Instant::now()));
@@ -339,26 +363,10 @@ impl Archiver {
             let _ = self.own.send(Own::Archived(name.last));
         }
         if name.kind == Kind::Segment {
-            self.shared.blocks.note_segment(&name)?;
+            self.catalog.add(&name, &manifest)?;
             tracing::info!(%name, "a segment is archived, and its bytes are those that this validator made");
         }
         Ok(())
-    }
-
-    /// Puts the signatures that prove a file beside it: at best those of the checkpoint at its last block, by
-    /// which a state can be taken from there.
-    async fn put_proof(
-        &self,
-        name: &ArchiveName,
-        certified: Option<CertifiedCheckpoint>,
-    ) -> Result<(), ArchiveError> {
-        let stable = certified.or_else(|| self.shared.state().stable().cloned());
-        let Some(checkpoint) = stable.filter(|stable| stable.checkpoint.sequence >= name.last) else {
-            return Ok(());
-        };
-        let path = self.shared.blocks.prove(name.last.0, checkpoint.checkpoint.sequence)?;
-        let bytes = encode(&SegmentProof { checkpoint, path });
-        self.shelf.put_bytes((Kind::Checkpoint, name.last), bytes, name.kind == Kind::Segment).await
     }
 
     /// Puts the checkpoints that end epochs: by them a client comes from the genesis to the present
@@ -373,13 +381,4 @@ impl Archiver {
         }
         Ok(())
     }
-}
-
-/// How long the others have precedence with the file that begins with this block. None if this validator is
-/// to write nothing.
-fn turn(shared: &Shared, first: Sequence) -> Option<Duration> {
-    let consensus = shared.consensus.lock().unwrap_or_else(PoisonError::into_inner);
-    let seat = consensus.seat.filter(|_| consensus.doing != "diverged")?;
-    let interval = shared.config.checkpoint_interval;
-    Some(Duration::from_millis(turn_delay_ms(first, seat, consensus.size, interval)))
 }

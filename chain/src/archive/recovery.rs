@@ -15,12 +15,13 @@ use std::time::{Duration, Instant};
 use tokio::sync::Mutex;
 use wmall_archive::{ArchiveName, Kind, MAX_INDEX, SegmentProof, SnapshotIndex};
 use wmall_client::ClientConfig;
-use wmall_ledger::{ArchiveRule, CertifiedCheckpoint, LightClient, decode};
+use wmall_ledger::{ArchiveRule, CertifiedCheckpoint, LightClient};
 use wmall_rbft::{Certificate, Digest, Epoch, Sequence, Zip215};
 use wmall_traces::Frame;
 
 use super::candidates::{Junk, MOST_NEWEST, Placed};
 use super::error::ArchiveError;
+use super::proofs::{follow, read_proof};
 use super::shelf::Shelf;
 use crate::execution::{Task, restore};
 use crate::peers::Peers;
@@ -37,8 +38,6 @@ const AWAY: Duration = Duration::from_secs(60);
 /// have put junk without number there.
 const PROVING: Duration = Duration::from_secs(60);
 const CHOOSING: Duration = Duration::from_secs(600);
-/// The most bytes of a proof, or of the end of an epoch.
-const MAX_PROOF: u64 = 1 << 20;
 
 /// How far ahead a checkpoint has to be for the archive to be asked for blocks.
 #[derive(Debug, Clone, Copy)]
@@ -99,15 +98,18 @@ impl Recovery {
         executor: &Sender<Task>,
     ) -> Result<(), ArchiveError> {
         let head = || shared.state().head().sequence;
+        // The history that was found in the archive at start is taken from the archive.
+        let is_adopting = shared.conditions.adopting().is_some();
         let least = match least {
-            Distance::Far => self.rule.blocks.min(FAR),
-            Distance::Any => 1,
+            Distance::Far if !is_adopting => self.rule.blocks.min(FAR),
+            _ => 1,
         };
         if wanted.0.saturating_sub(head().0) < least {
             return Ok(());
         }
-        // One at a time. A second call goes to the other validators at once.
-        let Ok(mut known) = self.known.try_lock() else { return Ok(()) };
+        // One at a time. Otherwise a second call goes straight to the other validators.
+        let known = if is_adopting { Some(self.known.lock().await) } else { self.known.try_lock().ok() };
+        let Some(mut known) = known else { return Ok(()) };
         if known.asked_from.is_some_and(|at| Instant::now() < at) {
             return Ok(());
         }
@@ -161,7 +163,7 @@ impl Recovery {
         (shelf, junk): (&Shelf, &Junk),
     ) -> Result<Option<Certificate>, ArchiveError> {
         // An epoch whose end is not there goes on.
-        let ends = self.follow(Epoch(epoch.0 + 1), shelf, &mut self.first.clone()).await.unwrap_or_default();
+        let ends = follow(Epoch(epoch.0 + 1), shelf, &mut self.first.clone()).await.unwrap_or_default();
         if let Some(end) = ends.into_iter().next_back().filter(|end| end.checkpoint.sequence >= next) {
             return Ok(Some(end.certificate));
         }
@@ -229,6 +231,7 @@ impl Recovery {
             match self.restore_from(name, shelf, (shared, executor)).await {
                 Ok(client) => {
                     tracing::info!(height = %name.last, "the state came from the archive");
+                    shared.conditions.record_from_archive(name.last);
                     known.client = client;
                     return true;
                 }
@@ -312,7 +315,7 @@ impl Recovery {
         if checkpoint.checkpoint.sequence != name.last {
             return Ok(None);
         }
-        let ends = self.follow(checkpoint.checkpoint.epoch, shelf, &mut client).await?;
+        let ends = follow(checkpoint.checkpoint.epoch, shelf, &mut client).await?;
         let checked = client.check(&checkpoint, &Zip215);
         checked.map_err(|why| ArchiveError::NotProven(why.to_string()))?;
         Ok(Some((checkpoint, ends, client)))
@@ -346,58 +349,10 @@ impl Recovery {
         client: &mut LightClient,
     ) -> Result<(), ArchiveError> {
         let SegmentProof { checkpoint, path } = read_proof(name, shelf).await?;
-        self.follow(checkpoint.checkpoint.epoch, shelf, client).await?;
+        follow(checkpoint.checkpoint.epoch, shelf, client).await?;
         let proven = client.check_block(place, &path, &checkpoint, &Zip215);
         proven.map_err(|why| ArchiveError::NotProven(why.to_string()))
     }
-
-    /// Learns who validates in an epoch, set by set. Returns the ends of the epochs that it took.
-    pub(super) async fn follow(
-        &self,
-        epoch: Epoch,
-        shelf: &Shelf,
-        client: &mut LightClient,
-    ) -> Result<Vec<CertifiedCheckpoint>, ArchiveError> {
-        let mut ends = Vec::new();
-        while client.newest() < epoch {
-            let before = client.newest();
-            let at = Sequence(before.0);
-            let why = format!("the end of epoch {before} is not in the archive");
-            let mut failed = ArchiveError::NotProven(why);
-            let mut candidates = shelf.at(Kind::Epoch, at)?;
-            while let Some(placed) = candidates.next().await? {
-                match follow_end(&placed.name, shelf, client).await {
-                    Ok(end) => {
-                        ends.push(end);
-                        break;
-                    }
-                    Err(error) if error.is_for_good() => shelf.report(placed),
-                    Err(error) => failed = error,
-                }
-            }
-            if client.newest() == before {
-                return Err(failed);
-            }
-        }
-        Ok(ends)
-    }
-}
-
-/// Has a client learn the next validators from the checkpoint that ends its newest epoch.
-async fn follow_end(
-    name: &ArchiveName,
-    shelf: &Shelf,
-    client: &mut LightClient,
-) -> Result<CertifiedCheckpoint, ArchiveError> {
-    let (bytes, before) = (shelf.read(name, MAX_PROOF).await?, client.newest());
-    let end = decode::<CertifiedCheckpoint>(&bytes).ok().filter(|end| {
-        end.is_last_of_its_epoch() && client.follow(end, &Zip215).is_ok() && client.newest() > before
-    });
-    end.ok_or_else(|| ArchiveError::NotProven(format!("it does not end epoch {before}")))
-}
-
-async fn read_proof(name: &ArchiveName, shelf: &Shelf) -> Result<SegmentProof, ArchiveError> {
-    decode(&shelf.read(name, MAX_PROOF).await?).map_err(|why| ArchiveError::NotProven(why.to_string()))
 }
 
 /// Fetches the next file of a snapshot, and checks it.

@@ -15,6 +15,7 @@ use wmall_traces::Frame;
 
 use super::candidates::Junk;
 use super::error::ArchiveError;
+use super::proofs::follow;
 use super::recovery::{ArchiveMemory, Recovery};
 use super::shelf::Shelf;
 use crate::execution::{Task, replay};
@@ -84,9 +85,6 @@ impl Recovery {
             shared.record_progress(Some(Progress { step: "executing blocks", done: height.0, of: wanted.0 }));
             match taken {
                 Ok(()) => {
-                    if name.kind == Kind::Segment {
-                        shared.blocks.note_segment(&name)?;
-                    }
                     tracing::info!(%height, %wanted, "blocks came from the archive");
                 }
                 Err(error) => {
@@ -190,21 +188,31 @@ impl Recovery {
         FaultPoint::SegmentFetched.reach();
         self.prove((last.sequence, last.hash()), shelf, client).await?;
         // No further than the segment is: older proofs come next.
-        self.follow(last.epoch, shelf, client).await?;
+        follow(last.epoch, shelf, client).await?;
         let mut reader = SegmentReader::open(BufReader::new(File::open(&path)?), &shared.chain)?;
         loop {
-            let from = shared.state().head().sequence.next();
+            let (from, parent) = {
+                let state = shared.state();
+                (state.head().sequence.next(), state.head().hash)
+            };
+            let local = shared.clone();
             let blocks = tokio::task::spawn_blocking(move || {
-                let blocks = next_blocks(&mut reader, from..=wanted);
+                let blocks = next_blocks(&mut reader, from..=wanted, &local);
                 (reader, blocks)
             });
             let (read_on, blocks) = blocks.await.map_err(|_| ArchiveError::Ended)?;
             reader = read_on;
             let blocks = blocks?;
-            if blocks.is_empty() {
+            let (Some(first), Some(last)) = (blocks.first(), blocks.last()) else {
                 tokio::fs::remove_file(&path).await?;
                 return Ok(());
+            };
+            if first.header.sequence == from && first.header.parent != parent {
+                return Err(ArchiveError::Conflict(format!(
+                    "block {from} does not follow the local block before it"
+                )));
             }
+            shared.conditions.record_from_archive(last.header.sequence);
             replay(executor, blocks).await.map_err(ArchiveError::NotProven)?;
         }
     }
@@ -234,7 +242,7 @@ pub(super) async fn next_file(
 }
 
 /// Reads a segment through. Returns the header of its last block.
-fn last_header(from: impl Read, chain: &ChainId) -> Result<Header, ArchiveError> {
+pub(super) fn last_header(from: impl Read, chain: &ChainId) -> Result<Header, ArchiveError> {
     let mut reader = SegmentReader::open(from, chain)?;
     let mut last = None;
     while let Some(block) = reader.next_block()? {
@@ -243,15 +251,18 @@ fn last_header(from: impl Read, chain: &ChainId) -> Result<Header, ArchiveError>
     last.ok_or_else(|| ArchiveError::NotProven("it has no blocks".into()))
 }
 
-/// The next blocks of a segment, of those that are wanted.
+/// Reads the next wanted blocks of a proven segment, and checks the segment against the local final blocks.
 fn next_blocks<R: Read>(
     reader: &mut SegmentReader<R>,
     wanted: RangeInclusive<Sequence>,
+    shared: &Shared,
 ) -> Result<Vec<StoredBlock>, ArchiveError> {
     let (mut blocks, mut bytes) = (Vec::new(), 0);
     while bytes < AT_ONCE
         && let Some(block) = reader.next_block()?
     {
+        let before = Sequence(block.header.sequence.0.saturating_sub(1));
+        shared.check_final(before, &block.header.parent).map_err(ArchiveError::Conflict)?;
         if wanted.contains(&block.header.sequence) {
             bytes += 1000 + block.payload_bytes();
             blocks.push(block);

@@ -7,6 +7,7 @@ use std::io::Cursor;
 use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use tokio::fs::File;
 use tokio::io::{AsyncRead, AsyncSeek, AsyncSeekExt, AsyncWriteExt};
@@ -15,6 +16,7 @@ use wmall_archive::{
     short_bucket,
 };
 use wmall_client::{Client, ClientConfig, Download, PutOptions, Source};
+use wmall_manifest::Manifest;
 use wmall_proto::file::ObjectEntry;
 use wmall_proto::rpc::{Ack, Condition};
 use wmall_proto::{BucketName, ErrorCode, ObjectName};
@@ -40,13 +42,23 @@ const TABLE: u64 = 64 << 10;
 const MOST_TABLE: u64 = 16 << 20;
 const MOST_PART: u64 = 256 << 20;
 
+/// The properties of the store on which pruning depends.
+pub(super) struct Protection {
+    /// The bucket of sealed segments.
+    pub(super) bucket: BucketName,
+    pub(super) survives_node_loss: bool,
+    pub(super) retention_ms: u64,
+    /// The version of the store's map. A metadata restore makes it jump.
+    pub(super) map_version: u64,
+}
+
 /// The buckets.
 pub(super) struct Shelf {
     store: Client,
     long: BucketName,
     short: BucketName,
     /// Whether the rules of the buckets have been looked at.
-    is_checked: bool,
+    is_checked: AtomicBool,
     reported: ReportedNames,
 }
 
@@ -58,14 +70,14 @@ impl Shelf {
             store: Client::open(config).await?,
             long,
             short,
-            is_checked: false,
+            is_checked: AtomicBool::new(false),
             reported: ReportedNames::default(),
         })
     }
 
     /// Refuses a bucket without retention: each validator could remove the chain from it.
-    pub(super) async fn check_rules(&mut self) -> Result<(), ArchiveError> {
-        if self.is_checked {
+    pub(super) async fn check_rules(&self) -> Result<(), ArchiveError> {
+        if self.is_checked.load(Ordering::Relaxed) {
             return Ok(());
         }
         let long = within(self.store.bucket(self.long.clone())).await?;
@@ -73,8 +85,21 @@ impl Shelf {
             return Err(ArchiveError::Retention(self.long.clone()));
         }
         within(self.store.bucket(self.short.clone())).await?;
-        self.is_checked = true;
+        self.is_checked.store(true, Ordering::Relaxed);
         Ok(())
+    }
+
+    /// Reads how the store protects sealed segments at this moment.
+    pub(super) async fn protection(&self) -> Result<Protection, ArchiveError> {
+        let bucket = within(self.store.bucket(self.long.clone())).await?;
+        let map = within(self.store.current_topology()).await?;
+        let scheme = map.pools.get(&bucket.pool).map(|table| table.pool.scheme);
+        Ok(Protection {
+            survives_node_loss: scheme.is_some_and(|scheme| scheme.width() > scheme.needed()),
+            retention_ms: bucket.rules.retention_ms,
+            bucket: bucket.name,
+            map_version: map.version,
+        })
     }
 
     fn bucket_of(&self, kind: Kind) -> &BucketName {
@@ -104,6 +129,12 @@ impl Shelf {
         let behind = Sequence(until.0.saturating_add(1));
         let range = (Some(ArchiveName::before(kind, from)?), Some(ArchiveName::before(kind, behind)?));
         Ok(self.candidates([self.bucket_of(kind)], kind.prefix().into(), range))
+    }
+
+    /// Lists the certificates of both buckets for files that end after `height`.
+    pub(super) fn certificates_after(&self, height: Sequence) -> Result<Candidates<'_>, ArchiveError> {
+        let from = ArchiveName::before(Kind::Checkpoint, height.next())?;
+        Ok(self.candidates([&self.long, &self.short], Kind::Checkpoint.prefix().into(), (Some(from), None)))
     }
 
     /// Whether a file of a kind ends at this block or later.
@@ -189,7 +220,13 @@ impl Shelf {
             });
             match put.await {
                 Err(ArchiveError::Store(error)) if error.code() == ErrorCode::PreconditionFailed => {}
-                put => return put.map(|_| Placed { name: *name, object }),
+                put => {
+                    return put.map(|_| Placed {
+                        name: *name,
+                        object,
+                        written_ms: wmall_runtime::clock::now_ms(),
+                    });
+                }
             }
             // Another validator was faster, or junk has the name.
             if let Some(placed) = self.find_in(bucket, name).await? {
@@ -203,12 +240,25 @@ impl Shelf {
 
     /// Checks that a file's name points to it, that enough disks have signed for it, and that a sample of its
     /// chunks can be read.
-    pub(super) async fn check(&self, Placed { name, object }: &Placed) -> Result<(), ArchiveError> {
+    pub(super) async fn check(&self, Placed { name, object, .. }: &Placed) -> Result<Manifest, ArchiveError> {
         let source = Source::Object(self.bucket_of(name.kind).clone(), object.clone());
-        if within(self.store.manifest(&source)).await?.0.id() != name.file {
+        let (manifest, _) = within(self.store.manifest(&source)).await?;
+        if manifest.id() != name.file {
             return Err(ArchiveError::NotProven(format!("{name} is gone")));
         }
-        within(self.store.check(name.file, Ack::Quorum, SAMPLE)).await
+        within(self.store.check(name.file, Ack::Quorum, SAMPLE)).await?;
+        Ok(manifest)
+    }
+
+    /// Returns the manifest of a file.
+    pub(super) async fn manifest(&self, name: &ArchiveName) -> Result<Manifest, ArchiveError> {
+        Ok(within(self.store.manifest(&Source::File(name.file))).await?.0)
+    }
+
+    /// Reads a file that the metadata nodes have forgotten from the data nodes into `path`.
+    pub(super) async fn salvage(&self, manifest: &Manifest, path: &Path) -> Result<(), ArchiveError> {
+        let mut file = File::create(path).await?;
+        while_moving(|progress| self.store.salvage(manifest, &mut file, Some(progress))).await
     }
 
     /// Gets the beginning of a segment, by which junk is known before all of it is fetched.

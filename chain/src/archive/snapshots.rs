@@ -1,19 +1,23 @@
 //! Snapshots of the state in the archive. Validators that have the same take turns, as with segments; the two
 //! newest stay.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use tracing::Instrument;
-use wmall_archive::{ArchiveName, Kind, SegmentProof};
+use wmall_archive::{ArchiveName, Kind};
 use wmall_client::ClientConfig;
 use wmall_ledger::encode;
 use wmall_rbft::Sequence;
 use wmall_traces::Frame;
 
 use super::error::ArchiveError;
+use super::proofs::put_proof;
 use super::shelf::Shelf;
-use super::{PAUSE, POLL, turn};
+use super::turn::turn;
+use super::{PAUSE, POLL};
+use crate::conditions::{ArchivePart, Gap};
 use crate::file_id::file_id;
 use crate::shared::Shared;
 use crate::snapshots::{LocalSnapshot, Snapshots};
@@ -21,12 +25,15 @@ use crate::snapshots::{LocalSnapshot, Snapshots};
 /// How long old snapshots may be removed at once: a hostile validator may have put names without number
 /// there.
 const REMOVING: Duration = Duration::from_secs(60);
+/// The interval between checks that the newest snapshot is still in the store.
+const CHECK: Duration = Duration::from_secs(5);
 
 /// Puts each new snapshot into the store, until the process stops. It is a task of its own: segments don't
 /// wait for gigabytes.
 pub(crate) async fn archive_snapshots(shared: Arc<Shared>, store: ClientConfig) {
     let snapshots = shared.snapshots.clone();
     let (mut heights, mut done) = (shared.heights.subscribe(), Sequence(0));
+    let mut check_at = Instant::now() + CHECK;
     let shelf = loop {
         match Shelf::open(&store, &shared.chain).await {
             Ok(shelf) => break shelf,
@@ -39,17 +46,49 @@ pub(crate) async fn archive_snapshots(shared: Arc<Shared>, store: ClientConfig) 
             let sequence = newest.index.sequence;
             let task = wmall_traces::task("snapshot", None, None);
             match keep(&shared, &snapshots, &shelf, &newest).instrument(task).await {
-                Ok(()) => done = sequence,
+                Ok(()) => {
+                    done = sequence;
+                    shared.conditions.set_gap(ArchivePart::Snapshot, None);
+                }
                 Err(error) => {
                     tracing::warn!(%error, height = %sequence, "a snapshot is not archived; it is tried again");
                     tokio::time::sleep(PAUSE).await;
                 }
             }
         }
-        if heights.changed().await.is_err() {
-            return;
+        let _ = tokio::time::timeout_at(check_at.into(), heights.changed()).await;
+        if Instant::now() < check_at {
+            continue;
         }
+        if let Some(newest) = snapshots.at(done).filter(|_| turn(&shared, done).is_some())
+            && is_missing(&shared, &shelf, &newest).await.is_ok_and(|is_missing| is_missing)
+        {
+            let description = format!("the snapshot of block {done}");
+            shared.conditions.set_gap(ArchivePart::Snapshot, Some(Gap { first_block: None, description }));
+            done = Sequence(0);
+        }
+        check_at = Instant::now() + CHECK;
     }
+}
+
+/// Returns the names of a snapshot's files. The index comes last.
+fn names(shared: &Shared, snapshot: &LocalSnapshot) -> Result<Vec<ArchiveName>, ArchiveError> {
+    let index = &snapshot.index;
+    let name = |kind, file| ArchiveName { kind, last: index.sequence, first: index.sequence, file };
+    let parts = index.parts.iter().map(|part| name(Kind::Part, part.file));
+    let index_file = file_id(&index.to_bytes(&shared.chain)[..])?;
+    Ok(parts.chain([name(Kind::History, index.history), name(Kind::Snapshot, index_file)]).collect())
+}
+
+/// Whether a file or the certificate of an archived snapshot has disappeared from the store.
+async fn is_missing(shared: &Shared, shelf: &Shelf, snapshot: &LocalSnapshot) -> Result<bool, ArchiveError> {
+    let height = snapshot.index.sequence;
+    let mut missing = BTreeSet::from_iter(names(shared, snapshot)?);
+    for kind in [Kind::Part, Kind::History, Kind::Snapshot] {
+        shelf.at(kind, height)?.each(|placed| _ = missing.remove(&placed.name)).await?;
+    }
+    Ok(!missing.is_empty()
+        || shelf.between(Kind::Checkpoint, height, height)?.find(|_| true).await?.is_none())
 }
 
 /// Has a snapshot in the store: by another validator, or by this one when its turn has come.
@@ -61,11 +100,8 @@ async fn keep(
 ) -> Result<(), ArchiveError> {
     let _frame = Frame::enter("archiving a snapshot");
     let (sequence, bytes) = (snapshot.index.sequence, snapshot.index.to_bytes(&shared.chain));
-    let name = |kind, file| ArchiveName { kind, last: sequence, first: sequence, file };
-    let parts = snapshot.index.parts.iter().map(|part| name(Kind::Part, part.file));
-    let parts: Vec<ArchiveName> = parts.chain([name(Kind::History, snapshot.index.history)]).collect();
-    let index = name(Kind::Snapshot, file_id(&bytes[..])?);
-    let all = [&parts[..], &[index]].concat();
+    let all = names(shared, snapshot)?;
+    let parts = all.split_last().map_or(&[][..], |(_, parts)| parts);
     let Some(there) = wait_for_turn(shared, shelf, (sequence, &all)).await? else { return Ok(()) };
     for part in parts.iter().skip(there) {
         if shelf.find(part).await?.is_none() {
@@ -119,8 +155,6 @@ async fn put_proofs(shared: &Shared, shelf: &Shelf, snapshot: &LocalSnapshot) ->
     for end in &snapshot.ends {
         shelf.put_epoch_end(end.checkpoint.epoch, encode(end)).await?;
     }
-    let sequence = snapshot.index.sequence;
-    let path = shared.blocks.prove(sequence.0, sequence)?;
-    let proof = SegmentProof { checkpoint: snapshot.checkpoint.clone(), path };
-    shelf.put_bytes((Kind::Checkpoint, sequence), encode(&proof), true).await
+    let place = (Kind::Snapshot, snapshot.index.sequence);
+    put_proof(shared, shelf, place, Some(snapshot.checkpoint.clone())).await
 }

@@ -82,6 +82,8 @@ async fn a_diverged_validator_serves_no_state_archives_nothing_and_says_so() {
     shared.change_state().spoil();
     (0..3).for_each(|i| chain.start(i));
     chain.wait(3, "it takes part", |s| s.state == "active" && s.connected == 4).await;
+    assert_eq!(turn(&shared, Sequence(1)), None, "the archive has not been compared yet");
+    shared.conditions.record_comparison(None);
     assert!(turn(&shared, Sequence(1)).is_some());
     chain.put(0, 0..1).await;
     chain.wait(3, "it knows", |s| s.state == "diverged").await;

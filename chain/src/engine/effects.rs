@@ -1,6 +1,6 @@
 //! Carrying out what consensus asks for: sending, storing, executing, fetching, and acts of this validator.
 
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use tracing::Instrument;
 use wmall_chain_runtime::{Modules, duties};
@@ -19,8 +19,6 @@ use crate::sync::sync_to;
 
 /// How long a duty of this validator stays valid.
 const DUTY_MS: u64 = 60_000;
-/// Between looks at the archive by a validator that has nothing, or hears of nobody.
-const LOOK_AGAIN: Duration = Duration::from_secs(10);
 /// The lane of its duties.
 const DUTIES: u8 = 15;
 
@@ -28,6 +26,7 @@ impl Engine {
     pub(super) fn perform(&mut self, output: Output) -> Result<(), RunError> {
         match output {
             Output::Persist(_) => {}
+            Output::Send { message, .. } if self.withholds(&message) => {}
             Output::Send { to, message } => self.send(to, &message),
             Output::SendBatch { to, digest } => self.send_batch(to, digest),
             Output::StoreBatch(digest, batch) => self.store(digest, batch),
@@ -45,6 +44,8 @@ impl Engine {
             }
             Output::Execute(committed) => self.execute(committed),
             Output::SyncState(certificate) => self.sync(certificate, Distance::Far),
+            // An old state would give the request the wrong nonce.
+            Output::Rejoin(_) if self.parts.shared.conditions.adopting().is_some() => {}
             Output::Rejoin(nonce) => self.do_duty(&duties::Act::Rejoin { nonce })?,
             Output::Evidence(evidence) => {
                 self.evidence.push(*evidence);
@@ -134,37 +135,6 @@ impl Engine {
         self.tasks.spawn(fetching.instrument(wmall_traces::task("recovery", None, None)));
     }
 
-    /// Has a validator that has nothing yet begin with the newest snapshot of the archive, before it hears of
-    /// anybody: the validators of the genesis may have left long ago. As long as no quorum answers, it goes
-    /// on by the archive's blocks: the others may have lost everything as well.
-    pub(super) fn go_on_by_the_archive(&mut self) {
-        let EngineParts { shared, executor, own, recovery, .. } = &self.parts;
-        let Some(recovery) = recovery.clone() else { return };
-        let (shared, executor, own) = (shared.clone(), executor.clone(), own.clone());
-        self.tasks.spawn(async move {
-            let is_new = || shared.state().head().sequence.0 == 0;
-            if !is_new() {
-                tokio::time::sleep(LOOK_AGAIN).await;
-            }
-            while is_new() || shared.is_lost() {
-                if is_new() {
-                    match recovery.begin(&shared, &executor).await {
-                        Ok(true) => drop(own.send(Own::Restored)),
-                        // A young chain has none.
-                        Ok(false) => {}
-                        Err(error) => tracing::debug!(%error, "failed to look for a snapshot in the archive"),
-                    }
-                }
-                match recovery.newest_checkpoint(&shared).await {
-                    Ok(Some(certificate)) => drop(own.send(Own::Found(Box::new(certificate)))),
-                    Ok(None) => {}
-                    Err(error) => tracing::debug!(%error, "failed to look for blocks in the archive"),
-                }
-                tokio::time::sleep(LOOK_AGAIN).await;
-            }
-        });
-    }
-
     /// Restarts consensus from a fetched state, if that is ahead of it. The state may be of a later epoch,
     /// whose validators this replica does not know yet.
     pub(super) fn go_on_from_the_state(&mut self) -> Result<(), RunError> {
@@ -208,13 +178,15 @@ impl Engine {
         let EngineParts { shared, key, .. } = &self.parts;
         let lane = (key.account(), DUTIES);
         let next = shared.next_nonce(&lane)?;
-        let until = shared.clock.now().0 + DUTY_MS;
+        // An idle chain's time lags behind the clock. After the clocks were set back, it is ahead.
+        let now = shared.clock.now().max(shared.state().head().time.plus(1));
+        let until = now.0 + DUTY_MS;
         let unsigned = Unsigned::new(&shared.chain, lane.0, next, until, act.body());
         let transaction = key.sign(Unsigned { lane: DUTIES, ..unsigned });
         let expected = {
             let state = shared.state();
-            let place = (state.head().sequence.next(), state.head().time.plus(1));
-            estimate(&Modules, &*state, &transaction, place)?
+            let place = (state.head().sequence.next(), now);
+            state.with_next_rules(|state| estimate(&Modules, state, &transaction, place))?
         };
         // A refused act would cost one of those that are free.
         if !expected.is_ok_and(|receipt| receipt.code == 0) {
@@ -278,10 +250,16 @@ impl Engine {
         shown.size = set.size();
         shown.persisted = replica.agreed_archived().0;
         shown.doing = match replica.doing() {
+            _ if self.parts.shared.conditions.fork().is_some() => "forked",
+            _ if self.is_starting => "negotiating",
+            "active" | "changing" | "locating" if self.parts.shared.conditions.adopting().is_some() => {
+                "updating"
+            }
             "active" if replica.is_waiting_for_the_archive() => "waiting",
             doing => doing,
         };
         shown.takes_part = replica.takes_part();
+        shown.has_lost_votes = self.parts.votes.durable().amnesia.is_some();
         shown.open_batches = self.under_way.len();
         shown.ahead_ms = self.drift.ahead_ms();
     }

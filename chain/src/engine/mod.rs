@@ -5,6 +5,7 @@
 //! once for all events that have come meanwhile; (3) only then the messages behind them are sent
 //! (`wmall_rbft::Outbox`). An error of the log stops the process.
 
+mod adoption;
 mod batch_bounds;
 mod drift;
 mod effects;
@@ -19,9 +20,10 @@ use std::sync::mpsc::Sender;
 use std::time::{Duration, Instant};
 
 use tokio::sync::mpsc::{Receiver, UnboundedReceiver, UnboundedSender};
+use tokio::sync::oneshot;
 use tokio::task::JoinSet;
-use wmall_chain_api::{KeyFile, Stage};
-use wmall_ledger::Transaction;
+use wmall_chain_api::KeyFile;
+use wmall_ledger::{CertifiedCheckpoint, Transaction};
 use wmall_proto::exact::lower;
 use wmall_rbft::{
     Certificate, Digest, Epoch, Evidence, Input, KnownBatch, Nonce, Outbox, PublicKey, Rbft, Record,
@@ -64,6 +66,9 @@ const BUSY_FOR: Duration = Duration::from_millis(100);
 pub(crate) struct Events {
     pub(crate) own: UnboundedReceiver<Own>,
     pub(crate) heard: Queues<Receiver<Hearing>>,
+    /// Delivers the archive's certificates above the local checkpoint, once, at start. It is closed instead if
+    /// the chain has no archive or the store is unreachable.
+    pub(crate) newer_certificates: oneshot::Receiver<Vec<CertifiedCheckpoint>>,
 }
 
 /// Parts that the engine drives.
@@ -89,6 +94,8 @@ pub(crate) struct Engine {
     parts: EngineParts,
     replica: Rbft,
     outbox: Outbox,
+    /// True until the archive has been consulted and consensus has started.
+    is_starting: bool,
     /// When consensus began, with the present start or with a state that was fetched.
     begun: Instant,
     /// Records that are not appended yet.
@@ -152,6 +159,7 @@ impl Engine {
             parts,
             replica,
             outbox: Outbox::default(),
+            is_starting: true,
             begun: Instant::now(),
             records: Vec::new(),
             written: 0,
@@ -171,10 +179,19 @@ impl Engine {
     /// Runs until a stop is asked for, or the validator must not go on.
     pub(crate) async fn run(mut self, mut events: Events, shutdown: Shutdown) -> Result<(), RunError> {
         let _frame = Frame::enter("consensus");
-        self.start()?;
-        self.go_on_by_the_archive();
+        let Some(newer) = self.await_comparison(&mut events, &shutdown).await? else { return Ok(()) };
+        if self.parts.shared.conditions.fork().is_none() {
+            self.start()?;
+            self.adopt_at_start(&newer);
+            self.go_on_by_the_archive();
+        }
         loop {
             wmall_runtime::supervisor::alive();
+            if self.parts.shared.conditions.fork().is_some() {
+                self.halt_for_fork(&shutdown).await;
+                return Ok(());
+            }
+            self.end_adoption();
             while self.tasks.try_join_next().is_some() {}
             self.flush()?;
             self.show();
@@ -241,7 +258,7 @@ impl Engine {
             self.expire_at = now.plus(EXPIRE_EVERY_MS);
             // A block may be a little behind the clock.
             let over = self.parts.shared.pool().expire(Time(now.0.saturating_sub(EXPIRE_EVERY_MS)));
-            over.iter().for_each(|id| self.parts.shared.tracker().forget(id));
+            over.iter().for_each(|id| self.parts.shared.tracker().drop_void(id, now));
             self.tell_evidence()?;
             // Some may have moved.
             self.keep_links()?;
@@ -354,6 +371,7 @@ impl Engine {
                     self.sync(*certificate, Distance::Any);
                 }
             }
+            Own::NewerCertificates(newer) => self.adopt_late(&newer),
             Own::Synced(certificate, outcome) => self.synced(*certificate, outcome)?,
             // The end of what is under way says where consensus goes on.
             Own::Restored if self.syncing.is_some() => {}
@@ -371,7 +389,7 @@ impl Engine {
         let Some(held) = self.parts.shared.batches.get(&digest) else { return };
         if self.submitted.remove(&digest).is_some() {
             let mut tracker = self.parts.shared.tracker();
-            held.transactions.iter().for_each(|t| tracker.record(&t.unsigned, Stage::Stored));
+            held.transactions.iter().for_each(|t| tracker.record_stored(&t.unsigned));
             drop(tracker);
             self.parts.shared.stored.notify_waiters();
         }

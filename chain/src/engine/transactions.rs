@@ -58,12 +58,13 @@ impl Engine {
     pub(super) fn release(&mut self, block: ExecutedBlock) -> Vec<Digest> {
         let ExecutedBlock { time, batches, lanes, passed_over, .. } = block;
         self.under_way.retain(|batch, _| !batches.contains(batch));
-        let origins = passed_over.iter().filter(|passed| !passed.is_early).map(|passed| &passed.origin);
+        let origins = passed_over.iter().filter(|passed| !passed.is_early()).map(|passed| &passed.origin);
         origins
             .filter_map(|key| self.replica.set().seat_of(key))
             .for_each(|seat| self.parts.metrics.skip(seat));
         // Only this validator knows that its own users' transactions are to be sent again.
         let own = self.parts.key.public();
+        self.record_dropped(&passed_over);
         let again: Vec<PassedOver> = passed_over.into_iter().filter(|passed| passed.origin == own).collect();
         // A state that can't be read stops the executor. No lock is held while another is waited for.
         let free = |passed: &PassedOver| {
@@ -73,9 +74,6 @@ impl Engine {
             next.filter(|next| *next <= unsigned.nonce).map(|next| (lane, unsigned.nonce, next))
         };
         let free: Vec<(Lane, u64, u64)> = again.iter().filter_map(free).collect();
-        for passed in again.iter().filter(|passed| !passed.is_early) {
-            self.parts.shared.tracker().forget(&passed.transaction.unsigned.id());
-        }
         let mut done = self.pending.expire(time);
         let mut pool = self.parts.shared.pool();
         for (lane, next) in &lanes {
@@ -83,7 +81,7 @@ impl Engine {
             pool.advance(lane, *next);
         }
         free.iter().for_each(|(lane, nonce, next)| pool.fall_back(lane, *nonce, *next));
-        for PassedOver { transaction, .. } in again.into_iter().filter(|passed| passed.is_early) {
+        for PassedOver { transaction, .. } in again.into_iter().filter(|passed| passed.is_early()) {
             if transaction.unsigned.valid_until_ms > time.0 {
                 pool.put_back(transaction);
             }
@@ -94,6 +92,21 @@ impl Engine {
         drop(pool);
         self.parts.shared.check_again(lanes.iter().map(|((sender, _), _)| *sender), time);
         done
+    }
+
+    /// Tells the tracker which transactions a block has skipped for good.
+    fn record_dropped(&self, passed_over: &[PassedOver]) {
+        let (own, shared) = (self.parts.key.public(), &self.parts.shared);
+        for passed in passed_over.iter().filter(|passed| !passed.is_early()) {
+            if passed.origin == own {
+                shared.tracker().drop_pending(&passed.id, passed.why.into());
+            }
+            let unsigned = &passed.transaction.unsigned;
+            // If the nonce is used, this may be a copy of a transaction that executed long ago.
+            if shared.next_nonce(&(unsigned.sender, unsigned.lane)).is_ok_and(|next| next <= unsigned.nonce) {
+                shared.tracker().record_dropped(passed.id, passed.why.into(), unsigned.valid_until_ms);
+            }
+        }
     }
 
     /// Keeps batches on disk alone of which nothing is left. Those of this validator are under way no more,

@@ -8,9 +8,11 @@ use std::path::Path;
 
 use quinn::{RecvStream, SendStream};
 use tokio::sync::Mutex;
+use wmall_chain_api::Hex;
 use wmall_ledger::encode;
 use wmall_rbft::{PublicKey, Sequence};
 
+use super::followers::Access;
 use super::wire::{Answer, Class, Question, read_question, write_frame};
 use super::{Peers, QUESTION_TIMEOUT};
 use crate::rpc::Source;
@@ -35,6 +37,11 @@ impl Peers {
         let _turn = turn.lock().await;
         let answered = async {
             let Ok(question) = read_question(&mut receive).await else { return };
+            if matches!(question, Question::Submit(_))
+                && self.followers.access(from, &self.shared) < Access::ReadAndRelay
+            {
+                return tracing::warn!(key = %Hex(*from), "rejected transactions from a peer that is not in `followers.allow`");
+            }
             // Votes and batches overtake blocks and snapshots on the way.
             let _ = send.set_priority(LAST);
             let Some(bytes) = self.make_answer(question, (!self.is_member(from)).then_some(address)).await

@@ -5,14 +5,16 @@ use std::time::Duration;
 
 use quinn::{Connection, RecvStream};
 use tokio::sync::Semaphore;
+use wmall_chain_api::Hex;
 use wmall_ledger::split_batch;
 use wmall_rbft::{Message, PublicKey, Rejected, Rules, verify};
 use wmall_transport::source;
 
+use super::followers::Access;
 use super::hello::Peer;
 use super::link::{FOLLOWER_QUEUE_BYTES, Link};
 use super::vote_queue::USUAL;
-use super::wire::{Class, FrameError, read_message};
+use super::wire::{Class, FrameError, NOT_ALLOWED, read_message};
 use super::{Peers, Reached, lock};
 use crate::event::Heard;
 use crate::shared::Shared;
@@ -21,12 +23,12 @@ use crate::workers::Share;
 
 /// Between messages of a peer without a seat: it has questions, which cost more to answer than to ask.
 const STRANGER_PAUSE: Duration = Duration::from_millis(20);
-/// Bytes of messages on one stream that may wait for the engine. One message may be longer.
-const WAITING_BYTES: usize = 4 << 20;
 /// Bytes of a message that is checked where it is read: its few signatures cost less than another thread.
 const SHORT: usize = 256;
 /// Messages that are no good before a peer is cut off.
 const MOST_REJECTED: u32 = 64;
+/// The interval between checks that a connected peer is still allowed.
+const ACCESS_CHECK: Duration = Duration::from_secs(1);
 
 impl Peers {
     /// Reads what a peer sends on the connection that it made.
@@ -39,6 +41,10 @@ impl Peers {
                 let _ = self.heard.votes.send((Heard::OwnKey(from), None)).await;
             }
             return;
+        }
+        if self.followers.access(&key, &self.shared) == Access::None {
+            tracing::warn!(key = %Hex(key), "rejected a peer that is neither a validator nor in `followers.allow`");
+            return connection.close(NOT_ALLOWED, b"");
         }
         let from = source(connection.remote_address().ip());
         let admitted = lock(&self.callers).admit((peer, from), |key| self.has_seat(key));
@@ -70,12 +76,20 @@ impl Peers {
             // It comes again, and is answered another way.
             () = self.change_of(&key, is_member) => {}
             () = caller.evicted.cancelled() => {}
+            () = self.loss_of_access(&key) => connection.close(NOT_ALLOWED, b""),
         }
         if let Some(link) = visitor {
             let mut links = lock(&self.links);
             if links.get(&key).is_some_and(|reached| Arc::ptr_eq(&reached.link, &link)) {
                 links.remove(&key);
             }
+        }
+    }
+
+    /// Returns once a peer is no longer a validator or an allowed follower.
+    async fn loss_of_access(&self, key: &PublicKey) {
+        while self.followers.access(key, &self.shared) != Access::None {
+            tokio::time::sleep(ACCESS_CHECK).await;
         }
     }
 
@@ -120,7 +134,9 @@ impl Peers {
             return Ok(());
         }
         let class = Class::of(class[0]).ok_or("a stream of an unknown class")?;
-        let (mut rejected, room) = (0, Arc::new(Semaphore::new(WAITING_BYTES)));
+        // Bytes of this stream that may wait for the engine. One message may be longer.
+        let window = self.socket.window() as usize;
+        let (mut rejected, room) = (0, Arc::new(Semaphore::new(window)));
         loop {
             let bytes = match read_message(&mut stream, (class, self.has_seat(&from))).await {
                 Ok(bytes) => bytes,
@@ -135,7 +151,7 @@ impl Peers {
                 Class::Votes => &self.heard.votes,
                 Class::Batches => &self.heard.batches,
             };
-            let length = u32::try_from(bytes.len().min(WAITING_BYTES)).unwrap_or(u32::MAX);
+            let length = u32::try_from(bytes.len().min(window)).unwrap_or(u32::MAX);
             let waiting = room.clone().acquire_many_owned(length).await.map_err(|e| e.to_string())?;
             let heard = match self.check_in_turn((from, class, &share), bytes).await {
                 Ok(heard) => heard,

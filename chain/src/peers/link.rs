@@ -1,6 +1,6 @@
 //! The way to one peer: queues of votes and of batches, and a task that keeps a connection and sends them.
 //!
-//! Bounds: [`QUEUE_BYTES`] of votes (`vote_queue.rs`). Of batches one body at a time is in memory
+//! Bounds: a share of `budget.rs` for votes (`vote_queue.rs`). Of batches one body at a time is in memory
 //! (`batch_queue.rs`).
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -16,12 +16,10 @@ use super::batch_queue::BatchQueue;
 use super::hello::Introduction;
 use super::socket::Socket;
 use super::vote_queue::{Outgoing, VoteQueue};
-use super::wire::{Class, TWIN, write_frame};
+use super::wire::{Class, NOT_ALLOWED, TWIN, write_frame};
 use crate::shared::Shared;
 
-/// Bytes of votes that may wait for a peer. One message may be longer.
-pub(super) const QUEUE_BYTES: usize = 48 << 20;
-/// Those that may wait for a peer without a seat: anybody can be one, ask, and never read.
+/// Bytes of votes that may wait for a follower, which can send requests and never read.
 pub(super) const FOLLOWER_QUEUE_BYTES: usize = 8 << 20;
 /// Between attempts to reach a peer: the first, and the longest.
 const FIRST_PAUSE: Duration = Duration::from_millis(50);
@@ -112,10 +110,12 @@ impl Link {
     }
 
     fn record_end(&self, connection: &Connection) {
-        if let Some(ConnectionError::ApplicationClosed(closed)) = connection.close_reason()
-            && closed.error_code == TWIN
-        {
+        let Some(ConnectionError::ApplicationClosed(closed)) = connection.close_reason() else { return };
+        if closed.error_code == TWIN {
             self.refused_as_twin.notify_one();
+        } else if closed.error_code == NOT_ALLOWED {
+            let validator = wmall_chain_api::Hex(self.key);
+            tracing::warn!(%validator, "a validator rejects this node; its operator must add this node's key to `followers.allow`");
         }
     }
 

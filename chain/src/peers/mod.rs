@@ -1,4 +1,4 @@
-//! The other validators: a link to each that has a seat, and answers to everybody who has a key.
+//! The other validators: a link to each that has a seat, and responses to them and to allowed followers.
 //!
 //! Each validator dials every other one and sends on the connection that it made; it reads on those that
 //! others made. Peers without a seat are answered on their own connections. Messages are checked where they
@@ -8,7 +8,9 @@ mod answers;
 #[cfg(any(test, feature = "testing"))]
 pub(crate) mod attack;
 mod batch_queue;
+mod budget;
 mod callers;
+mod followers;
 mod hello;
 #[cfg(test)]
 mod hostile;
@@ -36,10 +38,11 @@ use wmall_rbft::{Digest, PublicKey, To};
 use wmall_transport::{Room, admit};
 
 use self::callers::Callers;
+pub(crate) use self::followers::Followers;
 #[cfg(any(test, feature = "testing"))]
 pub(crate) use self::hello::Hello;
 use self::hello::Introduction;
-use self::link::{Link, QUEUE_BYTES};
+use self::link::Link;
 use self::socket::Socket;
 use self::strangers::Strangers;
 pub(crate) use self::vote_queue::Outgoing;
@@ -79,6 +82,7 @@ pub(crate) struct Peers {
     callers: Mutex<Callers>,
     introductions: Room<IpAddr>,
     strangers: Strangers,
+    pub(crate) followers: Arc<Followers>,
     heard: Queues<Sender<Hearing>>,
 }
 
@@ -87,14 +91,28 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 impl Peers {
-    /// Binds the socket.
+    /// Binds the socket of a validator that allows no followers.
+    #[cfg(any(test, feature = "testing"))]
     pub(crate) fn bind(
         address: SocketAddr,
         key: KeyFile,
         shared: Arc<Shared>,
         heard: Queues<Sender<Hearing>>,
     ) -> Result<Arc<Self>, String> {
+        Self::bind_with(address, key, shared, heard, Arc::default())
+    }
+
+    /// Binds the socket.
+    pub(crate) fn bind_with(
+        address: SocketAddr,
+        key: KeyFile,
+        shared: Arc<Shared>,
+        heard: Queues<Sender<Hearing>>,
+        followers: Arc<Followers>,
+    ) -> Result<Arc<Self>, String> {
         let socket = Socket::bind(address)?;
+        let peers = shared.sets().iter().last().map_or(0, |set| set.keys().len().saturating_sub(1));
+        socket.set_window(budget::window(peers));
         let own = Introduction { chain: shared.chain, key, process: wmall_runtime::random::bytes() };
         Ok(Arc::new(Self {
             shared,
@@ -105,6 +123,7 @@ impl Peers {
             callers: Mutex::default(),
             introductions: Room::new(INTRODUCTIONS),
             strangers: Strangers::new(),
+            followers,
             heard,
         }))
     }
@@ -113,6 +132,8 @@ impl Peers {
     /// others.
     pub(crate) fn keep(self: &Arc<Self>, members: &[(PublicKey, Vec<String>)]) {
         let own = self.own.key.public();
+        let peers = members.iter().filter(|(key, _)| *key != own).count();
+        self.socket.set_window(budget::window(peers));
         let mut links = lock(&self.links);
         links.retain(|key, reached| {
             let now = members.iter().find(|(member, _)| member == key).map(|(_, addresses)| addresses);
@@ -120,7 +141,7 @@ impl Peers {
         });
         for (key, addresses) in members.iter().filter(|(key, _)| *key != own) {
             links.entry(*key).or_insert_with(|| {
-                let link = Arc::new(Link::new(*key, self.shared.clone(), QUEUE_BYTES));
+                let link = Arc::new(Link::new(*key, self.shared.clone(), budget::vote_queue(peers)));
                 let (dialing, socket) = (link.clone(), self.socket.clone());
                 let (at, own, this) = (addresses.clone(), self.own.clone(), self.clone());
                 let task = tokio::spawn(async move {
@@ -181,6 +202,12 @@ impl Peers {
         let members = links.values().filter(|reached| reached.addresses.is_some());
         let live = members.filter(|reached| reached.link.connection().is_some());
         live.map(|reached| reached.link.key).collect()
+    }
+
+    /// Returns the keys of the connected peers that have no seat.
+    pub(crate) fn connected_followers(&self) -> Vec<PublicKey> {
+        let links = lock(&self.links);
+        links.values().filter(|reached| reached.addresses.is_none()).map(|reached| reached.link.key).collect()
     }
 
     fn each_link(&self, to: To, mut with: impl FnMut(&Link)) {

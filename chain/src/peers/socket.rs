@@ -3,10 +3,12 @@
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
 
 use quinn::{ClientConfig, Connecting, Incoming, ServerConfig};
 use wmall_transport::{Sockets, tune_path};
 
+use super::budget::MAX_WINDOW;
 use super::tls;
 
 /// The socket, with the settings of both sides.
@@ -15,6 +17,9 @@ pub(super) struct Socket {
     pub(super) udp: Arc<Sockets>,
     server: ServerConfig,
     client: ClientConfig,
+    /// The window for votes and batches, which flow from the side that dials. Responses flow the other way and
+    /// keep the full window, because they are read immediately.
+    window: Arc<AtomicU32>,
 }
 
 impl Socket {
@@ -23,11 +28,20 @@ impl Socket {
         let (server, client) = tls::configs()?;
         let udp = Arc::new(Sockets::open(address).map_err(|e| e.to_string())?);
         udp.serve(server.clone());
-        Ok(Self { udp, server, client })
+        Ok(Self { udp, server, client, window: Arc::new(AtomicU32::new(MAX_WINDOW)) })
     }
 
-    fn transport(&self, peer: IpAddr) -> Arc<quinn::TransportConfig> {
-        let mut config = tls::transport();
+    pub(super) fn window(&self) -> u32 {
+        self.window.load(Ordering::Relaxed)
+    }
+
+    /// Sets the window of connections that are made from now on.
+    pub(super) fn set_window(&self, bytes: u32) {
+        self.window.store(bytes, Ordering::Relaxed);
+    }
+
+    fn transport(&self, peer: IpAddr, send: u32, receive: u32) -> Arc<quinn::TransportConfig> {
+        let mut config = tls::transport(send, receive);
         tune_path(&mut config, peer, self.udp.buffer_bytes);
         Arc::new(config)
     }
@@ -35,7 +49,7 @@ impl Socket {
     /// Dials a peer, in either address family.
     pub(super) fn connect(&self, peer: SocketAddr) -> Result<Connecting, String> {
         let mut config = self.client.clone();
-        config.transport_config(self.transport(peer.ip()));
+        config.transport_config(self.transport(peer.ip(), self.window(), MAX_WINDOW));
         let endpoint = self.udp.for_peer(peer.ip()).map_err(|e| e.to_string())?;
         endpoint.connect_with(config, peer, tls::SERVER_NAME).map_err(|e| e.to_string())
     }
@@ -43,7 +57,7 @@ impl Socket {
     /// Lets a peer in.
     pub(super) fn accept(&self, incoming: Incoming) -> Result<Connecting, String> {
         let mut config = self.server.clone();
-        config.transport_config(self.transport(incoming.remote_address().ip()));
+        config.transport_config(self.transport(incoming.remote_address().ip(), MAX_WINDOW, self.window()));
         incoming.accept_with(Arc::new(config)).map_err(|e| e.to_string())
     }
 }

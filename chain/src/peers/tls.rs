@@ -12,6 +12,7 @@ use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, Server
 use rustls::crypto::aws_lc_rs::default_provider;
 use rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer, ServerName, UnixTime};
 
+use super::budget::MAX_WINDOW;
 use super::wire::Class;
 
 /// Version of the protocol between validators.
@@ -22,9 +23,6 @@ const IDLE: Duration = Duration::from_secs(4);
 const KEEP_ALIVE: Duration = Duration::from_secs(1);
 /// Questions that a peer may have open.
 const QUESTIONS: u32 = 16;
-/// Bytes on the way on a stream, in either direction. Longer messages come in turns: all peers together must
-/// not take the memory of a validator that is behind.
-const WINDOW: u32 = 4 << 20;
 
 /// Takes every certificate.
 #[derive(Debug)]
@@ -66,15 +64,15 @@ impl ServerCertVerifier for Any {
     }
 }
 
-/// The bounds of a connection.
-pub(super) fn transport() -> TransportConfig {
+/// The bounds of a connection, with the bytes that may be in transit in each direction.
+pub(super) fn transport(send: u32, receive: u32) -> TransportConfig {
     let mut config = TransportConfig::default();
     config
         .max_concurrent_uni_streams(VarInt::from_u32(Class::ALL.len() as u32))
         .max_concurrent_bidi_streams(VarInt::from_u32(QUESTIONS))
-        .receive_window(VarInt::from_u32(2 * WINDOW))
-        .send_window(u64::from(WINDOW))
-        .stream_receive_window(VarInt::from_u32(WINDOW))
+        .receive_window(VarInt::from_u32(2 * receive))
+        .send_window(u64::from(send))
+        .stream_receive_window(VarInt::from_u32(receive))
         .datagram_receive_buffer_size(None)
         .keep_alive_interval(Some(KEEP_ALIVE))
         .max_idle_timeout(IdleTimeout::try_from(IDLE).ok());
@@ -101,7 +99,7 @@ pub(super) fn configs() -> Result<(ServerConfig, ClientConfig), String> {
     let mut client = client.with_no_client_auth();
     client.alpn_protocols = vec![ALPN.to_vec()];
     let mut server = ServerConfig::with_crypto(Arc::new(QuicServerConfig::try_from(server).map_err(text)?));
-    server.transport_config(Arc::new(transport()));
+    server.transport_config(Arc::new(transport(MAX_WINDOW, MAX_WINDOW)));
     let client = QuicClientConfig::try_from(client).map_err(text)?;
     Ok((server, ClientConfig::new(Arc::new(client))))
 }

@@ -27,6 +27,8 @@ const FIRST_ROOM: usize = 272 << 10;
 /// Reasons by which connections are closed: the peer is a second process with one key, and all others.
 pub(super) const TWIN: VarInt = VarInt::from_u32(1);
 pub(super) const REFUSED: VarInt = VarInt::from_u32(2);
+/// The peer is not a validator and not an allowed follower.
+pub(super) const NOT_ALLOWED: VarInt = VarInt::from_u32(3);
 
 /// Kinds of streams, by their first byte.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

@@ -4,22 +4,20 @@ use std::sync::Weak;
 use std::time::Duration;
 
 use jsonrpsee::core::{RpcResult, SubscriptionResult, async_trait};
-use jsonrpsee::{Extensions, PendingSubscriptionSink, SubscriptionMessage};
+use jsonrpsee::{Extensions, PendingSubscriptionSink};
 use wmall_chain_api::{
-    AccountView, ApiCode, BlockView, Bytes, ChainApiServer, EstimateView, Hex, HistoryView, ParametersView,
-    PlaceView, ProofView, ReportView, SeatView, Stage, StatusView, Subject, Submitted, TransactionView,
-    ValidatorsView,
+    AccountView, ApiCode, BlockView, Bytes, ChainApiServer, EstimateView, Hex, HistoryView, LookupView,
+    ParametersView, PlaceView, ProofView, ReportView, SeatView, Stage, StatusView, Subject, Submitted,
+    TransactionView, ValidatorsView,
 };
 use wmall_ledger::{AccountId, AssetId, Reader, TransactionId, account_key, encode, holding_key};
 use wmall_proto::status::ProcessReport;
 use wmall_rbft::Epoch;
 
 use super::access::{Operator, Source};
-use super::{Api, MOST, MOST_PROVEN, error, unreadable};
+use super::{Api, MOST, MOST_PROVEN, PAGE_ENTRIES, error, unreadable};
 use crate::ledger_state::LedgerState;
 
-/// A reader that does not take a message in this time is cut off.
-const SLOWEST: Duration = Duration::from_secs(10);
 const LONGEST_WAIT: Duration = Duration::from_secs(60);
 
 fn check_operator(asked: &Extensions) -> RpcResult<()> {
@@ -88,6 +86,11 @@ impl ChainApiServer for Api {
         Ok(view)
     }
 
+    async fn lookup(&self, id: Hex) -> RpcResult<LookupView> {
+        self.check_state().map_err(unreadable)?;
+        self.beside(move |this| this.shared.lookup(&TransactionId(id.0)).map_err(unreadable)).await
+    }
+
     async fn order_proof(&self, id: Hex) -> RpcResult<Bytes> {
         let prove = move |this: Self| this.prove_order(&TransactionId(id.0)).map_err(unreadable);
         let found = self.beside(prove).await?;
@@ -136,14 +139,23 @@ impl ChainApiServer for Api {
         self.beside(move |this| {
             this.proof_by(|state| {
                 if state.holdings(&id, None, MOST_PROVEN + 1).map_err(unreadable)?.len() > MOST_PROVEN {
-                    let why =
-                        format!("it holds more than {MOST_PROVEN} assets; `entryProof` proves each alone");
+                    let why = format!(
+                        "it holds more than {MOST_PROVEN} assets; `accountPage` proves them in pages"
+                    );
                     return Err(error(ApiCode::OutOfBounds, why));
                 }
                 state.prove(&id).map(|proof| encode(&proof)).map_err(unreadable)
             })
         })
         .await
+    }
+
+    async fn account_page(&self, id: Hex, from: Option<Hex>) -> RpcResult<ProofView> {
+        let prove = move |state: &LedgerState| {
+            let proof = state.prove_page(&AccountId(id.0), from.as_ref().map(|from| &from.0), PAGE_ENTRIES);
+            proof.map(|proof| encode(&proof)).map_err(unreadable)
+        };
+        self.beside(move |this| this.proof_by(prove)).await
     }
 
     async fn entry_proof(&self, id: Hex, asset: Option<u32>) -> RpcResult<ProofView> {
@@ -224,58 +236,10 @@ impl ChainApiServer for Api {
         of: Subject,
         from: PlaceView,
     ) -> SubscriptionResult {
-        let index = match self.index() {
-            Ok(index) => index,
-            Err(error) => {
-                pending.reject(error).await;
-                return Ok(());
-            }
-        };
-        let sink = pending.accept().await?;
-        let (mut heights, mut indexed) = (self.shared.heights.subscribe(), index.changes());
-        let mut next = from;
-        loop {
-            // Changes between these looks and the next wait end that wait at once.
-            heights.mark_unchanged();
-            indexed.mark_unchanged();
-            loop {
-                let part = self.subscribers.cover(self.history(of.clone(), next, MOST as u32)).await?;
-                let is_last = part.entries.len() < MOST;
-                next = part.next;
-                for entry in part.entries {
-                    let message = SubscriptionMessage::from(serde_json::value::to_raw_value(&entry)?);
-                    let sent = sink.send_timeout(message, SLOWEST).await;
-                    sent.map_err(|_| format!("too slow a reader; go on from block {}", entry.place.height))?;
-                }
-                if is_last {
-                    break;
-                }
-            }
-            tokio::select! {
-                changed = heights.changed() => changed?,
-                changed = indexed.changed() => changed?,
-                () = sink.closed() => return Ok(()),
-            }
-        }
+        self.stream_history(pending, of, from).await
     }
 
     async fn follow(&self, pending: PendingSubscriptionSink, from: u64) -> SubscriptionResult {
-        let sink = pending.accept().await?;
-        let mut heights = self.shared.heights.subscribe();
-        let mut next = from.max(1);
-        loop {
-            let stable = heights.borrow_and_update().stable;
-            while next <= stable {
-                let Some(block) = self.subscribers.cover(self.block_at(next)).await? else { break };
-                let message = SubscriptionMessage::from(serde_json::value::to_raw_value(&block)?);
-                let sent = sink.send_timeout(message, SLOWEST).await;
-                sent.map_err(|_| format!("too slow a reader; go on from block {next}"))?;
-                next += 1;
-            }
-            tokio::select! {
-                changed = heights.changed() => changed?,
-                () = sink.closed() => return Ok(()),
-            }
-        }
+        self.stream_blocks(pending, from).await
     }
 }

@@ -7,22 +7,22 @@ mod calls;
 mod counted;
 mod pace;
 mod serve;
+mod status;
+mod subscriptions;
+mod unread;
 
 use std::sync::{Arc, OnceLock, PoisonError, Weak};
 
 use jsonrpsee::core::RpcResult;
 use jsonrpsee::types::ErrorObjectOwned;
 use wmall_archive::{FinalBlock, StoredBatch, StoredBlock};
-use wmall_chain_api::{
-    AccountView, ApiCode, BlockView, Bytes, EstimateView, Hex, HoldingView, ProgressView, ProofView,
-    ReleaseView, StatusView,
-};
+use wmall_chain_api::{AccountView, ApiCode, BlockView, Bytes, EstimateView, HoldingView, ProofView};
 use wmall_chain_runtime::Modules;
 use wmall_ledger::{
     AccountId, AssetId, FinalReceipt, MAX_LANES, OrderedTransaction, Reader, StateError, Transaction,
     TransactionId, encode, estimate, prove_inclusion,
 };
-use wmall_proto::Release;
+
 use wmall_rbft::{Checker, PublicKey, Sequence, Signature};
 use wmall_runtime::ops::Telemetry;
 
@@ -31,7 +31,7 @@ use crate::index::Index;
 use crate::ledger_state::LedgerState;
 use crate::peers::Peers;
 use crate::shared::Shared;
-use crate::submission::has_room;
+
 use crate::tracker::ReceiptPosition;
 use crate::workers::Share;
 
@@ -46,6 +46,8 @@ const MOST: usize = 100;
 const HOLDINGS: usize = 1000;
 /// Holdings of an account that are proven at once.
 const MOST_PROVEN: usize = 10_000;
+/// Entries of an account in one proven page.
+const PAGE_ENTRIES: usize = 4096;
 
 /// The interface.
 #[derive(Clone)]
@@ -58,6 +60,8 @@ pub(crate) struct Api {
     subscribers: Share,
     /// Set once it is there: it goes by this interface.
     telemetry: Arc<OnceLock<Weak<Telemetry>>>,
+    /// The unread responses of the connection that this copy serves.
+    unread: Option<Arc<unread::Unread>>,
 }
 
 /// Takes every signature: an estimate needs none.
@@ -80,7 +84,7 @@ fn unreadable(why: StateError) -> ErrorObjectOwned {
 impl Api {
     pub(crate) fn new(config: &RawConfig, key: PublicKey, shared: Arc<Shared>, peers: Arc<Peers>) -> Self {
         let (name, subscribers) = (config.name.to_string(), Share::of_a_user());
-        Self { name, key, shared, peers, subscribers, telemetry: Arc::default() }
+        Self { name, key, shared, peers, subscribers, telemetry: Arc::default(), unread: None }
     }
 
     /// Has operators see the process from now on.
@@ -108,48 +112,6 @@ impl Api {
     pub(crate) fn queues(&self) -> impl Iterator<Item = (&'static str, u64, u64)> {
         let pool = self.shared.pool().room();
         self.peers.queues().into_iter().chain([("transactions", pool.0, pool.1)])
-    }
-
-    /// The state of the validator: what RPC, metrics and readiness all go by.
-    pub(crate) fn view(&self) -> StatusView {
-        let heights = *self.shared.heights.borrow();
-        let consensus = self.shared.consensus.lock().unwrap_or_else(PoisonError::into_inner).clone();
-        let connected = self.peers.connected().len() as u64 + u64::from(consensus.seat.is_some());
-        // No lock is held while another is waited for.
-        let block_time_ms = self.shared.state().head().time.0;
-        let pool = self.shared.pool().len() as u64;
-        let Release { version, oldest_level, newest_level } = Release::own();
-        StatusView {
-            name: self.name.clone(),
-            chain: self.shared.chain.0.into(),
-            key: Hex(self.key),
-            seat: consensus.seat,
-            height: heights.executed,
-            final_height: heights.stable,
-            persisted_height: consensus.persisted,
-            view: consensus.view,
-            epoch: consensus.epoch,
-            validators: consensus.size as u64,
-            connected,
-            state: consensus.doing.to_string(),
-            block_time_ms,
-            pool,
-            archive_error: self.shared.archive_error(),
-            first_block: self.shared.blocks.first().0,
-            first_indexed: self.shared.index.as_ref().map(|index| index.first()),
-            progress: self.shared.progress().map(|step| ProgressView {
-                step: step.now.step.into(),
-                done: step.now.done,
-                of: step.now.of,
-                seconds_left: step.left().map(|left| left.as_secs()),
-            }),
-            release: Some(ReleaseView { version, oldest_level, newest_level }),
-            clock_ahead_ms: consensus.ahead_ms,
-        }
-    }
-
-    pub(crate) fn has_room(&self) -> bool {
-        has_room(&self.shared.folder)
     }
 
     fn index(&self) -> RpcResult<Arc<Index>> {
@@ -210,13 +172,17 @@ impl Api {
         self.check_state().map_err(unreadable)?;
         let state = self.shared.state();
         let place = (state.head().sequence.next(), state.head().time.plus(1));
-        let outcome = estimate(&Modules, &*state, &transaction, place).map_err(unreadable)?;
+        let outcome = state.with_next_rules(|state| estimate(&Modules, state, &transaction, place));
+        let outcome = outcome.map_err(unreadable)?;
         let receipt = outcome.map_err(|why| refused(why.to_string()))?;
         Ok(EstimateView { fee: receipt.fee, code: receipt.code })
     }
 
     /// Refuses where a quorum has another state: nothing that this validator says would be true of the chain.
     fn check_state(&self) -> Result<(), StateError> {
+        if let Some(fork) = self.shared.conditions.fork() {
+            return Err(StateError(format!("the chain has forked: {fork}")));
+        }
         let why = "this validator's state is not that of the others; ask another one";
         if self.shared.is_diverged() { Err(StateError(why.into())) } else { Ok(()) }
     }

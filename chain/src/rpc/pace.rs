@@ -12,6 +12,7 @@ use tokio::time::Instant;
 use wmall_chain_api::ApiCode;
 
 use super::counted::CountedCalls;
+use super::unread::{OVER_BUDGET, Unread};
 use crate::workers::Share;
 
 /// Calls a second, in the long run, and those that may come at once.
@@ -20,6 +21,23 @@ const AT_ONCE: u32 = 2_000;
 /// KiB of calls that are under way: of one connection, and of all. Each counts for one at least.
 const OF_ONE: usize = 32 << 10;
 const OF_ALL: usize = 256 << 10;
+/// Methods whose responses can be far larger than their requests. Few of them run concurrently.
+const LARGE: [&str; 8] = [
+    "chain_history",
+    "chain_blocks",
+    "chain_blockProof",
+    "chain_orderProof",
+    "chain_accountProof",
+    "chain_accountPage",
+    "chain_report",
+    "chain_discover",
+];
+/// Its response reports an effect, so it cannot be replaced by an error afterwards.
+const SUBMIT: &str = "chain_submit";
+/// Concurrent `chain_submit` calls of one connection.
+const SUBMITTING: usize = 16;
+/// Responses up to this size are sent even if the budget is exhausted.
+const SHORT: usize = 1 << 10;
 
 /// The memory that calls of all connections may take.
 #[derive(Clone)]
@@ -40,6 +58,8 @@ pub(super) struct Pace {
     all: Room,
     share: Share,
     calls: Arc<CountedCalls>,
+    unread: Arc<Unread>,
+    submitting: Arc<Semaphore>,
 }
 
 /// A service that keeps a pace.
@@ -50,9 +70,10 @@ pub(super) struct Paced<S> {
 }
 
 impl Pace {
-    pub(super) fn new(all: &Room, calls: Arc<CountedCalls>) -> Self {
+    pub(super) fn new(all: &Room, calls: Arc<CountedCalls>, unread: Arc<Unread>) -> Self {
         let (busy_until, share) = (Arc::new(Mutex::new(Instant::now())), Share::of_a_user());
-        Self { busy_until, own: Arc::new(Semaphore::new(OF_ONE)), all: all.clone(), share, calls }
+        let [own, submitting] = [OF_ONE, SUBMITTING].map(|permits| Arc::new(Semaphore::new(permits)));
+        Self { busy_until, own, all: all.clone(), share, calls, unread, submitting }
     }
 
     pub(super) fn of<S>(&self, service: S) -> Paced<S> {
@@ -80,19 +101,37 @@ where
         let kib = request.params.as_ref().map_or(0, |params| params.get().len() >> 10) as u32 + 1;
         let own = self.pace.own.clone().try_acquire_many_owned(kib);
         let all = self.pace.all.0.clone().try_acquire_many_owned(kib);
-        let (calls, method, came) =
-            (self.pace.calls.clone(), request.method_name().to_string(), std::time::Instant::now());
-        let share = self.pace.share.clone();
+        let (pace, method, came) =
+            (self.pace.clone(), request.method_name().to_string(), std::time::Instant::now());
         async move {
-            let (Ok(_own), Ok(_all)) = (own, all) else {
+            let (Pace { calls, share, unread, submitting, .. }, id) = (&pace, request.id.clone());
+            let reject = |why: &str| {
                 calls.record(&method, false, came);
-                let why = "too many calls are under way; try again when some have ended";
-                return MethodResponse::error(request.id, super::error(ApiCode::Unavailable, why));
+                let response = MethodResponse::error(id.clone(), super::error(ApiCode::Unavailable, why));
+                unread.charge(response.as_json().get().len());
+                response
+            };
+            let (Ok(_own), Ok(_all)) = (own, all) else {
+                return reject("too many calls are under way; try again when some have ended");
             };
             tokio::time::sleep_until(begin).await;
-            let answer = share.cover(service.call(request)).await;
-            calls.record(&method, answer.is_success(), came);
-            answer
+            let (is_large, is_submit) = (LARGE.contains(&method.as_str()), method == SUBMIT);
+            let _building = if is_large { Some(unread.turn_to_build().await) } else { None };
+            let _submitting = if is_submit { submitting.acquire().await.ok() } else { None };
+            if (is_large || is_submit) && unread.reserve(SHORT).is_none() {
+                return reject(OVER_BUDGET);
+            }
+            let response = share.cover(service.call(request)).await;
+            let length = response.as_json().get().len();
+            if response.is_subscription() {
+                // The subscription has already sent this response.
+            } else if is_submit || length <= SHORT {
+                unread.charge(length);
+            } else if !unread.try_charge(length) {
+                return reject(OVER_BUDGET);
+            }
+            calls.record(&method, response.is_success(), came);
+            response
         }
     }
 
@@ -114,11 +153,13 @@ mod tests {
     use wmall_runtime::metrics::Metrics;
 
     use super::*;
+    use crate::rpc::unread::Budget;
 
-    #[test]
-    fn calls_beyond_the_rate_wait_and_those_after_a_pause_do_not() {
+    #[tokio::test]
+    async fn calls_beyond_the_rate_wait_and_those_after_a_pause_do_not() {
         let calls = CountedCalls::new(&Metrics::default(), &Methods::new()).unwrap();
-        let (pace, now) = (Pace::new(&Room::new(), Arc::new(calls)), Instant::now());
+        let (pace, now) =
+            (Pace::new(&Room::new(), Arc::new(calls), Budget::new().connection()), Instant::now());
         assert!((0..AT_ONCE).all(|_| pace.book(now) <= now));
         for _ in 1..RATE / 10 {
             pace.book(now);

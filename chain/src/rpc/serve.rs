@@ -1,8 +1,8 @@
 //! The endpoint: connections of users, in the clear on this machine, and under TLS from others.
 //!
 //! Bounds: [`CONNECTIONS`], [`BODY`] bytes of a request, [`HANDSHAKE`] for TLS and 30 s for the first
-//! request, [`HTTP`] for a connection that is no WebSocket, and those of `pace.rs`. Pages in a browser are
-//! refused: any page that is open on this machine could call.
+//! request, [`HTTP`] for a connection that is no WebSocket, and those of `pace.rs` and `unread.rs`. Pages in
+//! a browser are refused: any page that is open on this machine could call.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -26,6 +26,7 @@ use super::Api;
 use super::access::{Access, Operator, Source};
 use super::counted::CountedCalls;
 use super::pace::{Pace, Room};
+use super::unread::{Budget, Metered};
 use crate::config::RpcConfig;
 use crate::error::RunError;
 
@@ -49,7 +50,8 @@ type ConnectionPermit = Arc<OwnedSemaphorePermit>;
 #[derive(Clone)]
 struct Endpoint {
     access: Option<Arc<Access>>,
-    methods: Methods,
+    api: Api,
+    budget: Arc<Budget>,
     stop: StopHandle,
     room: Room,
     calls: Arc<CountedCalls>,
@@ -67,9 +69,10 @@ pub(crate) async fn serve(
     let bound = TcpListener::bind(address).await;
     let listener = bound.map_err(|source| RunError::Endpoint { address, source })?;
     let (stop, handle) = stop_channel();
-    let methods: Methods = api.into_rpc().into();
+    let methods: Methods = api.clone().into_rpc().into();
     let calls = Arc::new(CountedCalls::new(metrics, &methods)?);
-    let endpoint = Endpoint { access: access.map(Arc::new), methods, stop, room: Room::new(), calls };
+    let budget = Arc::new(Budget::new());
+    let endpoint = Endpoint { access: access.map(Arc::new), api, budget, stop, room: Room::new(), calls };
     tokio::spawn(async move {
         tokio::select! {
             () = accept(&listener, &endpoint) => {}
@@ -127,16 +130,20 @@ impl Endpoint {
             .set_batch_request_config(BatchRequestConfig::Disabled)
             .enable_ws_ping(PingConfig::new())
             .build();
-        let pace = Pace::new(&self.room, self.calls);
+        let unread = self.budget.connection();
+        let stream = Metered { stream, unread: unread.clone() };
+        let methods: Methods = Api { unread: Some(unread.clone()), ..self.api }.into_rpc().into();
+        let pace = Pace::new(&self.room, self.calls, unread.clone());
         let calls = RpcServiceBuilder::new().layer_fn(move |service| pace.of(service));
         let calls = ServerBuilder::with_config(config).set_rpc_middleware(calls).to_service_builder();
-        let Self { access, methods, stop, .. } = self;
+        let Self { access, stop, .. } = self;
         let refusal = Arc::new(Notify::new());
         let refuse = refusal.clone();
         let stopped = stop.clone().shutdown();
         let service = tower::service_fn(move |mut request: HttpRequest<hyper::body::Incoming>| {
             let mut service = calls.clone().build(methods.clone(), stop.clone());
-            let (access, place, refuse) = (access.clone(), place.clone(), refuse.clone());
+            let (access, place, refuse, unread) =
+                (access.clone(), place.clone(), refuse.clone(), unread.clone());
             async move {
                 if request.headers().contains_key("origin") {
                     refuse.notify_one();
@@ -153,6 +160,9 @@ impl Endpoint {
                     let why = "a token is needed: `authorization: Bearer TOKEN`";
                     return Ok::<_, BoxError>(refused(StatusCode::UNAUTHORIZED, why));
                 };
+                if let Some(token) = &source.0 {
+                    unread.set_token(token.clone());
+                }
                 request.extensions_mut().insert(source);
                 operator.map(|operator| request.extensions_mut().insert(operator));
                 // A WebSocket outlives the connection that it began as, and keeps its place.

@@ -17,7 +17,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
 
 use bincode::{Decode, Encode};
-use wmall_archive::{BadSnapshot, Leaf, SnapshotIndex, check_history};
+use wmall_archive::{BadSnapshot, Leaf, MAX_PART_BYTES, SnapshotIndex, SnapshotPart, check_history};
 use wmall_ledger::{CertifiedCheckpoint, LightClient, StateError, decode, encode};
 use wmall_proto::FileId;
 use wmall_rbft::{Digest, Sequence, Zip215};
@@ -38,10 +38,11 @@ const KEPT: usize = 2;
 const INDEX: &str = "index";
 /// Leaves of the history that are read at once.
 const LEAVES: usize = 1 << 15;
-/// The most bytes of a part: it is in memory as a whole.
+/// The largest part that is fetched from a peer or the archive. A part is loaded into memory whole. Version 1
+/// snapshots can have larger parts, which only the validator that wrote them can load.
 pub(crate) const MAX_PART: u64 = 512 << 20;
 /// Bytes of the volume that snapshots leave free: the logs need them.
-const RESERVED: u64 = 2 << 30;
+pub(crate) const RESERVED: u64 = 2 << 30;
 
 /// A snapshot with all that leads to it from the genesis.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -86,9 +87,6 @@ impl LocalSnapshot {
     }
 
     fn read_part(&self, number: usize, path: &Path) -> Result<Vec<Leaf>, SnapshotError> {
-        if fs::metadata(path)?.len() > MAX_PART {
-            return Err(BadSnapshot::Part(number).into());
-        }
         Ok(self.index.read_part(number, &fs::read(path)?)?)
     }
 }
@@ -127,6 +125,8 @@ pub(crate) struct Snapshots {
     folder: PathBuf,
     /// Blocks from one to the next.
     every: u64,
+    /// The size above which a part is split.
+    pub(crate) part_bytes: usize,
     /// The newest last.
     known: Mutex<Vec<Arc<LocalSnapshot>>>,
     /// Snapshots that are being taken or fetched, whose files no index names yet.
@@ -171,6 +171,7 @@ impl Snapshots {
         Ok(Self {
             folder: folder.to_path_buf(),
             every: every.max(1),
+            part_bytes: MAX_PART_BYTES,
             known: Mutex::new(known),
             open: AtomicUsize::new(0),
             taking: Mutex::default(),
@@ -198,10 +199,15 @@ impl Snapshots {
         self.lock().iter().find(|snapshot| snapshot.index.sequence == sequence).cloned()
     }
 
-    /// Returns the first block behind the oldest snapshot. Later blocks must be kept, so that the present
-    /// state can be rebuilt from each snapshot. None while there are fewer than [`KEPT`] snapshots.
+    /// Returns the first block after the oldest snapshot. Later blocks must be kept, so that the current state
+    /// can be rebuilt from each snapshot.
+    ///
+    /// Returns `None` unless there are [`KEPT`] snapshots whose parts exist and are small enough to fetch.
     pub(crate) fn needed_from(&self) -> Option<Sequence> {
-        self.oldest().map(Sequence::next)
+        let fits =
+            |part: &SnapshotPart| fs::metadata(self.path(&part.file)).is_ok_and(|m| m.len() <= MAX_PART);
+        let are_usable = self.all().iter().all(|snapshot| snapshot.index.parts.iter().all(fits));
+        self.oldest().filter(|_| are_usable).map(Sequence::next)
     }
 
     /// The block of the oldest snapshot. None while there are fewer than [`KEPT`].
@@ -386,6 +392,17 @@ impl Snapshots {
         snapshot: &LocalSnapshot,
     ) -> Result<impl Iterator<Item = Digest> + use<>, SnapshotError> {
         Ok(read_history(&self.path(&snapshot.index.history))?)
+    }
+
+    /// Whether a snapshot's history contains the local block at `height`.
+    pub(crate) fn extends(
+        &self,
+        snapshot: &LocalSnapshot,
+        blocks: &BlockLog,
+        height: Sequence,
+    ) -> Result<bool, SnapshotError> {
+        check_history(self.history(snapshot)?, &snapshot.checkpoint.checkpoint)?;
+        Ok(self.history(snapshot)?.nth(height.0 as usize) == Some(blocks.leaf(height)?))
     }
 
     /// The leaves of the history up to the newest snapshot that has them all.

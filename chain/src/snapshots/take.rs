@@ -5,30 +5,12 @@ use std::io::{BufWriter, Write};
 use std::sync::Arc;
 use std::thread::{Builder, ScopedJoinHandle};
 
-use wmall_archive::{Leaf, SnapshotIndex, SnapshotPart, write_leaf};
-use wmall_ledger::{StateError, part_bits, part_of, part_root};
+use wmall_archive::{CutPart, Leaf, PartCutter, SnapshotIndex, SnapshotPart, write_leaf};
+use wmall_ledger::{KeyRange, StateError, part_bits, range_root};
 
 use super::{LocalSnapshot, SnapshotError, Snapshots};
 use crate::block_log::BlockLog;
 use crate::ledger_state::FrozenState;
-
-/// A part that is being gathered.
-#[derive(Default)]
-struct Gathered {
-    leaves: Vec<Leaf>,
-    bytes: Vec<u8>,
-}
-
-impl Gathered {
-    /// Takes what was gathered, and leaves room for another part of about the same size.
-    fn take(&mut self) -> Self {
-        let room = Self {
-            leaves: Vec::with_capacity(self.leaves.len() / 8 * 9),
-            bytes: Vec::with_capacity(self.bytes.len() / 8 * 9),
-        };
-        std::mem::replace(self, room)
-    }
-}
 
 /// Writes the state of a checkpoint to files, and keeps it. The roots are computed from the leaves: a damaged
 /// state makes no snapshot.
@@ -38,15 +20,20 @@ pub(crate) fn take(
     blocks: &BlockLog,
 ) -> Result<(), SnapshotError> {
     let _open = snapshots.begin();
-    let bits = part_bits(checkpoint.checkpoint.leaves);
-    let parts = take_parts(snapshots, bits, leaves)?;
+    let count = checkpoint.checkpoint.leaves;
+    let cut = take_parts(snapshots, PartCutter::new(count, snapshots.part_bytes), leaves)?;
+    let (mut ranges, parts): (Vec<_>, Vec<_>) = cut.into_iter().unzip();
+    if parts.len() == 1 << part_bits(count) {
+        // No part was split, so the index keeps version 1, which older releases can read.
+        ranges.clear();
+    }
     let sequence = checkpoint.checkpoint.sequence;
     snapshots.check_room()?;
     let path = snapshots.folder.join("history.new");
     let mut out = BufWriter::new(File::create(&path)?);
     blocks.each_leaf(sequence, |leaf| out.write_all(&leaf.0))?;
     out.flush()?;
-    let index = SnapshotIndex { sequence, history: snapshots.keep(&path)?, parts };
+    let index = SnapshotIndex { sequence, history: snapshots.keep(&path)?, parts, ranges };
     index.check(&checkpoint.checkpoint)?;
     snapshots.add(LocalSnapshot { index, checkpoint, ends })
 }
@@ -54,39 +41,33 @@ pub(crate) fn take(
 /// Writes the parts. One is hashed and written while the leaves of the next are read, so two are in memory.
 fn take_parts(
     snapshots: &Snapshots,
-    bits: u8,
+    mut cutter: PartCutter,
     leaves: impl Iterator<Item = Result<Vec<Leaf>, StateError>>,
-) -> Result<Vec<SnapshotPart>, SnapshotError> {
-    let keep = |Gathered { leaves, bytes }: Gathered| {
+) -> Result<Vec<(KeyRange, SnapshotPart)>, SnapshotError> {
+    let keep = |(range, leaves): CutPart| {
         std::thread::scope(|scope| {
-            let file = Builder::new().spawn_scoped(scope, || snapshots.keep_part(&bytes))?;
-            let root = part_root(bits, leaves.iter().map(|(key, value)| (key, value)));
-            Ok::<_, SnapshotError>(SnapshotPart { file: ended(file)?, root, leaves: leaves.len() as u64 })
+            let file = Builder::new().spawn_scoped(scope, || {
+                let mut bytes = Vec::new();
+                leaves.iter().for_each(|leaf| write_leaf(&mut bytes, leaf));
+                snapshots.keep_part(&bytes)
+            })?;
+            let root = range_root(&range, leaves.iter().map(|(key, value)| (key, value)));
+            let part = SnapshotPart { file: ended(file)?, root, leaves: leaves.len() as u64 };
+            Ok::<_, SnapshotError>((range, part))
         })
     };
     std::thread::scope(|scope| {
         let (mut parts, mut keeping) = (Vec::new(), None);
-        let mut finish = |gathered: Gathered| {
+        let mut finish = |part: CutPart| {
             let keep = &keep;
             parts.extend(keeping.take().map(ended).transpose()?);
-            keeping = Some(Builder::new().spawn_scoped(scope, move || keep(gathered))?);
+            keeping = Some(Builder::new().spawn_scoped(scope, move || keep(part))?);
             Ok::<_, SnapshotError>(())
         };
-        let (mut gathered, mut number) = (Gathered::default(), 0);
         for page in leaves {
-            for leaf in page? {
-                while number < part_of(&leaf.0, bits) {
-                    finish(gathered.take())?;
-                    number += 1;
-                }
-                write_leaf(&mut gathered.bytes, &leaf);
-                gathered.leaves.push(leaf);
-            }
+            page?.into_iter().flat_map(|leaf| cutter.push(leaf)).try_for_each(&mut finish)?;
         }
-        while number < 1 << bits {
-            finish(gathered.take())?;
-            number += 1;
-        }
+        cutter.finish().into_iter().try_for_each(&mut finish)?;
         parts.extend(keeping.map(ended).transpose()?);
         Ok(parts)
     })

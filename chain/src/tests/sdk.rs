@@ -11,14 +11,14 @@ use wmall_ledger::Transaction;
 use super::*;
 
 impl Chain {
-    fn sdk(&self, validators: &[SocketAddr], timeout: Duration) -> ChainClient {
+    pub(super) fn sdk(&self, validators: &[SocketAddr], timeout: Duration) -> ChainClient {
         let validators = validators.iter().map(|address| address.to_string().parse().unwrap()).collect();
         let config = ChainConfig { genesis: self.configs[0].raw.genesis.clone(), validators, access: None };
         ChainClient::new(&config, timeout).unwrap()
     }
 }
 
-async fn serve<C: Send + Sync + 'static>(calls: RpcModule<C>) -> (SocketAddr, ServerHandle) {
+pub(super) async fn serve<C: Send + Sync + 'static>(calls: RpcModule<C>) -> (SocketAddr, ServerHandle) {
     let server = Server::builder().build("127.0.0.1:0").await.unwrap();
     (server.local_addr().unwrap(), server.start(calls))
 }
@@ -39,9 +39,15 @@ async fn stalled(status: &StatusView, after: Duration) -> (SocketAddr, ServerHan
 async fn lagging(validator: SocketAddr, questions: u32) -> (SocketAddr, ServerHandle) {
     let client = WsClientBuilder::default().build(format!("ws://{validator}")).await.unwrap();
     let mut calls = RpcModule::new((client, AtomicU32::new(0)));
-    for name in
-        ["chain_status", "chain_account", "chain_estimate", "chain_submit", "chain_wait", "chain_history"]
-    {
+    for name in [
+        "chain_status",
+        "chain_checkpoint",
+        "chain_account",
+        "chain_estimate",
+        "chain_submit",
+        "chain_wait",
+        "chain_history",
+    ] {
         let registered = calls.register_async_method(name, move |params, relay, _| async move {
             let ((client, asked), params) = (&*relay, params.parse::<Vec<Value>>().unwrap_or_default());
             if name == "chain_history" && asked.fetch_add(1, Ordering::Relaxed) < questions {

@@ -10,7 +10,8 @@ use std::process::ExitCode;
 use schemars::JsonSchema;
 use serde::Serialize;
 use serde_json::json;
-use wmall_client::{ChainError, ClientError};
+use wmall_chain_api::Hex;
+use wmall_client::{ChainError, ClientError, SendError};
 use wmall_devnet::DevnetError;
 use wmall_metadata_node::{InitError, RecoverError, RunError, SurvivorError};
 use wmall_proto::{ErrorCode, RpcError};
@@ -19,6 +20,7 @@ use wmall_traces::RequestTag;
 use wmall_transport::JoinError;
 
 use crate::format::Format;
+use crate::output::time;
 
 const FAILED: u8 = 1;
 const USAGE: u8 = 2;
@@ -89,6 +91,19 @@ impl Failure {
         Self::new("timeout", why, GOES_ON)
     }
 
+    /// Adds that a transaction can still execute until a given time.
+    pub(crate) fn in_doubt(mut self, transaction: Option<(Hex, u64)>) -> Self {
+        let Some((id, until_ms)) = transaction else { return self };
+        self.reason += &format!("; it can still execute until {}", time(until_ms.saturating_add(999)));
+        self.hint(format!("do not pay again before then; `wmall chain tx {id}` shows its state"))
+    }
+
+    /// The chain produces no blocks.
+    pub(crate) fn halted(why: &str) -> Self {
+        Self::new("chain_halted", format!("the chain has halted: {why}"), ERRORS)
+            .hint("`wmall health` names the finding, and docs/runbook.md has the steps")
+    }
+
     /// A check that came out badly.
     pub(crate) fn check(code: &str, why: impl Into<String>) -> Self {
         Self::new(code, why, FAILED)
@@ -129,7 +144,9 @@ impl Failure {
     /// A validator ended with this error.
     pub(crate) fn validator(why: &wmall_chain::RunError) -> Self {
         let failure = match why {
-            wmall_chain::RunError::TwoVoices(_) => Self::refused(why.to_string()),
+            wmall_chain::RunError::TwoVoices(_) | wmall_chain::RunError::Resume(_) => {
+                Self::refused(why.to_string())
+            }
             _ => Self::role("validator", why),
         };
         failure.hint(why.hint().unwrap_or_default())
@@ -214,10 +231,22 @@ impl From<ChainError> for Failure {
     fn from(error: ChainError) -> Self {
         let why = chain(&error);
         match error {
+            ChainError::NotProven(why) if error.is_unconfirmed() => {
+                Self::new("unconfirmed", why.trim_start_matches("unconfirmed: "), FAILED).hint(
+                    "too few validators confirm this; list more under `[chain]`, or see `wmall chain status`",
+                )
+            }
+            ChainError::NotProven(why) if error.is_fork() => {
+                Self::new("forked", why, ERRORS).hint("see CHAIN_FORKED in docs/runbook.md")
+            }
+            _ if error.is_other_chain() => Self::new("bad_config", why, BAD_CONFIG)
+                .hint("correct `genesis` or `validators` in the `[chain]` section: docs/configuration.md"),
+            _ if error.is_changed() => Self::new(ErrorCode::Changed.as_str(), why, FAILED)
+                .hint("ingest it again when nothing writes to it"),
             ChainError::Unreachable(_) => Self::new(ErrorCode::Unreachable.as_str(), why, UNREACHABLE)
                 .hint("`wmall chain status` shows which validators answer"),
             ChainError::Timeout { .. } => Self::goes_on(why)
-                .hint("`wmall chain tx ID` shows it once it is final; or give it more with --timeout"),
+                .hint("`wmall chain tx ID` shows its state; or give it more time with --timeout"),
             ChainError::Denied(_) => Self::new(ErrorCode::Denied.as_str(), why, DENIED)
                 .hint("its operator makes tokens with `wmall chain token`"),
             ChainError::Access { .. } => Self::new("bad_config", why, BAD_CONFIG)
@@ -228,6 +257,12 @@ impl From<ChainError> for Failure {
                 .hint("ask another validator, and report this one"),
             ChainError::Genesis(_) | ChainError::Validators(_) => Self::new("bad_config", why, BAD_CONFIG),
         }
+    }
+}
+
+impl From<SendError> for Failure {
+    fn from(failed: SendError) -> Self {
+        Self::from(failed.error).in_doubt(failed.in_doubt)
     }
 }
 

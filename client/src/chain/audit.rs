@@ -28,13 +28,21 @@ pub struct Audited {
 impl ChainClient {
     /// Reads all blocks of a range, with their batches and receipts. A checkpoint that was trusted before has
     /// to be part of the chain as it is now. `progress` hears of blocks.
+    ///
+    /// Fails if a validator reports a fork, or proves another block at the end of the range.
     pub async fn audit(
         &self,
         heights: RangeInclusive<u64>,
         trusted: Option<&Checkpoint>,
         progress: &Progress,
     ) -> Result<Audited, ChainError> {
-        let (client, mut light) = (self.final_up_to(*heights.end()).await?, None);
+        for status in self.statuses().await.into_iter().filter_map(|(_, status)| status.ok()) {
+            if let Some(fork) = status.fork {
+                return Err(ChainError::forked(&format!("{} reports: {fork}", status.name)));
+            }
+        }
+        let last = *heights.end();
+        let (client, mut light) = (self.final_up_to(last).await?, None);
         if let Some(trusted) = trusted {
             let now = self.proven_block(&client, trusted.sequence.0, &mut light).await?;
             if now.block.header.hash() != trusted.block {
@@ -58,6 +66,12 @@ impl ChainClient {
             sum.blocks += 1;
             progress(sum.blocks);
         }
+        let others = self.ask_each(|client| async move { self.proven_block(&client, last, &mut None).await });
+        for (address, other) in others.await {
+            if other.is_ok_and(|other| before.is_some_and(|hash| hash != other.block.header.hash())) {
+                return Err(ChainError::forked(&format!("{address} proves another block {last}")));
+            }
+        }
         sum.last = before.map(|hash| hash.into());
         Ok(sum)
     }
@@ -79,6 +93,7 @@ impl ChainClient {
             None => self.light_at(client, epoch.0).await?,
         };
         found.check(&followed.0, &Zip215)?;
+        self.accept(&found.checkpoint)?;
         *known = Some(followed);
         Ok(found)
     }

@@ -1,6 +1,6 @@
 //! Connections to validators: in the clear on this machine, under TLS and with a token to others.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,11 +11,11 @@ use rustls::pki_types::{CertificateDer, ServerName};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
-use wmall_chain_api::{ChainApiClient, StatusView, Token};
+use wmall_chain_api::{ChainApiClient, Hex, StatusView, Token};
 use wmall_proto::Address;
 use wmall_proto::address::Host;
 
-use super::config::ChainAccess;
+use super::config::{ChainAccess, ChainConfig};
 use super::error::{ChainError, failed};
 
 /// How long a connection may take.
@@ -32,12 +32,24 @@ pub(super) struct Dialer {
     /// For a call.
     timeout: Duration,
     tls: Option<(TlsConnector, HeaderMap)>,
+    /// The id of the client's chain, and the directory of its genesis.
+    chain: Hex,
+    genesis: PathBuf,
 }
 
 impl Dialer {
     /// Reads the files of the configuration.
-    pub(super) fn new(access: Option<&ChainAccess>, timeout: Duration) -> Result<Self, ChainError> {
-        Ok(Self { timeout, tls: access.map(load).transpose()? })
+    pub(super) fn new(config: &ChainConfig, chain: Hex, timeout: Duration) -> Result<Self, ChainError> {
+        let tls = config.access.as_ref().map(load).transpose()?;
+        Ok(Self { timeout, tls, chain, genesis: config.genesis.clone() })
+    }
+
+    /// Rejects the status of a validator that runs another chain than the client's genesis describes.
+    pub(super) fn same_chain(&self, status: StatusView) -> Result<StatusView, ChainError> {
+        match status.chain == self.chain {
+            true => Ok(status),
+            false => Err(ChainError::other_chain(&self.genesis, self.chain, &status)),
+        }
     }
 
     /// Connects to a validator, and asks how it is. The answer may take so long, and [`PROMPT`] at least.
@@ -50,7 +62,7 @@ impl Dialer {
         let late = |_| ChainError::Unreachable(format!("{validator}: no answer in time"));
         let status =
             tokio::time::timeout(limit.max(PROMPT), client.status()).await.map_err(late)?.map_err(failed)?;
-        Ok((client, status))
+        Ok((client, self.same_chain(status)?))
     }
 
     /// Connects to a validator.

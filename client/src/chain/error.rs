@@ -1,9 +1,10 @@
 //! Why a call to the chain failed.
 
+use std::path::Path;
 use std::time::Duration;
 
 use jsonrpsee::core::client::Error as CallError;
-use wmall_chain_api::{ApiCode, GenesisError, Hex};
+use wmall_chain_api::{ApiCode, GenesisError, Hex, StatusView};
 use wmall_ledger::{Malformed, NotProven};
 use wmall_proto::Address;
 use wmall_rbft::ValidatorSetError;
@@ -20,7 +21,7 @@ pub enum ChainError {
     /// No validator answers.
     #[error("no validator answers; the last one: {0}")]
     Unreachable(String),
-    /// The files by which validators let this client in can't be used.
+    /// A local file can't be used: an access file, an input, or a genesis that belongs to another chain.
     #[error("{path}: {why}")]
     Access {
         /// The file.
@@ -31,7 +32,7 @@ pub enum ChainError {
     /// A validator does not know the token.
     #[error("{0} does not know this client's token")]
     Denied(Address),
-    /// A validator said no, and the others would say the same.
+    /// The request was rejected.
     #[error("{0}")]
     Refused(String),
     /// There is no such thing.
@@ -45,9 +46,56 @@ pub enum ChainError {
         /// How long it was waited for.
         after: Duration,
     },
-    /// A validator's answer does not prove itself.
+    /// A response has a wrong proof, or is [unconfirmed](Self::is_unconfirmed).
     #[error("a validator's answer does not prove itself: {0}")]
     NotProven(String),
+}
+
+// These conditions share existing variants, because a new variant would break exhaustive matches in callers.
+const UNCONFIRMED: &str = "unconfirmed: ";
+const OTHER_CHAIN: &str = "the genesis belongs to another chain: ";
+const FORKED: &str = "the chain has forked: ";
+const CHANGED: &str = " changed while it was read";
+
+impl ChainError {
+    pub(super) fn unconfirmed(negative: &Self, witnesses: usize, needed: usize) -> Self {
+        Self::NotProven(format!(
+            "{UNCONFIRMED}{negative} (from {witnesses} of the {needed} validators needed)"
+        ))
+    }
+
+    /// Whether fewer than F + 1 validators reported "not found" or "rejected". The report may be false.
+    pub fn is_unconfirmed(&self) -> bool {
+        matches!(self, Self::NotProven(why) if why.starts_with(UNCONFIRMED))
+    }
+
+    pub(super) fn other_chain(genesis: &Path, own: Hex, status: &StatusView) -> Self {
+        let why = format!("{OTHER_CHAIN}it is chain {own}, but {} runs chain {}", status.name, status.chain);
+        Self::Access { path: genesis.display().to_string(), why }
+    }
+
+    /// Whether the client's genesis belongs to another chain than the validator's.
+    pub fn is_other_chain(&self) -> bool {
+        matches!(self, Self::Access { why, .. } if why.starts_with(OTHER_CHAIN))
+    }
+
+    pub(super) fn forked(evidence: &str) -> Self {
+        Self::NotProven(format!("{FORKED}{evidence}"))
+    }
+
+    /// Whether an audit has found two certified histories.
+    pub fn is_fork(&self) -> bool {
+        matches!(self, Self::NotProven(why) if why.starts_with(FORKED))
+    }
+
+    pub(super) fn changed(file: &Path) -> Self {
+        Self::Access { path: file.display().to_string(), why: format!("the file{CHANGED}") }
+    }
+
+    /// Whether an input file changed while it was read.
+    pub fn is_changed(&self) -> bool {
+        matches!(self, Self::Access { why, .. } if why.ends_with(CHANGED))
+    }
 }
 
 impl From<NotProven> for ChainError {

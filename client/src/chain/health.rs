@@ -1,16 +1,21 @@
 //! Findings about a chain, from what its validators say of themselves. `wmall health` has them beside those
 //! of the cluster, and docs/health.md has this table.
 
+use std::collections::BTreeMap;
+
 use wmall_chain_api::StatusView;
 use wmall_proto::Address;
-use wmall_proto::health::{CODES, Finding, Severity};
+use wmall_proto::health::{CHAIN_HALTS, CODES, Finding, Severity};
+
+use wmall_runtime::human::{show_bytes, show_ms};
 
 use super::ChainError;
 
 /// Each validator of the configuration, with its answer.
-type Answers = [(Address, Result<StatusView, ChainError>)];
+pub(super) type Answers = [(Address, Result<StatusView, ChainError>)];
 
 /// A promise of the chain, and all there is to say of its being broken.
+#[derive(Clone, Copy)]
 pub struct ChainPromise {
     /// The code of the finding, which does not change between versions.
     pub code: &'static str,
@@ -23,8 +28,11 @@ pub struct ChainPromise {
     broken: fn(&Answers) -> Option<String>,
 }
 
-/// All promises of a chain, with the findings that tell of their being broken.
-pub const CHAIN_PROMISES: [ChainPromise; 8] = [
+/// The first eight of [`CHAIN_CHECKS`]. Deprecated: the length of an array is part of its type.
+pub const CHAIN_PROMISES: [ChainPromise; 8] = *CHAIN_CHECKS.first_chunk().expect("there are more than eight");
+
+/// All health checks of a chain.
+pub const CHAIN_CHECKS: &[ChainPromise] = &[
     ChainPromise {
         code: "CHAIN_UNREACHABLE",
         severity: Severity::Error,
@@ -32,24 +40,21 @@ pub const CHAIN_PROMISES: [ChainPromise; 8] = [
         advice: "see whether they run, and `[chain]` in the client's configuration: addresses, authorities, token",
         broken: |answers| {
             let first = answers.first()?.1.as_ref().err()?;
-            heard(answers).next().is_none().then(|| format!("no validator answers: {first}"))
+            (!any_responds(answers)).then(|| format!("no validator answers: {first}"))
         },
     },
     ChainPromise {
         code: "CHAIN_STOPPED",
         severity: Severity::Error,
         promise: "Enough validators agree on blocks",
-        advice: "start the validators that are down; `wmall chain validators`",
-        broken: |answers| {
-            let Voters { count, size, quorum } = voters(answers)?;
-            (count < quorum).then(|| format!("{count} of {size} validators vote, and it takes {quorum}"))
-        },
+        advice: "start the validators that are down; if too many have lost their votes, resume the chain: docs/runbook.md",
+        broken: stopped,
     },
     ChainPromise {
         code: "CHAIN_AT_RISK",
         severity: Severity::Error,
         promise: "The next loss of a validator does not stop the chain",
-        advice: "start the validators that are down; `wmall chain validators`",
+        advice: "start the validators that are down; `wmall chain status`",
         broken: |answers| {
             let Voters { count, size, quorum } = voters(answers)?;
             (count == quorum)
@@ -81,7 +86,8 @@ pub const CHAIN_PROMISES: [ChainPromise; 8] = [
         advice: "start them, or take those out of the configuration that are gone for good",
         broken: |answers| {
             heard(answers).next()?;
-            let silent = answers.iter().filter(|(_, answer)| answer.is_err());
+            let silent =
+                answers.iter().filter(|(_, answer)| answer.as_ref().is_err_and(|e| !e.is_other_chain()));
             let silent: Vec<String> = silent.map(|(address, _)| address.to_string()).collect();
             (!silent.is_empty()).then(|| format!("no answer from {}", silent.join(", ")))
         },
@@ -100,11 +106,106 @@ pub const CHAIN_PROMISES: [ChainPromise; 8] = [
         advice: "set the clock by NTP, and start the validator again; if all others are named, that of the primary",
         broken: |answers| named("with another time than the primary", answers, StatusView::is_clock_off),
     },
+    ChainPromise {
+        code: "CHAIN_FORKED",
+        severity: Severity::Error,
+        promise: "There is one certified history",
+        advice: "stop accepting payments and keep every data directory; the members must choose a history: docs/runbook.md",
+        broken: |answers| explained(answers, |s| s.fork.clone()),
+    },
+    ChainPromise {
+        code: "CHAIN_MISMATCH",
+        severity: Severity::Error,
+        promise: "The client's genesis is that of the validators' chain",
+        advice: "correct `genesis` or `validators` under `[chain]` in the client's configuration",
+        broken: |answers| {
+            let mut errors = answers.iter().filter_map(|(_, answer)| answer.as_ref().err());
+            errors.find(|error| error.is_other_chain()).map(ToString::to_string)
+        },
+    },
+    ChainPromise {
+        code: "ARCHIVE_GAP",
+        severity: Severity::Error,
+        promise: "Every archived block is in the store",
+        advice: "keep deletion held and all data nodes running while the validators rewrite the missing files",
+        broken: |answers| explained(answers, |s| s.archive.as_ref()?.gap.clone()),
+    },
+    ChainPromise {
+        code: "ARCHIVE_WEAK",
+        severity: Severity::Warning,
+        promise: "The archive is durable enough for validators to prune",
+        advice: "keep the chain's buckets in a pool that survives the loss of a node, with `--retain forever`",
+        broken: |answers| explained(answers, |s| s.archive.as_ref()?.weakness.clone()),
+    },
+    ChainPromise {
+        code: "VALIDATOR_DISK_FULL",
+        severity: Severity::Error,
+        promise: "Validators have the disk space to accept transactions",
+        advice: "free or add space on the volume of `data_dir`; no restart is needed",
+        broken: |answers| {
+            explained(answers, |s| {
+                let free = show_bytes(s.disk.filter(|disk| disk.full)?.free_bytes);
+                Some(format!("the disk is nearly full ({free} free), so transactions are rejected"))
+            })
+        },
+    },
+    ChainPromise {
+        code: "VALIDATOR_DISK_LOW",
+        severity: Severity::Warning,
+        promise: "Validators have the disk space to take snapshots",
+        advice: "free or add space on the volume of `data_dir`; no restart is needed",
+        broken: |answers| {
+            explained(answers, |s| {
+                let free = show_bytes(s.disk.filter(|disk| disk.low && !disk.full)?.free_bytes);
+                Some(format!("the disk is low on space ({free} free), so no snapshot is taken"))
+            })
+        },
+    },
+    ChainPromise {
+        code: "CHAIN_TIME_AHEAD",
+        severity: Severity::Warning,
+        promise: "Chain time is not ahead of the validators' wall clocks",
+        advice: "check the clocks; if they are right, wait until they reach the chain's time, which never goes back",
+        broken: |answers| {
+            let most =
+                heard(answers).filter(|s| s.is_chain_time_ahead()).max_by_key(|s| s.chain_time_ahead_ms)?;
+            let ahead = show_ms(most.chain_time_ahead_ms / 1000 * 1000);
+            named(
+                &format!("chain time is up to {ahead} ahead of the clock"),
+                answers,
+                StatusView::is_chain_time_ahead,
+            )
+        },
+    },
+    ChainPromise {
+        code: "VALIDATOR_REJOINING",
+        severity: Severity::Warning,
+        promise: "No validator is waiting to rejoin",
+        advice: "keep it running; one validator may rejoin every ten minutes, and only while a quorum votes",
+        broken: |answers| {
+            explained(answers, |s| {
+                Some(match s.rejoin?.wait_ms.div_ceil(1000) {
+                    0 => "its votes are lost, and it waits for a quorum to let it rejoin".into(),
+                    seconds => format!(
+                        "its votes are lost, and its turn to rejoin comes in {}",
+                        show_ms(seconds * 1000)
+                    ),
+                })
+            })
+        },
+    },
+    ChainPromise {
+        code: "FOLLOWERS_OPEN",
+        severity: Severity::Warning,
+        promise: "Only listed followers can read the chain",
+        advice: "list the followers' keys in `[followers] allow` of each validator, or set `allow = []`",
+        broken: |answers| named("open to any peer that has the genesis", answers, |s| s.followers_open),
+    },
 ];
 
 /// The codes of all findings: those of a cluster, then those of a chain.
 pub fn finding_codes() -> Vec<&'static str> {
-    CODES.into_iter().chain(CHAIN_PROMISES.iter().map(|promise| promise.code)).collect()
+    CODES.into_iter().chain(CHAIN_CHECKS.iter().map(|promise| promise.code)).collect()
 }
 
 /// Everything about the chain that needs attention.
@@ -112,34 +213,64 @@ pub fn chain_health(answers: &Answers) -> Vec<Finding> {
     let finding = |&ChainPromise { code, severity, advice, broken, .. }: &ChainPromise| {
         Some(Finding { code, severity, what: broken(answers)?, advice, muted: false })
     };
-    CHAIN_PROMISES.iter().filter_map(finding).collect()
+    CHAIN_CHECKS.iter().filter_map(finding).collect()
 }
 
-/// Says what a stop of these validators would take away; none if a quorum goes on without them.
-pub fn harm_of_stop(answers: &Answers, names: &[&str]) -> Option<String> {
+/// Says why the chain produces no blocks, or returns `None` if it is running or no validator responds.
+pub fn halt_of(answers: &Answers) -> Option<String> {
+    let findings = chain_health(answers);
+    CHAIN_HALTS
+        .iter()
+        .find_map(|code| Some(findings.iter().find(|finding| finding.code == *code)?.what.clone()))
+}
+
+fn stopped(answers: &Answers) -> Option<String> {
     let Voters { count, size, quorum } = voters(answers)?;
-    let seated = || heard(answers).filter(|status| status.seat.is_some() && !status.abstains());
-    let is_named = |status: &StatusView| names.contains(&status.name.as_str());
-    // One that was just started again is connected, and can't stand in yet.
-    let left = count.saturating_sub(seated().filter(|s| is_named(s) || s.is_behind()).count() as u64);
-    let is_needed = left < quorum && seated().any(|s| is_named(s) && !s.is_behind());
-    is_needed.then(|| format!("{left} of {size} validators would vote, and it takes {quorum}"))
+    if count < quorum {
+        let causes = [
+            named("; stopped by a fork", answers, |s| s.fork.is_some()),
+            named("; votes lost", answers, |s| s.rejoin.is_some()),
+            named("; catching up with the archive", answers, |s| s.adopting_height.is_some()),
+        ];
+        let causes: String = causes.into_iter().flatten().collect();
+        return Some(format!("{count} of {size} validators vote, and it takes {quorum}{causes}"));
+    }
+    // A validator that lags behind is stalled by itself, and CHAIN_WAITS covers a full archive window.
+    let height = heard(answers).map(|status| status.height).max()?;
+    let stalled = heard(answers).find(|s| s.is_stalled() && s.height == height && s.state != "waiting")?;
+    let waited = show_ms(stalled.stalled_ms / 1000 * 1000);
+    Some(format!("transactions have waited at {} for {waited} without a new block", stalled.name))
 }
 
-fn heard(answers: &Answers) -> impl Iterator<Item = &StatusView> {
+fn any_responds(answers: &Answers) -> bool {
+    answers.iter().any(|(_, answer)| answer.as_ref().map_or_else(ChainError::is_other_chain, |_| true))
+}
+
+/// Lists the validators for which `why` has an explanation. Equal explanations are merged.
+fn explained(answers: &Answers, why: impl Fn(&StatusView) -> Option<String>) -> Option<String> {
+    let mut groups: BTreeMap<String, Vec<&str>> = BTreeMap::new();
+    for (why, status) in heard(answers).filter_map(|status| Some((why(status)?, status))) {
+        groups.entry(why).or_default().push(&status.name);
+    }
+    let groups: Vec<String> =
+        groups.iter().map(|(why, names)| format!("{}: {why}", names.join(", "))).collect();
+    (!groups.is_empty()).then(|| groups.join("; "))
+}
+
+pub(super) fn heard(answers: &Answers) -> impl Iterator<Item = &StatusView> {
     answers.iter().filter_map(|(_, answer)| answer.as_ref().ok())
 }
 
 /// Validators that vote, of how many seats, and how many have to.
-struct Voters {
-    count: u64,
-    size: u64,
-    quorum: u64,
+pub(super) struct Voters {
+    pub(super) count: u64,
+    pub(super) size: u64,
+    pub(super) quorum: u64,
 }
 
 /// Counts the most validators that any of them is connected with, less those known to abstain. None where no
 /// validator answers.
-fn voters(answers: &Answers) -> Option<Voters> {
+pub(super) fn voters(answers: &Answers) -> Option<Voters> {
     let newest = heard(answers).max_by_key(|status| (status.epoch, status.connected))?;
     let count = newest.connected.saturating_sub(heard(answers).filter(|s| s.abstains()).count() as u64);
     Some(Voters { count, size: newest.validators, quorum: newest.quorum() })
@@ -148,82 +279,4 @@ fn voters(answers: &Answers) -> Option<Voters> {
 fn named(what: &str, answers: &Answers, is: impl Fn(&StatusView) -> bool) -> Option<String> {
     let names: Vec<&str> = heard(answers).filter(|s| is(s)).map(|status| status.name.as_str()).collect();
     (!names.is_empty()).then(|| format!("{what}: {}", names.join(", ")))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn answer(n: u16, state: &str, connected: u64) -> (Address, Result<StatusView, ChainError>) {
-        let status = serde_json::json!({
-            "name": format!("validator-{n}"), "chain": "00".repeat(32), "key": "00".repeat(32), "seat": n, "height": 9, "final_height": 9,
-            "persisted_height": 9, "view": 0, "epoch": 0, "validators": 4, "connected": connected, "state": state,
-            "block_time_ms": 0, "pool": 0, "archive_error": null, "first_block": 0, "progress": null,
-        });
-        (Address::from(([127, 0, 0, 1], n)), Ok(serde_json::from_value(status).unwrap()))
-    }
-
-    fn silent(n: u16) -> (Address, Result<StatusView, ChainError>) {
-        (Address::from(([127, 0, 0, 1], n)), Err(ChainError::Unreachable("off".into())))
-    }
-
-    #[test]
-    fn findings_follow_from_what_validators_say() {
-        let codes =
-            |answers: &Answers| -> Vec<&str> { chain_health(answers).iter().map(|f| f.code).collect() };
-        let all = |connected| (1..=4).map(|n| answer(n, "active", connected)).collect::<Vec<_>>();
-        assert_eq!(codes(&all(4)), [""; 0]);
-        let mut three = all(3);
-        three[3] = silent(4);
-        assert_eq!(codes(&three), ["CHAIN_AT_RISK", "VALIDATORS_SILENT"]);
-        let mut two = all(2);
-        (two[2], two[3]) = (silent(3), silent(4));
-        assert_eq!(codes(&two), ["CHAIN_STOPPED", "VALIDATORS_SILENT"]);
-        assert_eq!(codes(&[silent(1), silent(2)]), ["CHAIN_UNREACHABLE"]);
-        let mut odd = all(4);
-        (odd[0], odd[1]) = (answer(1, "diverged", 4), answer(2, "waiting", 4));
-        assert_eq!(codes(&odd), ["CHAIN_AT_RISK", "CHAIN_WAITS", "VALIDATOR_DIVERGED"]);
-        assert_eq!(codes(&[]), [""; 0], "no chain");
-        let changed = |connected, change: fn(&mut StatusView)| {
-            let mut one = answer(1, "active", connected);
-            change(one.1.as_mut().unwrap());
-            codes(&[one]).concat()
-        };
-        let of_21 = [15, 14, 13].map(|connected| changed(connected, |s| s.validators = 21));
-        assert_eq!(of_21, ["", "CHAIN_AT_RISK", "CHAIN_STOPPED"], "their quorum is 14");
-        assert_eq!(changed(4, |s| s.clock_ahead_ms = -3000), "VALIDATOR_CLOCK_SKEW");
-    }
-
-    #[test]
-    fn a_validator_may_stop_if_a_quorum_votes_without_it() {
-        let harm = |fourth, names: &[&str]| {
-            let all: Vec<_> = (1..=4).map(|n| answer(n, if n == 4 { fourth } else { "active" }, 4)).collect();
-            harm_of_stop(&all, names)
-        };
-        let too_few = Some("2 of 4 validators would vote, and it takes 3".into());
-        assert_eq!(harm("active", &["validator-1"]), None);
-        assert_eq!(harm("active", &["validator-1", "validator-2"]), too_few);
-        for state in ["rejoining", "updating"] {
-            assert_eq!(harm(state, &["validator-1"]), too_few);
-            assert_eq!(harm(state, &["validator-4"]), None);
-        }
-    }
-
-    #[test]
-    fn the_documentation_has_this_table() {
-        let row = |promise: &ChainPromise| {
-            let severity = format!("{:?}", promise.severity).to_lowercase();
-            format!("| `{}` | {severity} | {} | {} |\n", promise.code, promise.promise, promise.advice)
-        };
-        let table: String = CHAIN_PROMISES.iter().map(row).collect();
-        let told = include_str!("../../../docs/health.md");
-        assert!(told.contains(&table), "docs/health.md is to have this table:\n\n{table}");
-    }
-
-    #[test]
-    fn the_runbook_has_a_section_for_each_finding() {
-        let runbook = include_str!("../../../docs/runbook.md");
-        let sections: Vec<&str> = runbook.lines().filter_map(|line| line.strip_prefix("## ")).collect();
-        assert_eq!(sections, finding_codes());
-    }
 }

@@ -4,23 +4,22 @@
 //! missing, and a part that somebody else has put there under the same topic counts only if it is right.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs::File;
-use std::os::unix::fs::FileExt;
+
 use std::path::Path;
 use std::time::{Duration, Instant};
 
 use jsonrpsee_ws_client::WsClient;
 use schemars::JsonSchema;
 use wmall_chain_api::{Bytes, ChainApiClient, Hex, HistoryView, KeyFile, PlaceView, Stage, Subject};
-use wmall_chain_runtime::records::{MAX_DATA, Record};
+use wmall_chain_runtime::records::Record;
 use wmall_ledger::{Transaction, Unsigned, decode, encode, read_batch};
 
+use super::ChainClient;
 use super::error::{ChainError, failed};
-use super::{ChainClient, VALID};
+use super::file_parts::{FileParts, PART};
+use super::signing::{VALID_MS, chain_time};
 use crate::store::Progress;
 
-/// Bytes of a part, behind its number and the number of all.
-const PART: usize = MAX_DATA - 8;
 /// Lanes of the account that parts travel in, and parts of each that are under way.
 const LANES: u8 = 8;
 const OF_LANE: usize = 32;
@@ -46,50 +45,7 @@ pub struct IngestedFile {
     pub blocks: Option<(u64, u64)>,
 }
 
-/// A local file, in parts.
-struct FileParts {
-    file: File,
-    topic: String,
-    bytes: u64,
-    count: u32,
-}
-
 impl FileParts {
-    fn open(path: &Path) -> Result<Self, ChainError> {
-        let failed =
-            |e: std::io::Error| ChainError::Access { path: path.display().to_string(), why: e.to_string() };
-        let mut hasher = blake3::Hasher::new();
-        let mut file = File::open(path).map_err(failed)?;
-        let bytes = std::io::copy(&mut file, &mut hasher).map_err(failed)?;
-        let count = u32::try_from(bytes.div_ceil(PART as u64).max(1));
-        let too_long = |_| ChainError::Refused(format!("{} has too many bytes", path.display()));
-        Ok(Self {
-            file,
-            topic: hasher.finalize().to_hex().to_string(),
-            bytes,
-            count: count.map_err(too_long)?,
-        })
-    }
-
-    fn part(&self, number: u32) -> Result<Vec<u8>, ChainError> {
-        let at = u64::from(number) * PART as u64;
-        let mut data = [number.to_le_bytes(), self.count.to_le_bytes()].concat();
-        let length = self.bytes.saturating_sub(at).min(PART as u64) as usize;
-        data.resize(8 + length, 0);
-        let read = self.file.read_exact_at(&mut data[8..], at);
-        read.map_err(|e| ChainError::Access { path: self.topic.clone(), why: e.to_string() })?;
-        Ok(data)
-    }
-
-    /// The number of a part, if a record is one of them.
-    fn number_of(&self, data: &[u8]) -> Result<Option<u32>, ChainError> {
-        let number = data.first_chunk().map(|bytes| u32::from_le_bytes(*bytes)).filter(|n| *n < self.count);
-        Ok(match number {
-            Some(number) if self.part(number)? == data => Some(number),
-            _ => None,
-        })
-    }
-
     /// Notes the blocks of parts that are final, from a place on. Returns the place behind the last one.
     async fn find(
         &self,
@@ -151,6 +107,8 @@ async fn await_indexed(client: &WsClient, topic: &str, ids: Vec<Hex>) -> Result<
 impl ChainClient {
     /// Brings a file into the chain's blocks, and returns once all of it is final. Needs a validator with an
     /// index, and sends no part again that it has. `progress` hears of the parts that are final.
+    ///
+    /// Fails if the file changes meanwhile; see [`ChainError::is_changed`].
     pub async fn ingest(
         &self,
         key: &KeyFile,
@@ -164,6 +122,7 @@ impl ChainClient {
         loop {
             let before = found.len();
             from = parts.find(&self.indexed(from).await?, from, &mut found).await?;
+            parts.check_unchanged()?;
             progress(found.len() as u64 * PART as u64);
             let missing: Vec<u32> = (0..parts.count).filter(|number| !found.contains_key(number)).collect();
             if missing.is_empty() {
@@ -227,7 +186,7 @@ impl ChainClient {
         let fee = self.sign(key, body(missing[0])?).await?.unsigned.max_fee;
         let client = self.indexed(from).await?;
         let nonces = client.account(key.account().into(), None).await.map_err(failed)?.nonces;
-        let until = wmall_runtime::clock::now_ms() + VALID.as_millis() as u64;
+        let until = chain_time(&client).await? + VALID_MS;
         let (mut taken, mut last, mut refused) = (0, Vec::new(), None);
         for (lane, numbers) in (0..LANES).zip(missing.chunks(OF_LANE)) {
             let mut transactions = Vec::new();

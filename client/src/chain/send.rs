@@ -6,16 +6,14 @@ use std::time::{Duration, Instant};
 use jsonrpsee::core::client::Error as CallError;
 use jsonrpsee_ws_client::WsClient;
 use tokio::time::timeout;
-use wmall_chain_api::{Bytes, ChainApiClient, Hex, KeyFile, Stage};
-use wmall_ledger::{
-    AccountId, Body, FinalReceipt, OrderedTransaction, Signed, Transaction, TransactionId, Unsigned, decode,
-    encode,
-};
+use wmall_chain_api::{Bytes, ChainApiClient, Hex, RefusalCode, Stage, StatusView};
+use wmall_ledger::{AccountId, FinalReceipt, OrderedTransaction, Transaction, TransactionId, decode, encode};
+use wmall_proto::Address;
 use wmall_rbft::Zip215;
 
+use super::ChainClient;
 use super::dial::PROMPT;
 use super::error::{ChainError, failed};
-use super::{ChainClient, VALID};
 
 /// How long a validator has for a transaction before the next one gets it too.
 const PATIENCE: Duration = Duration::from_secs(15);
@@ -31,10 +29,33 @@ pub enum Acknowledged {
     Final(Box<FinalReceipt>),
 }
 
+impl Acknowledged {
+    pub(super) fn into_final(self) -> Result<FinalReceipt, ChainError> {
+        match self {
+            Self::Final(receipt) => Ok(*receipt),
+            Self::Ordered(_) => Err(ChainError::NotProven("it is not final".into())),
+        }
+    }
+}
+
+/// Why sending has ended without an acknowledgement.
+pub(super) enum Unsent {
+    /// Validators report that another transaction has the nonce.
+    NonceUsed(ChainError),
+    Other(ChainError),
+}
+
+impl From<Unsent> for ChainError {
+    fn from(unsent: Unsent) -> Self {
+        let (Unsent::NonceUsed(error) | Unsent::Other(error)) = unsent;
+        error
+    }
+}
+
 /// Why a validator has not brought a transaction so far.
 enum Failed {
-    /// It will never have an effect, by this validator's word.
-    Refused(ChainError),
+    /// The validator rejects it for good.
+    Refused(String, Option<RefusalCode>),
     /// The validator can't take it now.
     Busy(ChainError),
     /// It was taken, or may have been, and is not proven to have come so far.
@@ -49,106 +70,133 @@ async fn submit(client: &WsClient, transaction: &Bytes) -> Result<(), Failed> {
         // Only the answer may be lost. A user who is told of a failure signs anew, and pays twice.
         Ok(Err(_)) | Err(_) => return Err(Failed::Taken),
     };
-    match answers.into_iter().next().map(|answer| (answer.refused, answer.retry_after_ms)) {
-        Some((None, _)) => Ok(()),
-        Some((Some(why), None)) => Err(Failed::Refused(ChainError::Refused(why))),
-        Some((Some(why), Some(_))) => Err(Failed::Busy(ChainError::Refused(why))),
-        None => Err(Failed::Taken),
+    let Some(answer) = answers.into_iter().next() else { return Err(Failed::Taken) };
+    match (answer.refused, answer.retry_after_ms) {
+        (None, _) => Ok(()),
+        (Some(why), None) => Err(Failed::Refused(why, answer.code)),
+        (Some(why), Some(_)) => Err(Failed::Busy(ChainError::Refused(why))),
     }
 }
 
 impl ChainClient {
     /// The home validator of an account.
-    fn home(&self, account: &AccountId) -> usize {
+    pub(super) fn home(&self, account: &AccountId) -> usize {
         usize::from(account.0[0]) % self.validators.len().max(1)
-    }
-
-    /// Signs an act with a key's own account, sends it, and waits until its receipt is final and proven.
-    pub async fn act(&self, key: &KeyFile, body: Body) -> Result<FinalReceipt, ChainError> {
-        self.send(&self.sign(key, body).await?).await
-    }
-
-    /// Signs an act with a key's own account: with its next nonce, and at most twice the fee that it would
-    /// cost now.
-    pub async fn sign(&self, key: &KeyFile, body: Body) -> Result<Transaction, ChainError> {
-        let client = self.connect(self.home(&key.account())).await?;
-        let account = client.account(key.account().into(), None).await.map_err(failed)?;
-        let nonce = account.nonces.first().copied().unwrap_or(0);
-        let until = wmall_runtime::clock::now_ms() + VALID.as_millis() as u64;
-        let unsigned = Unsigned::new(&self.genesis.id(), key.account(), nonce, until, body);
-        // Without a signature it is good for an estimate, and for nothing else.
-        let signatures = vec![Signed { key: key.public(), signature: [0; 64] }];
-        let draft = Transaction { unsigned: unsigned.clone(), signatures };
-        let fee = client.estimate(Bytes(encode(&draft))).await.map_err(failed)?.fee;
-        Ok(key.sign(Unsigned { max_fee: fee.saturating_mul(2), ..unsigned }))
     }
 
     /// Sends a signed transaction, and waits until its receipt is final and proven.
     pub async fn send(&self, transaction: &Transaction) -> Result<FinalReceipt, ChainError> {
-        match self.send_until(transaction, Stage::Final).await? {
-            Acknowledged::Final(receipt) => Ok(*receipt),
-            Acknowledged::Ordered(_) => Err(ChainError::NotProven("it is not final".into())),
-        }
+        self.send_until(transaction, Stage::Final).await?.into_final()
     }
 
     /// Sends a signed transaction, and waits until it is [`Stage::Ordered`] or [`Stage::Final`], proven. If
     /// its validator goes away or does not get it into a block, the next one gets it too: it has its effect
     /// once, however many do.
+    ///
+    /// # Errors
+    ///
+    /// [`ChainError::Refused`] means that F + 1 validators rejected the transaction and none accepted it. After
+    /// [`ChainError::Timeout`] or an [unconfirmed](ChainError::is_unconfirmed) rejection, the transaction can
+    /// still execute until its `valid_until_ms`.
     pub async fn send_until(
         &self,
         transaction: &Transaction,
         until: Stage,
     ) -> Result<Acknowledged, ChainError> {
-        let (id, begun) = (transaction.unsigned.id(), Instant::now());
-        let bytes = Bytes(encode(transaction));
-        let home = self.home(&transaction.unsigned.sender);
+        Ok(self.send_before(transaction, until, Instant::now() + self.timeout).await?)
+    }
+
+    pub(super) async fn send_before(
+        &self,
+        transaction: &Transaction,
+        until: Stage,
+        deadline: Instant,
+    ) -> Result<Acknowledged, Unsent> {
+        let (id, bytes) = (transaction.unsigned.id(), Bytes(encode(transaction)));
+        if let Err(why) = Transaction::check(&bytes.0, &self.genesis.id(), &Zip215) {
+            return Err(Unsent::Other(ChainError::Refused(why.to_string())));
+        }
+        let (home, count) = (self.home(&transaction.unsigned.sender), self.validators.len());
         let (mut taken, mut last) = (false, ChainError::Unreachable("the configuration names none".into()));
-        for tries in 0.. {
-            let left = self.timeout.saturating_sub(begun.elapsed());
-            let after_all = tries > 0 && tries % self.validators.len().max(1) == 0;
+        // Validators that reject it for good, and those that have declined it for any reason.
+        let (mut rejecting, mut declining, mut rejection) = (self.witnesses(), self.witnesses(), None);
+        let (mut is_any_busy, mut busy) = (false, None);
+        for (tries, validator) in self.validators.iter().cycle().skip(home).enumerate() {
+            let left = deadline.saturating_duration_since(Instant::now());
+            let is_round_over = tries > 0 && tries % count == 0;
             // One that a validator has taken may still become final, though the others know nothing of it.
-            if left.is_zero() && taken {
-                return Err(ChainError::Timeout { id: id.into(), after: self.timeout });
+            if left.is_zero() && (taken || tries == 0) {
+                return Err(Unsent::Other(ChainError::Timeout { id: id.into(), after: self.timeout }));
             }
-            let is_lost = matches!(last, ChainError::Unreachable(_) | ChainError::Denied(_));
-            if left.is_zero() || after_all && !taken && is_lost {
-                return Err(last);
+            if left.is_zero() || !taken && (rejecting.suffice() || is_round_over && !is_any_busy) {
+                break;
             }
+            is_any_busy &= !is_round_over;
             // Longer each time: a busy chain is not helped by more of the same.
             let patience = left.min(PATIENCE * (1 << tries.min(4)));
-            match self.send_by((home, tries), &bytes, &id, (until, patience)).await {
+            let (client, status) = match self.dial_for_sending(validator, tries, patience).await {
+                Ok(dialed) => dialed,
+                Err(why) => {
+                    is_any_busy |= matches!(why, ChainError::Refused(_));
+                    last = why;
+                    tokio::time::sleep(if taken { PAUSE } else { Duration::ZERO }).await;
+                    continue;
+                }
+            };
+            match self.send_by(&client, &bytes, &id, (until, patience)).await {
                 Ok(acknowledged) => return Ok(acknowledged),
-                Err(Failed::Refused(why)) if !taken => return Err(why),
                 Err(Failed::Taken) => taken = true,
-                Err(Failed::Refused(why) | Failed::Busy(why)) => last = why,
+                Err(Failed::Refused(why, code)) => {
+                    rejecting.add(validator, &status);
+                    declining.add(validator, &status);
+                    rejection = Some((why, code));
+                }
+                Err(Failed::Busy(why)) => {
+                    declining.add(validator, &status);
+                    (is_any_busy, busy) = (true, Some(why));
+                }
             }
-            tokio::time::sleep(PAUSE).await;
+            if !rejecting.suffice() || taken {
+                tokio::time::sleep(PAUSE).await;
+            }
         }
-        Err(last)
+        Err(match rejection {
+            Some((why, Some(RefusalCode::NonceUsed))) => {
+                Unsent::NonceUsed(declining.confirm(ChainError::Refused(why)))
+            }
+            Some((why, _)) => Unsent::Other(declining.confirm(ChainError::Refused(why))),
+            None => Unsent::Other(busy.map_or(last, |why| declining.confirm(why))),
+        })
+    }
+
+    async fn dial_for_sending(
+        &self,
+        validator: &Address,
+        tries: usize,
+        patience: Duration,
+    ) -> Result<(WsClient, StatusView), ChainError> {
+        let count = self.validators.len();
+        // The last one of a round has longer, since all of them may be slow.
+        let limit = if (tries + 1).is_multiple_of(count) { patience } else { PROMPT };
+        let (client, status) = self.dialer.dial_with_status(validator, limit).await?;
+        // One that is behind would judge by an old state. If all are, any has to do.
+        if tries < count && status.is_behind() {
+            return Err(ChainError::Refused(format!("{validator} is behind the others")));
+        }
+        Ok((client, status))
     }
 
     /// Has one validator take a transaction, and waits for it.
     async fn send_by(
         &self,
-        (home, tries): (usize, usize),
+        client: &WsClient,
         transaction: &Bytes,
         id: &TransactionId,
         (until, patience): (Stage, Duration),
     ) -> Result<Acknowledged, Failed> {
-        let count = self.validators.len().max(1);
-        let validator = self.validators.get((home + tries) % count);
-        let none = || Failed::Busy(ChainError::Unreachable("the configuration names none".into()));
-        let validator = validator.ok_or_else(none)?;
-        // The last one of a round has longer, since all of them may be slow.
-        let limit = if (tries + 1).is_multiple_of(count) { patience } else { PROMPT };
-        let (client, status) = self.dialer.dial_with_status(validator, limit).await.map_err(Failed::Busy)?;
-        // One that is behind would judge by an old state. If all are, any has to do.
-        if tries < count && status.is_behind() {
-            return Err(Failed::Busy(ChainError::Refused(format!("{validator} is behind the others"))));
-        }
-        submit(&client, transaction).await?;
+        submit(client, transaction).await?;
         // From here on it may have its effect, though the validator stalls or its proof proves nothing.
-        let proven = timeout(patience + PROMPT, self.await_proof(&client, id, (until, patience))).await;
+        let proven = timeout(patience + PROMPT, self.await_proof(client, id, (until, patience))).await;
         proven.ok().and_then(Result::ok).ok_or(Failed::Taken)
     }
 
@@ -173,14 +221,18 @@ impl ChainClient {
     }
 
     /// Checks that a transaction has its place, and returns the height of its block.
-    async fn check_ordered(
+    pub(super) async fn check_ordered(
         &self,
         client: &WsClient,
         id: &TransactionId,
         proof: &Bytes,
     ) -> Result<u64, ChainError> {
         let found: OrderedTransaction = decode(&proof.0)?;
-        let (light, _) = self.light_at(client, found.block.proposal.epoch.0).await?;
+        let epoch = found.block.proposal.epoch.0;
+        if epoch < self.epochs().current() {
+            return Err(ChainError::NotProven(format!("epoch {epoch} is known to have ended")));
+        }
+        let (light, _) = self.light_at(client, epoch).await?;
         light.check_ordered(id, &found, &Zip215)?;
         Ok(found.block.proposal.sequence.0)
     }

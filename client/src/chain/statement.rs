@@ -5,11 +5,11 @@ use std::time::{Duration, Instant};
 
 use wmall_chain_api::{ChainApiClient, PlaceView, Subject};
 use wmall_chain_runtime::{Change, Statement};
-use wmall_ledger::{AccountId, AssetId, Holding, decode, holding_key, prove_key};
+use wmall_ledger::{AccountId, AssetId, Holding, decode, holding_key};
 use wmall_rbft::Time;
 
+use super::ChainClient;
 use super::error::{ChainError, failed};
-use super::{ChainClient, ProvenState};
 
 /// Transactions that a validator gives at once.
 const PAGE: u32 = 100;
@@ -31,7 +31,8 @@ impl ChainClient {
         asset: AssetId,
     ) -> Result<(Vec<Change>, u64), ChainError> {
         let (client, begun) = (self.indexed(PlaceView::default()).await?, Instant::now());
-        let (now, state) = self.entry(&client, account, Some(asset)).await?;
+        let (now, state) =
+            self.entry(self.indexed(PlaceView::default()).await?, account, Some(asset)).await?;
         if self.genesis.predecessor.is_some() {
             let why =
                 "a statement begins with the genesis, and the accounts of this chain with another one's";
@@ -39,10 +40,8 @@ impl ChainClient {
         }
         let (height, time) = (state.height, state.time);
         let fees = AssetId(client.parameters().await.map_err(failed)?.fees.asset);
-        let key = holding_key(account, asset);
-        let (first, ProvenState { root, .. }) = self.at_genesis(|state| prove_key(state, &key))?;
-        let first = first.verify(&root, &key).map_err(|e| ChainError::NotProven(e.to_string()))?;
-        let mut statement = Statement::new(*account, fees, held(first.map(<[u8]>::to_vec), asset)?);
+        let (first, _) = self.entry_at_genesis(&holding_key(account, asset))?;
+        let mut statement = Statement::new(*account, fees, held(first, asset)?);
         let (of, mut next) = (Subject::Account((*account).into()), PlaceView::default());
         while next.height <= height {
             let part = client.history(of.clone(), next, PAGE).await.map_err(failed)?;

@@ -139,7 +139,11 @@ impl ClientInner {
         });
     }
 
-    async fn read_whole(&self, slot: &SlotTarget, wanted: &Wanted) -> Result<Vec<Bytes>, RpcError> {
+    pub(super) async fn read_whole(
+        &self,
+        slot: &SlotTarget,
+        wanted: &Wanted,
+    ) -> Result<Vec<Bytes>, RpcError> {
         let &Wanted { pool, chunk, slot: number, length, digest } = wanted;
         let disk = Some(slot.disk);
         let read = ReadRequest { pool, chunk, disk, slot: number, offset: 0, length: u32::MAX };

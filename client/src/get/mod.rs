@@ -4,6 +4,7 @@
 //! Bounds: [`WINDOW_BYTES`] of chunks are in memory at once.
 
 mod hedge;
+mod salvage;
 mod shards;
 
 use std::collections::VecDeque;

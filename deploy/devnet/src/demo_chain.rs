@@ -8,11 +8,11 @@ use wmall_chain_api::{KeyFile, StatusView};
 use wmall_chain_runtime::records::Record;
 use wmall_client::{ChainClient, ClientConfig};
 use wmall_ledger::{CertifiedCheckpoint, LightClient};
-use wmall_proto::NodeName;
+
 use wmall_rbft::Zip215;
 
 use crate::cluster::Devnet;
-use crate::error::{DevnetError, at, failed};
+use crate::error::{DevnetError, failed};
 
 /// The lines of the demonstration go here.
 pub type Say<'a> = &'a mut dyn FnMut(&str);
@@ -73,10 +73,14 @@ pub(crate) async fn scenes(devnet: &mut Devnet, files: &[PathBuf], say: Say<'_>)
     say("10. It comes back with nothing but its key, and has the blocks from the store and the others:");
     let begun = Instant::now();
     devnet.start(&name, true).await?;
-    wait_for(&chain, "it is back", |s| s.name == name && s.height >= height).await?;
+    let back = wait_for(&chain, "it is back", |s| s.name == name && s.height >= height).await?;
     let ms = begun.elapsed().as_millis();
-    let archived = archived_part(devnet, &name, height)?;
-    say(&format!("   {name} is at block {height} again, after {ms} ms; the store had {archived}"));
+    // A starting validator adopts the archive's history before it turns to its peers.
+    let archived = Some(back.height_from_archive).filter(|height| *height > 0);
+    let archived = archived.ok_or_else(|| failed("no block came from the archive"))?;
+    say(&format!(
+        "   {name} is at block {height} again, after {ms} ms; the store had those up to block {archived}"
+    ));
 
     say("11. A block proves itself without any of them, by the genesis alone:");
     let (block, ends) = chain.export(height).await.map_err(failed)?;
@@ -89,20 +93,6 @@ pub(crate) async fn scenes(devnet: &mut Devnet, files: &[PathBuf], say: Say<'_>)
         "   block {height}, its records and receipts: signed for by {signers} of {validators} validators"
     ));
     Ok(())
-}
-
-/// The blocks that a validator has taken from the archive, by its log.
-fn archived_part(devnet: &Devnet, name: &str, of: u64) -> Result<String, DevnetError> {
-    let path = devnet.layout().log(&NodeName::new(name).map_err(failed)?);
-    let log = std::fs::read_to_string(&path).map_err(at(&path))?;
-    let last = log.lines().rfind(|line| line.contains("blocks came from the archive"));
-    let height = last.and_then(|line| line.split_once("height=")?.1.split_whitespace().next());
-    match height {
-        Some(height) => Ok(format!("those up to block {height}")),
-        // Small files make a short chain.
-        None if of <= SEGMENT_BLOCKS => Ok("too few to be asked".into()),
-        None => Err(failed("the store had none of them")),
-    }
 }
 
 /// Brings files into blocks. Returns the last of these.

@@ -102,7 +102,7 @@ fn row(validator: &Validator) -> ValidatorRow {
     };
     let (icon, class) = match answer.state.as_str() {
         "active" | "watching" => ("●", "stable"),
-        "diverged" => ("◆", "danger"),
+        "diverged" | "forked" => ("◆", "danger"),
         _ => ("▲", "warning"),
     };
     ValidatorRow {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use askama::Template;
 use wmall_proto::event::Event;
 use wmall_proto::grade::Grade;
-use wmall_proto::health::{Finding, Severity, health_with};
+use wmall_proto::health::{CHAIN_HALTS, Finding, Severity, health_with};
 use wmall_proto::job::JobView;
 use wmall_proto::status::{ClusterStatus, MemberStatus, NodeStatus};
 
@@ -130,7 +130,7 @@ pub fn overview_sections(overview: &Overview<'_>) -> String {
     render(&Sections {
         banner: overview.head.banner(),
         age_seconds: overview.head.age_ms / 1000,
-        summary: status.summary.clone(),
+        summary: headline(status, &findings),
         state: state(status.chunks.worst(), &findings),
         ratio: words::ratio(capacity.ratio_ppm),
         level: capacity.level.as_str(),
@@ -154,6 +154,14 @@ pub fn overview_sections(overview: &Overview<'_>) -> String {
         jobs: overview.jobs.iter().map(job_row).collect(),
         events: overview.events.iter().map(|e| (words::at(e.at_ms), e.what.to_string())).collect(),
     })
+}
+
+/// The store's summary, preceded by the state of the chain if that has halted.
+fn headline(status: &ClusterStatus, findings: &[Finding]) -> String {
+    match CHAIN_HALTS.iter().find_map(|code| findings.iter().find(|finding| finding.code == *code)) {
+        Some(halt) => format!("The chain has halted: {}. Store: {}", halt.what, status.summary),
+        None => status.summary.clone(),
+    }
 }
 
 /// The worse of what the chunks and the findings say.

@@ -204,7 +204,7 @@ pub const TABLE: &[Promise] = &[
         severity: Severity::Warning,
         promise: "What was deleted gives its room back",
         known_by: "the mark that a restore leaves",
-        advice: "look at the data, then `wmall meta allow-deletion`",
+        advice: "check the data and any chain's archive, then `wmall meta allow-deletion`",
         broken: |s| {
             s.deletion_held.then(|| "nothing is deleted since the metadata were restored".to_string())
         },

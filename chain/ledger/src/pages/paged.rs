@@ -49,6 +49,21 @@ impl PagedState<'_> {
         Ok(AccountProof::new(beside, leaves))
     }
 
+    /// Proves a page of at most `max` entries of an account, starting at key `from` or at its first key.
+    ///
+    /// [`AccountProof::verify_page`] checks the proof and returns the start of the next page.
+    pub fn prove_page(
+        &self,
+        account: &AccountId,
+        from: Option<&Key>,
+        max: usize,
+    ) -> Result<AccountProof, StateError> {
+        let (first, last) = keys::range_of(account);
+        let size = self.range(first..=last, max)?.len().max(1) as u64;
+        let (beside, leaves) = self.descend(from.unwrap_or(&first), KEY_BITS, |count| count > size)?;
+        Ok(AccountProof::new(beside, leaves))
+    }
+
     /// Proves what stands at a key, or that nothing does.
     pub fn prove_key(&self, key: &Key) -> Result<KeyProof, StateError> {
         let (beside, leaves) = self.descend(key, KEY_BITS, |count| count > 1)?;

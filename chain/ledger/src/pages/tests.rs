@@ -148,3 +148,29 @@ fn a_changed_page_remembers_all_that_a_new_one_does() {
     new.write(&changed.plain.iter().map(|(key, value)| (*key, Some(value.clone()))).collect());
     assert_eq!(changed.pages, new.pages);
 }
+
+#[test]
+fn pages_of_an_account_prove_every_holding_exactly_once() {
+    let ids = [1, 2, 3].map(|n| AccountId([n; 32]));
+    let mut both = Both::default();
+    for (id, assets) in [(&ids[0], 1), (&ids[1], 700)] {
+        let entry = |asset| (keys::holding(id, AssetId(asset)), Some(encode(&Holding::new(AssetId(asset)))));
+        both.write(&(0..assets).map(entry).collect());
+    }
+    let (state, root) = (PagedState(&both.pages), state_root(&both.plain));
+    for (id, expected) in ids.iter().zip([1, 700, 0]) {
+        let (mut assets, mut from) = (Vec::new(), None);
+        loop {
+            let proof = state.prove_page(id, from.as_ref(), 50).unwrap();
+            let page = proof.verify_page(&root, id, from.as_ref()).unwrap();
+            assert!(page.holdings.len() <= 50);
+            assets.extend(page.holdings.iter().map(|holding| holding.asset.0));
+            let Some(next) = page.next else { break };
+            assert!(proof.verify(&root, id).is_err(), "one page must not pass for the whole account");
+            assert!(proof.verify_page(&root, id, Some(&next)).is_err(), "nor for the next page");
+            from = Some(next);
+        }
+        assets.sort_unstable();
+        assert_eq!(assets, Vec::from_iter(0..expected));
+    }
+}

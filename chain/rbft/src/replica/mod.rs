@@ -13,7 +13,7 @@ mod tick;
 use std::collections::BTreeMap;
 
 use crate::config::{Config, ConfigError};
-use crate::durable::Durable;
+use crate::durable::{Durable, Record};
 use crate::handle::vote::VoteContext;
 use crate::ids::{ChainId, Digest, Epoch, Sequence, Time, View};
 use crate::io::{Input, Output, ViewCause};
@@ -112,6 +112,7 @@ impl Rbft {
                 self.has_executed(sequence, state, change);
             }
             Input::Archived(sequence) => self.has_archived(sequence),
+            Input::VotesLost(nonce) => self.member.persist(Record::Amnesia(nonce)),
             Input::StateSynced { certificate, change, done } => self.has_updated(certificate, change, &done),
         }
         self.make_progress();

@@ -21,7 +21,7 @@ pub(crate) struct SignArgs {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ChainCommand {
-    /// How far the chain is, and each validator.
+    /// Show the state of the chain and of each validator. Exits with 4 if the chain has halted.
     Status,
     /// Save a final block with its proof, for `chain verify`.
     Export {
@@ -114,6 +114,9 @@ pub(crate) enum ChainCommand {
     Submit {
         /// Its bytes.
         file: PathBuf,
+        /// Send a membership change even if too few of the new validators are running.
+        #[arg(long)]
+        force: bool,
         #[command(flatten)]
         send: SendArgs,
     },
@@ -134,7 +137,7 @@ pub(crate) enum ChainCommand {
         #[arg(long, default_value_t = 0)]
         asset: u32,
     },
-    /// A transaction; its proof is checked once it is final.
+    /// Show whether a transaction is pending, ordered, final, dropped, expired or unknown.
     Tx {
         /// The transaction.
         id: Hex,
@@ -262,6 +265,9 @@ pub(crate) enum CouncilCommand {
         /// The public key of a validator. Repeatable.
         #[arg(long, value_name = "KEY", value_parser = parse_key)]
         remove: Vec<Hex>,
+        /// Draft the change even if too few of the new validators are running.
+        #[arg(long)]
+        force: bool,
         /// The file to write.
         #[arg(long, value_name = "FILE")]
         out: PathBuf,

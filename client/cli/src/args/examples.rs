@@ -125,6 +125,7 @@ const EXAMPLES: &[&str] = &[
     "wmall --config validator.toml validator check-config",
     "wmall --config validator.toml validator show-config",
     "wmall --config validator.toml validator snapshot",
+    "wmall --config validator.toml validator resume --height 5120",
     "wmall devnet up --dir net --data 6 --validators 4 --detach",
     "wmall devnet kill data-1 --dir net",
     "wmall devnet stop data-1 --dir net",

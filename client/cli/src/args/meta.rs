@@ -33,9 +33,12 @@ pub(crate) enum MetaCommand {
     Recover(RecoverArgs),
     /// Let data be deleted again, after a restore that one has looked at.
     AllowDeletion {
-        /// Although chunks can't be read, and what they are made of may be deleted.
+        /// Allow it even if chunks are unreadable or the chain's archive has a gap. Their pieces may be deleted.
         #[arg(long)]
         force: bool,
+        /// Skip the check of the chain's archive, after you have seen no ARCHIVE_GAP on the validators' machines.
+        #[arg(long)]
+        archive_checked: bool,
     },
 }
 

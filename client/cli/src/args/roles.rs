@@ -51,6 +51,17 @@ pub(crate) enum ValidatorCommand {
     Role(RoleCommand<ValidatorInitArgs>),
     /// Take a snapshot of the last state that a quorum has signed. A validator that runs goes on meanwhile.
     Snapshot,
+    /// Let a stopped validator vote again after too many validators have lost their votes.
+    ///
+    /// Every member runs this with the same height. See CHAIN_STOPPED in docs/runbook.md.
+    Resume {
+        /// The last final block, as `wmall chain status` shows it for every validator.
+        #[arg(long)]
+        height: u64,
+        /// Do not ask for confirmation.
+        #[arg(long)]
+        yes: bool,
+    },
 }
 
 #[derive(Debug, Subcommand)]

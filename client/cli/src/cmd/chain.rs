@@ -7,55 +7,21 @@ use serde::Serialize;
 use wmall_chain::{Config, InitOptions};
 use wmall_chain_api::{
     ArchiveEntry, ArchiveRuleEntry, AssetEntry, ChainFile, CouncilEntry, GenesisFiles, Hex, KeyFile,
-    PredecessorEntry, Stage, StatusView, Token,
+    PredecessorEntry, Token,
 };
 use wmall_chain_runtime::assets::Act;
 use wmall_chain_runtime::records::Record;
-use wmall_client::{Acknowledged, ChainClient, IngestedFile};
-use wmall_ledger::{AccountId, AssetId, FinalReceipt, Predecessor, Transaction, decode};
+use wmall_client::{ChainClient, IngestedFile};
+use wmall_ledger::{AccountId, AssetId, Predecessor, Transaction, decode};
 use wmall_proto::BucketName;
 
 use super::export::Trust;
 use super::files::{id_of, load, read};
-use super::{Context, chain_init, council, export, history, key, role};
-use crate::args::{AccountOf, ChainCommand, GenesisCommand, RoleCommand, SendArgs, Until, ValidatorCommand};
+use super::{Context, chain_init, chain_status, consent, council, export, history, key, role, transaction};
+use crate::args::{AccountOf, ChainCommand, GenesisCommand, RoleCommand, ValidatorCommand};
 use crate::exit::Failure;
 use crate::output::{line, table};
 use crate::progress::Shown;
-
-/// The chain, as all validators that answer tell of it.
-#[derive(Serialize, JsonSchema)]
-pub(super) struct ChainStatus {
-    height: u64,
-    final_height: u64,
-    persisted_height: u64,
-    view: u64,
-    epoch: u64,
-    validators: Vec<ValidatorStatus>,
-}
-
-#[derive(Serialize, JsonSchema)]
-struct ValidatorStatus {
-    address: String,
-    #[serde(flatten)]
-    status: Option<StatusView>,
-    error: Option<String>,
-}
-
-#[derive(Serialize, JsonSchema)]
-pub(super) struct Ordered {
-    id: Hex,
-    height: u64,
-    stage: Stage,
-}
-
-#[derive(Serialize, JsonSchema)]
-pub(super) struct Done {
-    id: Hex,
-    height: u64,
-    code: u16,
-    fee: u64,
-}
 
 impl Context {
     fn chain(&self) -> Result<ChainClient, Failure> {
@@ -64,7 +30,9 @@ impl Context {
             Failure::usage("the configuration names no chain")
                 .hint("add a `[chain]` section: docs/configuration.md")
         })?;
-        Ok(ChainClient::new(chain, self.chain_timeout())?)
+        let client = ChainClient::new(chain, self.chain_timeout())?;
+        let name = format!("verified-epochs-{:.16}", Hex::from(client.genesis().id().0).to_string());
+        Ok(client.with_epoch_file(&self.config_file()?.with_file_name(name)))
     }
 }
 
@@ -91,7 +59,7 @@ pub(crate) async fn run(context: &Context, command: ChainCommand) -> Result<(), 
         }
         ChainCommand::Audit { from, to, trust } => export::audit(context, &chain, (from, to), trust).await,
         ChainCommand::Export { height, dir } => export::export(&chain, height, &dir).await,
-        ChainCommand::Status => status(context, &chain).await,
+        ChainCommand::Status => chain_status::status(context, &chain).await,
         ChainCommand::Seats => seats(context, &chain).await,
         ChainCommand::Transfer { sign, to, units, asset, after, send: args } => {
             let (asset, to) = (AssetId(asset), AccountId(to.0));
@@ -102,30 +70,27 @@ pub(crate) async fn run(context: &Context, command: ChainCommand) -> Result<(), 
                 }
                 None => Act::Transfer { asset, outputs: vec![(to, units)] },
             };
-            let transaction = chain.sign(&load(&sign.key)?, act.body()).await?;
-            send(context, &chain, &transaction, &args).await
+            transaction::execute(context, &chain, (&load(&sign.key)?, act.body()), &args).await
         }
         ChainCommand::Record { sign, topic, file, send: args } => {
             let body = Record { topic, data: read(&file)? }.body();
-            send(context, &chain, &chain.sign(&load(&sign.key)?, body).await?, &args).await
+            transaction::execute(context, &chain, (&load(&sign.key)?, body), &args).await
         }
         ChainCommand::Ingest { sign, check, files } => {
             ingest(context, &chain, &load(&sign.key)?, check, &files).await
         }
-        ChainCommand::Submit { file, send: args } => {
+        ChainCommand::Submit { file, force, send: args } => {
             let transaction: Transaction =
                 decode(&read(&file)?).map_err(|e| Failure::usage(format!("{}: {e}", file.display())))?;
-            send(context, &chain, &transaction, &args).await
+            council::check_membership(&chain, &transaction.unsigned.body, force).await?;
+            transaction::submit(context, &chain, &transaction, &args).await
         }
         ChainCommand::Account { account } => account_of(context, &chain, account).await,
         ChainCommand::History(args) => history::history(context, &chain, args).await,
         ChainCommand::Statement { account, asset } => {
             history::statement(context, &chain, (id_of(account)?, AssetId(asset))).await
         }
-        ChainCommand::Tx { id } => match chain.receipt(id).await? {
-            Some(receipt) => done(context, &receipt),
-            None => line(&format!("{id} is not final yet")),
-        },
+        ChainCommand::Tx { id } => transaction::show(context, &chain, id).await,
         ChainCommand::Block { height } => {
             let block = chain.block(height).await?;
             context.format.print(&block, |block| {
@@ -178,94 +143,6 @@ async fn ingest(
             ]
         };
         table(&["topic", "bytes", "parts", "sent", "blocks"], all.iter().map(row))
-    })
-}
-
-/// Sends a transaction, and says how far it has come.
-async fn send(
-    context: &Context,
-    chain: &ChainClient,
-    transaction: &Transaction,
-    args: &SendArgs,
-) -> Result<(), Failure> {
-    let until = if args.until == Until::Ordered { Stage::Ordered } else { Stage::Final };
-    match chain.send_until(transaction, until).await? {
-        Acknowledged::Final(receipt) => done(context, &receipt),
-        Acknowledged::Ordered(height) => {
-            let ordered = Ordered { id: transaction.unsigned.id().into(), height, stage: Stage::Ordered };
-            context.format.print(&ordered, |o| format!("{} has its place in block {}", o.id, o.height))
-        }
-    }
-}
-
-/// A transaction without effect is a failure, though its fee is paid.
-fn done(context: &Context, proof: &FinalReceipt) -> Result<(), Failure> {
-    let receipt = &proof.receipt;
-    let (id, height) = (receipt.id.into(), proof.header.sequence.0);
-    let done = Done { id, height, code: receipt.code, fee: receipt.fee };
-    context.format.print(&done, |done| format!("{} is final in block {}", done.id, done.height))?;
-    match done.code {
-        0 => Ok(()),
-        code => Err(Failure::check("no_effect", format!("the transaction had no effect: code {code}"))
-            .hint("docs/formats.md lists the codes of receipts")),
-    }
-}
-
-/// The state of a validator, with how far it has come back.
-fn doing(status: &StatusView) -> String {
-    let Some(step) = &status.progress else {
-        let why = status.archive_error.as_ref().filter(|_| status.state == "waiting");
-        return why.map_or_else(|| status.state.clone(), |why| format!("waiting for the archive: {why}"));
-    };
-    let left = step.seconds_left.map_or_else(String::new, |seconds| format!(", {seconds} s left"));
-    format!("{}: {}, {} of {}{left}", status.state, step.step, step.done, step.of)
-}
-
-async fn status(context: &Context, chain: &ChainClient) -> Result<(), Failure> {
-    let all = chain.statuses().await;
-    let answers: Vec<&StatusView> = all.iter().filter_map(|(_, status)| status.as_ref().ok()).collect();
-    if answers.is_empty() {
-        let (_, last) =
-            all.into_iter().next_back().ok_or_else(|| Failure::usage("`[chain]` names no validator"))?;
-        return Err(last.map_or_else(Failure::from, |_| Failure::usage("no validator answers")));
-    }
-    let most = |value: fn(&StatusView) -> u64| answers.iter().map(|status| value(status)).max().unwrap_or(0);
-    let status = ChainStatus {
-        height: most(|s| s.height),
-        final_height: most(|s| s.final_height),
-        persisted_height: most(|s| s.persisted_height),
-        view: most(|s| s.view),
-        epoch: most(|s| s.epoch),
-        validators: all
-            .into_iter()
-            .map(|(address, status)| {
-                let (status, error) = match status {
-                    Ok(status) => (Some(status), None),
-                    Err(error) => (None, Some(error.to_string())),
-                };
-                ValidatorStatus { address: address.to_string(), status, error }
-            })
-            .collect(),
-    };
-    context.format.print(&status, |status| {
-        let row = |v: &ValidatorStatus| match &v.status {
-            Some(s) => vec![
-                s.name.clone(),
-                s.seat.map_or("-".into(), |seat| seat.to_string()),
-                doing(s),
-                s.height.to_string(),
-                s.final_height.to_string(),
-                s.first_block.to_string(),
-                format!("{} of {}", s.connected, s.validators),
-            ],
-            None => vec![v.address.clone(), "-".into(), "does not answer".into()],
-        };
-        let head = format!(
-            "block {}, final up to {}, archived up to {}; epoch {}, view {}\n\n",
-            status.height, status.final_height, status.persisted_height, status.epoch, status.view
-        );
-        let columns = &["validator", "seat", "state", "height", "final", "keeps from", "connected"];
-        head + &table(columns, status.validators.iter().map(row))
     })
 }
 
@@ -397,6 +274,18 @@ pub(crate) async fn validator(context: &Context, command: ValidatorCommand) -> R
     let config = Config::load(context.role_config()?)?;
     let command = match command {
         ValidatorCommand::Role(command) => command,
+        ValidatorCommand::Resume { height, yes } => {
+            let what = format!(
+                "This discards the validator's votes above block {height}. A later block that was final, but is \
+                 neither in the archive nor at any validator, is lost. Every member must use the same height."
+            );
+            consent::explicit(yes, &what, "--yes does it; see CHAIN_STOPPED in docs/runbook.md first")
+                .await?;
+            wmall_chain::resume(&config, height).map_err(|why| Failure::validator(&why))?;
+            return line(&format!(
+                "ready to vote after block {height}; start it when every member has done this"
+            ));
+        }
         ValidatorCommand::Snapshot => {
             let taken = wmall_chain::take_snapshot(&config).map_err(|why| Failure::validator(&why))?;
             return line(&format!("{taken} is the last block of its state"));

@@ -32,14 +32,14 @@ pub(super) async fn given(
 
 /// Asks before a step that may lose acknowledged data. A script has to say `--yes`: without a terminal the
 /// step is refused, and the loss is told of.
-pub(super) async fn explicit(yes: bool, what: &str) -> Result<(), Failure> {
+pub(super) async fn explicit(yes: bool, what: &str, hint: &str) -> Result<(), Failure> {
     if yes {
         return Ok(());
     }
     if !std::io::stdin().is_terminal() {
         eprintln!("{what}");
         let why = "this may lose what was acknowledged; nothing was changed";
-        return Err(Failure::refused(why).hint("--yes does it, --dry-run says again what would be lost"));
+        return Err(Failure::refused(why).hint(hint));
     }
     let what = what.to_string();
     let asked = tokio::task::spawn_blocking(move || ask(&what)).await;

@@ -7,7 +7,7 @@ use schemars::JsonSchema;
 use serde::Serialize;
 use wmall_chain_api::{ChainApiClient, Hex, KeyFile, ParametersView};
 use wmall_chain_runtime::council::{Act, Ready};
-use wmall_client::ChainClient;
+use wmall_client::{ChainClient, harm_of_membership};
 use wmall_ledger::{Body, Parameters, Transaction, decode, encode};
 use wmall_rbft::{Epoch, PublicKey};
 
@@ -45,7 +45,7 @@ pub(super) async fn run(
     command: CouncilCommand,
 ) -> Result<(), Failure> {
     match command {
-        CouncilCommand::Seats { add, remove, out } => {
+        CouncilCommand::Seats { add, remove, force, out } => {
             let joining = add.iter().map(|file| read_ready(file)).collect::<Result<Vec<_>, _>>()?;
             let seats = chain.validators().await?.seats;
             let mut keys: Vec<PublicKey> = seats.iter().map(|seat| seat.key.0).collect();
@@ -54,7 +54,9 @@ pub(super) async fn run(
             }
             keys.retain(|key| !remove.iter().any(|removed| removed.0 == *key));
             keys.extend(joining.iter().map(|ready| ready.key));
-            draft(context, chain, Act::Membership { keys, joining }.body(), &out).await
+            let body = Act::Membership { keys, joining }.body();
+            check_membership(chain, &body, force).await?;
+            draft(context, chain, body, &out).await
         }
         CouncilCommand::Parameters { set, out } => {
             let now = chain.any().await?.parameters().await;
@@ -79,6 +81,21 @@ pub(super) async fn run(
             show(context, &decision)
         }
     }
+}
+
+/// Rejects a membership change that would leave too few running validators. With `force`, only warns.
+pub(super) async fn check_membership(chain: &ChainClient, body: &Body, force: bool) -> Result<(), Failure> {
+    let Some(Act::Membership { keys, .. }) = Act::of(body) else { return Ok(()) };
+    match harm_of_membership(&chain.statuses().await, &chain.validators().await?.seats, &keys) {
+        Some(harm) if force => eprintln!("warning: {harm}"),
+        Some(harm) => {
+            let hint =
+                "start the new validators as followers first (docs/guides/validator.md), or use --force";
+            return Err(Failure::refused(format!("this change would halt the chain: {harm}")).hint(hint));
+        }
+        None => {}
+    }
+    Ok(())
 }
 
 /// A validator's word that it may be given a seat.

@@ -1,8 +1,10 @@
 //! `wmall health`: exit code 0 if nothing needs attention, 3 for warnings, 4 for errors. Muted findings are
 //! shown, and do not count. Findings about the chain come where the configuration has one.
 
-use wmall_client::{ChainClient, chain_health};
-use wmall_proto::health::{Finding, Severity, health_with, worst};
+use wmall_chain_api::StatusView;
+use wmall_client::{ChainClient, ChainError, Client, chain_health, harm_of_deletion};
+use wmall_proto::Address;
+use wmall_proto::health::{Finding, Severity, health_with, keep_deletion_held, worst};
 use wmall_proto::job::Operation;
 
 use super::Context;
@@ -24,21 +26,13 @@ pub(super) async fn run(context: &Context, command: Option<HealthCommand>) -> Re
         store.close().await;
         return Ok(());
     }
-    let status = store.status().await?;
-    store.close().await;
-    let mut of_chain = Vec::new();
-    if let Some(chain) = context.client_config()?.chain {
-        let answers = match ChainClient::new(&chain, context.chain_timeout()) {
-            Ok(client) => client.statuses().await,
-            // The store's findings are to be seen whatever is wrong with the chain's files.
-            Err(error) => {
-                let first = chain.validators.into_iter().next();
-                first.map(|address| (address, Err(error))).into_iter().collect()
-            }
-        };
-        of_chain = chain_health(&answers);
+    let (status, answers) = (store.status().await?, validator_statuses(context).await?);
+    let mut findings = health_with(&status, &chain_health(&answers));
+    // Only validators can tell when the risk is over. Without them, the default advice names the check.
+    if status.deletion_held && harm_of_deletion(&answers, store.topology().version).is_some() {
+        keep_deletion_held(&mut findings);
     }
-    let findings = health_with(&status, &of_chain);
+    store.close().await;
     context.format.print(&findings, |all| describe(all))?;
     match worst(&findings) {
         None => Ok(()),
@@ -47,6 +41,38 @@ pub(super) async fn run(context: &Context, command: Option<HealthCommand>) -> Re
             Err(Failure::unhealthy(worst == Severity::Error, count))
         }
     }
+}
+
+/// The status of each configured validator. Empty if the configuration names no chain.
+pub(super) async fn validator_statuses(
+    context: &Context,
+) -> Result<Vec<(Address, Result<StatusView, ChainError>)>, Failure> {
+    let Some(chain) = context.client_config()?.chain else { return Ok(Vec::new()) };
+    Ok(match ChainClient::new(&chain, context.chain_timeout()) {
+        Ok(client) => client.statuses().await,
+        // The store's findings are to be seen whatever is wrong with the chain's files.
+        Err(error) => {
+            chain.validators.into_iter().next().map(|address| (address, Err(error))).into_iter().collect()
+        }
+    })
+}
+
+/// Explains why allowing deletion could lose blocks of a chain that is archived in this store, if it could.
+pub(super) async fn archive_at_risk(
+    store: &Client,
+    answers: &[(Address, Result<StatusView, ChainError>)],
+) -> Result<Option<String>, Failure> {
+    if !answers.is_empty() {
+        return Ok(harm_of_deletion(answers, store.topology().version));
+    }
+    let archive =
+        store.buckets().await?.into_iter().find(|bucket| wmall_archive::is_long_bucket(&bucket.name));
+    Ok(archive.map(|bucket| {
+        format!(
+            "bucket {} holds a chain's archive, and the configuration has no `[chain]` to check it with",
+            bucket.name
+        )
+    }))
 }
 
 fn describe(findings: &[Finding]) -> String {

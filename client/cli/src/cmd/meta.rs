@@ -7,6 +7,7 @@ use wmall_proto::{MetadataAddress, NodeName};
 use wmall_runtime::{OutFile, ScratchFolder};
 
 use super::Context;
+use super::health::{archive_at_risk, validator_statuses};
 use super::render::describe;
 use crate::args::{MemberCommand, MetaCommand, SnapshotCommand};
 use crate::exit::Failure;
@@ -20,8 +21,16 @@ pub(crate) async fn run(context: &Context, command: MetaCommand) -> Result<(), F
             rebuild(context, &file, &data, (map_of.as_ref(), without_silent)).await
         }
         MetaCommand::Recover(args) => super::recover::recover(context, &args).await,
-        MetaCommand::AllowDeletion { force } => {
+        MetaCommand::AllowDeletion { force, archive_checked } => {
             let store = context.connect().await?;
+            if !force && !archive_checked && store.status().await?.deletion_held {
+                let answers = validator_statuses(context).await?;
+                if let Some(harm) = archive_at_risk(&store, &answers).await? {
+                    let hint = "keep the validators running and try again; if they are out of this client's reach, check \
+                    `wmall chain status` on their machines and add --archive-checked";
+                    return Err(Failure::refused(harm).hint(hint));
+                }
+            }
             store.allow_deletion(force).await?;
             store.close().await;
             Ok(())
@@ -55,8 +64,8 @@ async fn snapshot(context: &Context, command: SnapshotCommand) -> Result<(), Fai
                 line(&format!("on the other members: wmall meta snapshot restore {file} --life {life}"))?;
             }
             line(&format!(
-                "{} is ready; when every member is, start them, look at `wmall status` and at your data, and then \
-                 let deletion go on: `wmall meta allow-deletion`",
+                "{} is ready; when every member is, start them and check your data; deletion stays held, and \
+                 `wmall health` says when it is safe to end that",
                 config.raw.name
             ))
         }

@@ -3,6 +3,7 @@
 mod capacity;
 mod chain;
 mod chain_init;
+mod chain_status;
 mod config;
 mod consent;
 mod council;
@@ -34,6 +35,7 @@ mod schemas;
 mod show;
 mod support;
 mod top;
+mod transaction;
 mod upgrade;
 
 use std::path::{Path, PathBuf};

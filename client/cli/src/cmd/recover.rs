@@ -32,7 +32,7 @@ pub(super) async fn recover(context: &Context, args: &RecoverArgs) -> Result<(),
     if args.dry_run {
         return context.format.print(survivor.standing(), |_| what);
     }
-    consent::explicit(args.yes, &what).await?;
+    consent::explicit(args.yes, &what, "--yes does it, --dry-run says again what would be lost").await?;
     let recovered = survivor.recover().await?;
     context.format.print(&recovered, |r| format!("{}\n\n{}", describe(&r.snapshot), steps(path, r)))
 }
@@ -95,6 +95,6 @@ fn steps(config: &Path, recovered: &Recovered) -> String {
          `wmall meta member add NAME=HOST:PORT --id N`.\n\
          4. In the configurations of clients and data nodes {member} stays in `metadata`. Take out those that do \
          not come back under their name and address, and put in those that are new.\n\
-         5. When all is there that you can hope for, let deletion go on: `wmall meta allow-deletion`."
+         5. When your data is back and `wmall health` reports no ARCHIVE_GAP, let deletion go on: `wmall meta allow-deletion`."
     )
 }

@@ -22,7 +22,10 @@ use wmall_proto::status::{ClusterStatus, DrainView, MemberStatus, NodeStatus, St
 use wmall_runtime::config::Setting;
 use wmall_runtime::logging::LogLine;
 
-use super::{capacity, chain, council, doctor, export, history, identity, key, place, show, upgrade};
+use super::{
+    capacity, chain, chain_status, council, doctor, export, history, identity, key, place, show, transaction,
+    upgrade,
+};
 use crate::exit::Failure;
 
 /// Collects the outputs of commands, and the definitions that they share.
@@ -136,9 +139,10 @@ fn of_operators(all: &mut Outputs) {
 
 fn of_chain(all: &mut Outputs) {
     let sent = ["chain transfer", "chain record", "chain submit", "chain tx"];
-    all.add::<chain::ChainStatus>(&["chain status"]);
-    all.add::<chain::Done>(&sent);
-    all.add::<chain::Ordered>(&sent);
+    all.add::<chain_status::ChainStatus>(&["chain status"]);
+    all.add::<transaction::Done>(&sent);
+    all.add::<transaction::Ordered>(&sent);
+    all.add::<transaction::Unexecuted>(&["chain tx"]);
     all.add::<chain::Holdings>(&["chain account"]);
     all.add::<chain::VerifiedGenesis>(&["chain genesis verify"]);
     all.add::<ValidatorsView>(&["chain seats"]);

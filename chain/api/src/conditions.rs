@@ -1,0 +1,42 @@
+//! Parts of a validator's status that describe conditions an operator may have to act on.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+/// Free space on a validator's volume.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct DiskView {
+    /// Free bytes.
+    pub free_bytes: u64,
+    /// Whether the validator has stopped taking snapshots, and therefore pruning, for lack of space.
+    pub low: bool,
+    /// Whether the validator rejects transactions for lack of space.
+    pub full: bool,
+}
+
+/// The progress of a validator that has lost its votes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct RejoinView {
+    /// Milliseconds until the validator may ask to rejoin. One validator may rejoin every ten minutes.
+    pub wait_ms: u64,
+}
+
+/// What a validator has verified about the archive.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct ArchiveView {
+    /// Describes what is missing from the store.
+    pub gap: Option<String>,
+    /// Explains why the archive is too weak for the validator to prune its blocks.
+    pub weakness: Option<String>,
+    /// The version of the store's map during the last complete scan for gaps.
+    pub scanned_map_version: Option<u64>,
+}
+
+impl ArchiveView {
+    /// Whether the last scan is valid for a store whose map has this version.
+    ///
+    /// A metadata restore raises the version by at least 65,536, which invalidates earlier scans.
+    pub fn is_scanned_at(&self, map_version: u64) -> bool {
+        self.scanned_map_version.is_some_and(|scanned| scanned.abs_diff(map_version) < 1 << 16)
+    }
+}

@@ -1,0 +1,139 @@
+//! Cuts the leaves of a state into snapshot parts of bounded size.
+//!
+//! Cutting starts from ranges of equal width, which suits evenly spread keys and yields a version 1 index.
+//! Senders choose the ids of the accounts they pay, so one range can hold almost the whole state. A range
+//! that exceeds the size limit is halved until it fits. The result depends on the leaves alone, so all
+//! validators produce the same files.
+
+use wmall_ledger::{KeyRange, part_bits};
+
+use crate::snapshot::{HEAD, Leaf};
+
+/// The size above which a part is split.
+pub const MAX_PART_BYTES: usize = 64 << 20;
+
+/// A finished part: its range, and its leaves in key order.
+pub type CutPart = (KeyRange, Vec<Leaf>);
+
+/// Receives leaves in key order and emits parts. Holds at most one part in memory.
+pub struct PartCutter {
+    bits: u16,
+    max_bytes: usize,
+    range: KeyRange,
+    leaves: Vec<Leaf>,
+    bytes: usize,
+}
+
+fn size((_, value): &Leaf) -> usize {
+    HEAD + value.len()
+}
+
+impl PartCutter {
+    /// Creates a cutter for a state with `leaves` leaves.
+    pub fn new(leaves: u64, max_bytes: usize) -> Self {
+        let bits = part_bits(leaves).into();
+        Self {
+            bits,
+            max_bytes,
+            range: KeyRange { first: [0; 32], depth: bits },
+            leaves: Vec::new(),
+            bytes: 0,
+        }
+    }
+
+    /// Adds the next leaf, and returns the parts that it completes.
+    pub fn push(&mut self, leaf: Leaf) -> Vec<CutPart> {
+        let (key, mut done) = (leaf.0, Vec::new());
+        self.bytes += size(&leaf);
+        self.leaves.push(leaf);
+        loop {
+            if !self.range.contains(&key) {
+                done.push(self.take());
+                // Only an unsorted input runs out of ranges. Its parts fail the check against the root.
+                if !self.advance() {
+                    return done;
+                }
+            } else if self.bytes > self.max_bytes && self.leaves.len() > 1 && self.range.depth < 256 {
+                self.range.depth += 1;
+            } else {
+                return done;
+            }
+        }
+    }
+
+    /// Returns the remaining parts.
+    pub fn finish(mut self) -> Vec<CutPart> {
+        let mut done = vec![self.take()];
+        while self.advance() {
+            done.push(self.take());
+        }
+        done
+    }
+
+    /// Removes the leaves of the current range from the buffer.
+    fn take(&mut self) -> CutPart {
+        let rest = self.leaves.split_off(self.leaves.partition_point(|(key, _)| self.range.contains(key)));
+        let leaves = std::mem::replace(&mut self.leaves, rest);
+        self.bytes -= leaves.iter().map(size).sum::<usize>();
+        (self.range, leaves)
+    }
+
+    fn advance(&mut self) -> bool {
+        let Some(next) = self.range.following() else { return false };
+        self.range = KeyRange { depth: next.depth.max(self.bits), ..next };
+        true
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use wmall_ledger::{Key, join_ranges, leaf, range_root, state_root};
+    use wmall_rbft::Digest;
+
+    use super::*;
+
+    /// Keys that share `shared` leading bytes with one of three clusters.
+    fn state(count: u32, shared: usize) -> BTreeMap<Key, Vec<u8>> {
+        let entry = |n: u32| {
+            let mut seed = [0; 32];
+            seed[..4].copy_from_slice(&n.to_le_bytes());
+            let mut key = leaf(&Digest(seed)).0;
+            key[..shared].fill([0, 0x5a, 0xff][n as usize % 3]);
+            (key, vec![7; 64])
+        };
+        (0..count).map(entry).collect()
+    }
+
+    fn cut(state: &BTreeMap<Key, Vec<u8>>, claimed: u64, max_bytes: usize) -> Vec<CutPart> {
+        let mut cutter = PartCutter::new(claimed, max_bytes);
+        let mut parts: Vec<CutPart> = state.clone().into_iter().flat_map(|leaf| cutter.push(leaf)).collect();
+        parts.extend(cutter.finish());
+        parts
+    }
+
+    #[test]
+    fn parts_stay_within_the_limit_and_prove_the_root_however_keys_cluster() {
+        for (count, shared, claimed) in
+            [(0, 0, 0), (1, 0, 1), (900, 0, 900), (900, 1, 1 << 20), (900, 16, 900), (900, 31, 1 << 19)]
+        {
+            let state = state(count, shared);
+            let parts = cut(&state, claimed, 5_000);
+            assert!(parts.iter().all(|(_, leaves)| leaves.iter().map(size).sum::<usize>() <= 5_000));
+            assert_eq!(parts.iter().map(|(_, leaves)| leaves.len()).sum::<usize>(), state.len());
+            let root =
+                |(range, leaves): &CutPart| (*range, range_root(range, leaves.iter().map(|(k, v)| (k, v))));
+            let mut roots: Vec<_> = parts.iter().map(root).collect();
+            assert_eq!(join_ranges(roots.clone()), Some(state_root(&state)), "{count}, {shared}");
+            roots.remove(roots.len() / 2);
+            assert_eq!(join_ranges(roots), None, "a range is missing");
+        }
+    }
+
+    #[test]
+    fn evenly_spread_keys_keep_the_version_1_layout() {
+        let parts = cut(&state(900, 0), 1 << 20, MAX_PART_BYTES);
+        assert_eq!(parts.iter().map(|(range, _)| range.depth).collect::<Vec<_>>(), [3; 8]);
+    }
+}

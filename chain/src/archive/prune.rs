@@ -1,0 +1,107 @@
+//! Prunes local blocks, but only after verifying their segment in the store immediately beforehand.
+
+use std::time::Duration;
+
+use wmall_archive::{ArchiveName, Kind, SegmentProof};
+use wmall_rbft::{Sequence, Zip215};
+
+use super::error::ArchiveError;
+use super::proofs::{local_client, put_proof, read_proof};
+use super::scan::Sealed;
+use super::shelf::Protection;
+
+/// The least retention that a segment must have left.
+const MIN_RETENTION_LEFT: Duration = Duration::from_secs(90 * 86_400);
+/// The most segments that are verified and pruned together, which keeps the verification recent.
+const MAX_SEGMENTS: usize = 16;
+
+/// Explains why the store cannot be trusted with the only copy of a segment that was written at `written_ms`.
+pub(super) fn weakness(protection: &Protection, written_ms: u64, now_ms: u64) -> Option<String> {
+    let Protection { bucket, survives_node_loss, retention_ms, .. } = protection;
+    let left_ms = written_ms.saturating_add(*retention_ms).saturating_sub(now_ms);
+    if !survives_node_loss {
+        Some(format!("the pool of bucket {bucket} does not survive the loss of a node"))
+    } else if u128::from(left_ms) < MIN_RETENTION_LEFT.as_millis() {
+        let days = left_ms / 86_400_000;
+        Some(format!("the retention of a segment in bucket {bucket} ends in {days} days"))
+    } else {
+        None
+    }
+}
+
+impl Sealed<'_> {
+    /// Prunes the blocks that neither a snapshot, the index nor the newest two segments need.
+    ///
+    /// The last block of the last pruned segment is kept, because rebuilding the next segment needs its time.
+    /// Returns false if a segment is missing from the store, which calls for a scan.
+    pub(super) async fn prune(&self, protection: &Protection) -> Result<bool, ArchiveError> {
+        let shared = self.shared;
+        let Some((needed, newest)) = shared.snapshots.needed_from().zip(self.catalog.second_newest()) else {
+            return Ok(true);
+        };
+        let indexed = shared.index.as_ref().map_or(needed, |index| Sequence(index.next()));
+        let (first, limit) = (shared.blocks.first(), needed.min(newest).min(indexed));
+        let segments =
+            std::iter::successors(self.catalog.covering(first), |s| self.catalog.covering(s.last.next()));
+        let segments: Vec<ArchiveName> = segments.take_while(|s| s.last < limit).take(MAX_SEGMENTS).collect();
+        let Some(keep_from) = segments.last().map(|segment| segment.last).filter(|last| *last > first) else {
+            return Ok(true);
+        };
+        for segment in &segments {
+            let Some(placed) = self.shelf.find(segment).await? else { return Ok(false) };
+            if let Some(why) = weakness(protection, placed.written_ms, wmall_runtime::clock::now_ms()) {
+                return Err(ArchiveError::NotProven(why));
+            }
+            self.shelf.check(&placed).await?;
+            self.ensure_certificate(segment).await?;
+        }
+        let shared = shared.clone();
+        let pruned = tokio::task::spawn_blocking(move || {
+            // After a kill, the index could not be rebuilt from the pruned blocks.
+            shared.index.iter().for_each(|index| index.flush());
+            shared.blocks.prune(keep_from)
+        });
+        pruned.await.map_err(|_| ArchiveError::Ended)?.map_err(std::io::Error::other)?;
+        Ok(true)
+    }
+
+    /// Makes sure that the store has a valid certificate for a segment.
+    async fn ensure_certificate(&self, segment: &ArchiveName) -> Result<(), ArchiveError> {
+        let last = segment.last;
+        let hash = self.shared.blocks.read(last)?.ok_or(ArchiveError::Block(last))?.header.hash();
+        for placed in self.shelf.between(Kind::Checkpoint, last, last)?.newest(|_| true).await? {
+            let Ok(SegmentProof { checkpoint, path }) = read_proof(&placed.name, self.shelf).await else {
+                continue;
+            };
+            let client = local_client(self.shared, checkpoint.checkpoint.epoch);
+            if client
+                .is_some_and(|client| client.check_block((last, &hash), &path, &checkpoint, &Zip215).is_ok())
+            {
+                return Ok(());
+            }
+        }
+        put_proof(self.shared, self.shelf, (Kind::Segment, last), None).await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use wmall_proto::pool::RETAIN_FOREVER_MS;
+
+    use super::*;
+
+    #[test]
+    fn one_copy_or_an_ending_retention_is_weak() {
+        const DAY: u64 = 86_400_000;
+        let judge = |survives_node_loss, retention_ms, age_days: u64| {
+            let bucket = "chain".parse().unwrap();
+            let protection = Protection { bucket, survives_node_loss, retention_ms, map_version: 1 };
+            weakness(&protection, DAY, (1 + age_days) * DAY)
+        };
+        assert!(judge(false, RETAIN_FOREVER_MS, 0).unwrap().contains("loss of a node"));
+        assert_eq!(judge(true, RETAIN_FOREVER_MS, 100_000), None);
+        assert_eq!(judge(true, 365 * DAY, 275), None);
+        assert!(judge(true, 365 * DAY, 276).unwrap().contains("ends in 89 days"));
+        assert!(judge(true, 365 * DAY, 400).unwrap().contains("ends in 0 days"));
+    }
+}

@@ -1,0 +1,105 @@
+//! Writes again what a scan found missing.
+//!
+//! A segment is rebuilt from the local blocks if they are still here. Otherwise its chunks are read from the
+//! data nodes, which keep them after a metadata restore until an operator allows deletion.
+
+use std::path::{Path, PathBuf};
+
+use wmall_archive::{ArchiveName, Kind, SegmentStart};
+use wmall_rbft::{Sequence, Time};
+
+use super::draft::{Draft, Extent};
+use super::error::ArchiveError;
+use super::proofs::put_proof;
+use super::scan::{Missing, Sealed};
+
+impl Sealed<'_> {
+    /// Restores one missing item. `genesis_time` is the time before block 1.
+    pub(super) async fn repair(&self, missing: Missing, genesis_time: Time) -> Result<(), ArchiveError> {
+        match missing {
+            Missing::Certificate(segment) => {
+                put_proof(self.shared, self.shelf, (Kind::Segment, segment.last), None).await
+            }
+            Missing::EpochRecord(epoch, end) => {
+                let record = self.shared.state().end_of(epoch)?.ok_or(ArchiveError::Block(end))?;
+                self.shelf.put_epoch_end(epoch, record).await
+            }
+            Missing::Blocks { first, last, known } => {
+                let directory = self.shared.folder.join("archive/repair");
+                tokio::fs::create_dir_all(&directory).await?;
+                let repaired = self.repair_blocks(&directory, (first, last), known, genesis_time).await;
+                tokio::fs::remove_dir_all(&directory).await?;
+                repaired
+            }
+        }
+    }
+
+    async fn repair_blocks(
+        &self,
+        directory: &Path,
+        (first, last): (Sequence, Sequence),
+        known: Option<ArchiveName>,
+        genesis_time: Time,
+    ) -> Result<(), ArchiveError> {
+        if let Some(name) = known {
+            if self.shelf.find(&name).await?.is_some() {
+                return Ok(());
+            }
+            if first < self.shared.blocks.first() {
+                let path = directory.join("salvaged");
+                self.shelf.salvage(&self.catalog.manifest(&name)?, &path).await?;
+                return self.store(&name, &path).await;
+            }
+        }
+        let (mut next, mut replaced) = (first, known);
+        while next <= last {
+            let (name, path) =
+                self.rebuild(directory, self.start_at(next, genesis_time).await?, last).await?;
+            self.store(&name, &path).await?;
+            replaced = replaced.filter(|known| *known != name);
+            next = name.last.next();
+        }
+        Ok(replaced.map_or(Ok(()), |name| self.catalog.remove(&name))?)
+    }
+
+    async fn start_at(&self, first: Sequence, genesis_time: Time) -> Result<SegmentStart, ArchiveError> {
+        if first < self.shared.blocks.first() {
+            return Err(ArchiveError::Block(first));
+        }
+        let before = Sequence(first.0 - 1);
+        if before.0 == 0 {
+            return Ok(SegmentStart::genesis(&self.shared.chain, genesis_time));
+        }
+        let header = self.shared.read_block(before).await?.ok_or(ArchiveError::Block(before))?.header;
+        let history = self.shared.blocks.frontier_before(before)?;
+        Ok(SegmentStart { first, parent: header.hash(), time: header.time, history })
+    }
+
+    /// Writes the segment that begins at `start` to a file. It ends where the chain's rule cuts it, or at `last`.
+    async fn rebuild(
+        &self,
+        directory: &Path,
+        start: SegmentStart,
+        last: Sequence,
+    ) -> Result<(ArchiveName, PathBuf), ArchiveError> {
+        let (shared, rule, directory) = (self.shared.clone(), self.rule, directory.to_path_buf());
+        let rebuilt = tokio::task::spawn_blocking(move || {
+            let mut draft = Draft::begin(&directory, &shared.chain, start)?;
+            let last = match draft.extend(&shared.blocks, last, (&rule, shared.config.checkpoint_interval))? {
+                Extent::Full(last) => last,
+                Extent::Open => last,
+                Extent::Lacks(block) => return Err(ArchiveError::Block(block)),
+            };
+            let (path, file) = draft.cut(last)?;
+            Ok((ArchiveName { kind: Kind::Segment, last, first: draft.first(), file }, path))
+        });
+        rebuilt.await.map_err(|_| ArchiveError::Ended)?
+    }
+
+    async fn store(&self, name: &ArchiveName, path: &Path) -> Result<(), ArchiveError> {
+        let placed = self.shelf.put(name, path).await?;
+        self.catalog.add(name, &self.shelf.check(&placed).await?)?;
+        tracing::info!(%name, "a missing segment is back in the archive");
+        Ok(())
+    }
+}

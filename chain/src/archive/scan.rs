@@ -1,0 +1,197 @@
+//! Scans the sealed part of the archive for missing segments, certificates and epoch records.
+//!
+//! Segments in the catalog must be present under their exact names. For blocks that the catalog does not
+//! cover, the scan looks for another validator's segment and adds it to the catalog.
+
+use std::collections::BTreeSet;
+use std::fmt;
+
+use wmall_archive::{ArchiveName, Kind};
+use wmall_ledger::ArchiveRule;
+use wmall_rbft::{Epoch, Sequence};
+
+use super::candidates::Junk;
+use super::catalog::Catalog;
+use super::error::ArchiveError;
+use super::segments::{last_header, most_bytes};
+use super::shelf::Shelf;
+use crate::shared::Shared;
+
+/// Something that should be in the archive and is not.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Missing {
+    /// The blocks `first..=last`. `known` is the segment that had them, if the catalog lists it.
+    Blocks { first: Sequence, last: Sequence, known: Option<ArchiveName> },
+    /// The certificate of a segment.
+    Certificate(ArchiveName),
+    /// The record of an epoch that ended at this block.
+    EpochRecord(Epoch, Sequence),
+}
+
+impl Missing {
+    /// Returns the first block that cannot be read or proven without the missing item.
+    pub(super) fn first_block(&self) -> Sequence {
+        match *self {
+            Self::Blocks { first, .. } => first,
+            Self::Certificate(segment) => segment.first,
+            Self::EpochRecord(_, end) => end.next(),
+        }
+    }
+}
+
+impl fmt::Display for Missing {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Blocks { first, last, .. } => write!(f, "blocks {first} to {last}"),
+            Self::Certificate(segment) => write!(f, "the certificate of block {}", segment.last),
+            Self::EpochRecord(epoch, _) => write!(f, "the record of epoch {epoch}"),
+        }
+    }
+}
+
+/// The handles that scanning, repair and pruning share.
+#[derive(Clone, Copy)]
+pub(super) struct Sealed<'a> {
+    pub(super) shared: &'a std::sync::Arc<Shared>,
+    pub(super) shelf: &'a Shelf,
+    pub(super) catalog: &'a Catalog,
+    pub(super) rule: ArchiveRule,
+}
+
+/// The result of a scan.
+pub(super) struct Scanned {
+    /// Blocks and certificates in the order of their heights, then epoch records.
+    pub(super) missing: Vec<Missing>,
+    /// When the oldest segment was written.
+    pub(super) oldest_written_ms: Option<u64>,
+}
+
+impl Sealed<'_> {
+    /// Scans blocks 1 to `end`. `junk` remembers invalid files between scans.
+    pub(super) async fn scan(&self, end: Sequence, junk: &mut Junk) -> Result<Scanned, ArchiveError> {
+        let mut missing = self.catalog_unknown(end, junk).await?;
+        let (mut listed, mut oldest_written_ms) = (BTreeSet::new(), None::<u64>);
+        let segments = self.shelf.between(Kind::Segment, Sequence(1), end)?.each(|placed| {
+            if self.catalog.contains(&placed.name) {
+                listed.insert(placed.name);
+                oldest_written_ms =
+                    Some(oldest_written_ms.map_or(placed.written_ms, |ms| ms.min(placed.written_ms)));
+            }
+        });
+        segments.await?;
+        let certified = self.heights_of(Kind::Checkpoint, end).await?;
+        let mut next = Sequence(1);
+        while let Some(name) = self.catalog.next_from(next).filter(|name| name.last <= end) {
+            // A listing ends early if the store is flooded with names, so absence is confirmed by a lookup.
+            if !listed.contains(&name) && self.shelf.find(&name).await?.is_none() {
+                missing.push(Missing::Blocks { first: name.first, last: name.last, known: Some(name) });
+            }
+            if !certified.contains(&name.last) && !self.exists(Kind::Checkpoint, name.last).await? {
+                missing.push(Missing::Certificate(name));
+            }
+            next = name.last.next();
+        }
+        missing.sort_by_key(Missing::first_block);
+        missing.extend(self.missing_epoch_records().await?);
+        Ok(Scanned { missing, oldest_written_ms })
+    }
+
+    /// An epoch's record is written before the first file that has a later block.
+    async fn missing_epoch_records(&self) -> Result<Vec<Missing>, ArchiveError> {
+        let (ends, persisted) = (self.shared.state().ends()?, self.shared.persisted());
+        let recorded = self.heights_of(Kind::Epoch, Sequence(ends.len() as u64)).await?;
+        let mut missing = Vec::new();
+        for end in ends.iter().filter(|end| end.is_last_of_its_epoch() && end.checkpoint.sequence < persisted)
+        {
+            let number = Sequence(end.checkpoint.epoch.0);
+            if !recorded.contains(&number) && !self.exists(Kind::Epoch, number).await? {
+                missing.push(Missing::EpochRecord(end.checkpoint.epoch, end.checkpoint.sequence));
+            }
+        }
+        Ok(missing)
+    }
+
+    async fn heights_of(&self, kind: Kind, end: Sequence) -> Result<BTreeSet<Sequence>, ArchiveError> {
+        let mut heights = BTreeSet::new();
+        self.shelf
+            .between(kind, Sequence(0), end)?
+            .each(|placed| _ = heights.insert(placed.name.last))
+            .await?;
+        Ok(heights)
+    }
+
+    async fn exists(&self, kind: Kind, height: Sequence) -> Result<bool, ArchiveError> {
+        Ok(self.shelf.between(kind, height, height)?.find(|_| true).await?.is_some())
+    }
+
+    /// Adds the store's segments to the catalog wherever it has none. Returns the ranges that remain uncovered.
+    async fn catalog_unknown(&self, end: Sequence, junk: &mut Junk) -> Result<Vec<Missing>, ArchiveError> {
+        let (mut next, mut missing) = (Sequence(1), Vec::new());
+        while next <= end {
+            if let Some(name) = self.catalog.covering(next) {
+                next = name.last.next();
+                continue;
+            }
+            if self.catalog_one(next, end, junk).await? {
+                continue;
+            }
+            let is_later = |name: &ArchiveName| name.first > next && !junk.has(name);
+            let listed = self.shelf.between(Kind::Segment, next, end)?.find(is_later).await?;
+            let later = [listed.map(|placed| placed.name), self.catalog.next_from(next)];
+            let resumes = later.into_iter().flatten().map(|name| name.first).fold(end.next(), Sequence::min);
+            let last = Sequence(resumes.0 - 1);
+            match missing.last_mut() {
+                // An invalid name in the middle of a gap must not split it.
+                Some(Missing::Blocks { last: before, .. }) if before.next() == next => *before = last,
+                _ => missing.push(Missing::Blocks { first: next, last, known: None }),
+            }
+            next = resumes;
+        }
+        Ok(missing)
+    }
+
+    /// Looks for a segment that contains block `next`, and adds it to the catalog.
+    async fn catalog_one(
+        &self,
+        next: Sequence,
+        end: Sequence,
+        junk: &mut Junk,
+    ) -> Result<bool, ArchiveError> {
+        let longest = self.rule.blocks.saturating_add(self.shared.config.checkpoint_interval);
+        let until = Sequence(next.0.saturating_add(longest)).min(end);
+        let fits = |name: &ArchiveName| name.first <= next && !junk.has(name);
+        let found = self.shelf.between(Kind::Segment, next, until)?.newest(fits).await?;
+        for name in found.iter().rev().map(|placed| &placed.name) {
+            // Reading the whole archive would take days. A segment is read only if local blocks will be pruned
+            // on its account, or if several files claim the same blocks.
+            let must_read = found.len() > 1 || name.last >= self.shared.blocks.first();
+            match if must_read { self.verify(name).await } else { Ok(()) } {
+                Ok(()) => {
+                    self.catalog.add(name, &self.shelf.manifest(name).await?)?;
+                    return Ok(true);
+                }
+                Err(error) if error.is_for_good() => junk.add(*name),
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(false)
+    }
+
+    /// Reads a segment through, and checks that it holds the local history's blocks.
+    async fn verify(&self, name: &ArchiveName) -> Result<(), ArchiveError> {
+        let (chain, blocks) = (self.shared.chain, &self.shared.blocks);
+        let wrong = || ArchiveError::NotProven(format!("{name} does not hold the chain's blocks"));
+        if self.shelf.start_of(name, &chain).await?.first != name.first {
+            return Err(wrong());
+        }
+        let max_bytes = most_bytes(&self.rule, self.shared.config.checkpoint_interval);
+        let read = move |from| last_header(from, &chain);
+        let last =
+            self.shelf.fetch_and_read(name, "/dev/null".as_ref(), (max_bytes, max_bytes), read).await?;
+        if last.sequence == name.last && blocks.is_hash_of(name.last, &last.hash())? {
+            Ok(())
+        } else {
+            Err(wrong())
+        }
+    }
+}

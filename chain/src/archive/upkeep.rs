@@ -1,0 +1,125 @@
+//! Maintains the sealed part of the archive: scans it, repairs gaps, and prunes local blocks.
+//!
+//! A scan runs at start, after a metadata restore, every ten minutes, and with a growing delay while gaps
+//! remain. This runs concurrently with the archiver, so a long repair does not delay new blocks.
+
+use std::time::{Duration, Instant};
+
+use wmall_rbft::{Sequence, Time};
+
+use super::candidates::Junk;
+use super::error::ArchiveError;
+use super::prune::weakness;
+use super::scan::{Missing, Sealed};
+use super::turn::turn;
+use crate::conditions::{ArchivePart, Gap};
+
+/// The interval between checks for a restore and for blocks to prune.
+const TICK: Duration = Duration::from_secs(3);
+const SCAN_INTERVAL: Duration = Duration::from_secs(600);
+/// Missing items that a status names. Further ones are counted.
+const NAMED: usize = 3;
+
+struct Upkeep<'a> {
+    sealed: Sealed<'a>,
+    genesis_time: Time,
+    junk: Junk,
+    next_scan: Instant,
+    /// The delay before the next scan while gaps remain.
+    backoff: Duration,
+    oldest_written_ms: Option<u64>,
+    /// The last block that a scan has covered.
+    scanned_to: Sequence,
+    /// Why pruning failed the last time.
+    prune_error: Option<String>,
+}
+
+/// Runs until the validator stops.
+pub(super) async fn upkeep(sealed: Sealed<'_>, genesis_time: Time) {
+    let (junk, oldest_written_ms, scanned_to, prune_error) = Default::default();
+    let (next_scan, backoff) = (Instant::now(), TICK);
+    let mut upkeep =
+        Upkeep { sealed, genesis_time, junk, next_scan, backoff, oldest_written_ms, scanned_to, prune_error };
+    while sealed.shared.conditions.fork().is_none() {
+        if let Err(error) = upkeep.tick().await {
+            // The archiver reports a store that is unreachable.
+            tracing::debug!(%error, "cannot check the archive");
+        }
+        tokio::time::sleep(TICK).await;
+    }
+}
+
+fn gap_of(missing: &[Missing]) -> Option<Gap> {
+    let first_block = missing.iter().map(Missing::first_block).min()?;
+    let named: Vec<String> = missing.iter().take(NAMED).map(ToString::to_string).collect();
+    let more = missing.len().saturating_sub(NAMED);
+    let more = if more > 0 { format!(" and {more} more files") } else { String::new() };
+    Some(Gap { first_block: Some(first_block), description: format!("{}{more}", named.join(", ")) })
+}
+
+impl Upkeep<'_> {
+    async fn tick(&mut self) -> Result<(), ArchiveError> {
+        let Sealed { shared, shelf, catalog, .. } = self.sealed;
+        // A validator that is still joining the open segment does not know where the sealed part ends.
+        let Some(end) = shared.segment().map(|open| Sequence(open.first.0.saturating_sub(1))) else {
+            return Ok(());
+        };
+        let protection = shelf.protection().await?;
+        let is_restored = !shared.conditions.archive_view().is_scanned_at(protection.map_version);
+        // Joining at a later segment skips segments that the catalog has yet to learn.
+        let mut unscanned = std::iter::successors(Some(self.scanned_to.next()), |next| {
+            catalog.covering(*next).map(|segment| segment.last.next())
+        });
+        let has_skipped = !unscanned.any(|next| next > end);
+        if is_restored {
+            self.backoff = TICK;
+        }
+        if is_restored || has_skipped || Instant::now() >= self.next_scan {
+            let missing = self.scan(end).await?;
+            shared.conditions.record_scan(protection.map_version);
+            self.repair(end, &missing).await?;
+        }
+        let now = wmall_runtime::clock::now_ms();
+        let weak = weakness(&protection, self.oldest_written_ms.unwrap_or(now), now);
+        shared.conditions.set_weakness(weak.clone().or_else(|| self.prune_error.clone()));
+        if weak.is_none() && shared.conditions.fork().is_none() {
+            let pruned = self.sealed.prune(&protection).await;
+            self.prune_error =
+                pruned.as_ref().err().map(|error| format!("a segment cannot be verified: {error}"));
+            if pruned.is_ok_and(|is_present| !is_present) {
+                self.next_scan = self.next_scan.min(Instant::now() + self.backoff);
+            }
+        }
+        Ok(())
+    }
+
+    /// Scans, publishes the result, and schedules the next scan.
+    async fn scan(&mut self, end: Sequence) -> Result<Vec<Missing>, ArchiveError> {
+        let scanned = self.sealed.scan(end, &mut self.junk).await?;
+        self.sealed.shared.conditions.set_gap(ArchivePart::Sealed, gap_of(&scanned.missing));
+        (self.oldest_written_ms, self.scanned_to) = (scanned.oldest_written_ms, end);
+        if scanned.missing.is_empty() {
+            (self.next_scan, self.backoff) = (Instant::now() + SCAN_INTERVAL, TICK);
+        } else {
+            self.next_scan = Instant::now() + self.backoff;
+            self.backoff = (self.backoff + self.backoff / 2).min(SCAN_INTERVAL);
+        }
+        Ok(scanned.missing)
+    }
+
+    /// Repairs what it can when this validator's turn has come, then scans again.
+    async fn repair(&mut self, end: Sequence, missing: &[Missing]) -> Result<(), ArchiveError> {
+        let Some(delay) = missing.first().and_then(|first| turn(self.sealed.shared, first.first_block()))
+        else {
+            return Ok(());
+        };
+        tokio::time::sleep(delay).await;
+        // Validators with an earlier turn may have repaired everything.
+        for item in self.sealed.scan(end, &mut self.junk).await?.missing {
+            if let Err(error) = self.sealed.repair(item, self.genesis_time).await {
+                tracing::warn!(missing = %item, %error, "cannot repair the archive");
+            }
+        }
+        self.scan(end).await.map(drop)
+    }
+}

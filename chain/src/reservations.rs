@@ -1,0 +1,117 @@
+//! Reserves the balances that pay for pending transactions.
+//!
+//! A block skips a transaction whose fee cannot be paid, but still stores and archives its bytes. A validator
+//! therefore admits a transaction only if the balance also covers the fees and outgoing amounts of the
+//! account's other transactions that are pending here. Only the fee asset is tracked, and nothing is reserved
+//! on a chain without fees. SECURITY.md states the remaining bound.
+
+use std::collections::HashMap;
+
+use wmall_ledger::{AccountId, FeeRule, Reader, State, StateError, Transaction, encode};
+
+/// The units of the fee asset that one transaction can take from one account.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Claim {
+    account: AccountId,
+    units: u64,
+    /// The account's balance when the transaction arrived.
+    balance: u64,
+}
+
+/// A claim that the balance does not cover.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "account {account} has {balance} units for fees, and its pending transactions have reserved {reserved} of \
+     them; retry when those transactions are final"
+)]
+pub(crate) struct Overdrawn {
+    account: AccountId,
+    balance: u64,
+    reserved: u64,
+}
+
+/// Returns the claims of a transaction that would not be skipped on its own.
+pub(crate) fn claims(
+    state: &dyn State,
+    rule: &FeeRule,
+    transaction: &Transaction,
+) -> Result<Vec<Claim>, StateError> {
+    let unsigned = &transaction.unsigned;
+    if (rule.base, rule.per_byte, rule.per_leaf) == (0, 0, 0) {
+        return Ok(Vec::new());
+    }
+    let claim = |account: AccountId, units: u64| {
+        let balance = Reader(state).holding(&account, rule.asset)?.map_or(0, |held| held.balance);
+        Ok::<_, StateError>(Claim { account, units, balance })
+    };
+    let bytes = encode(transaction).len();
+    // A transaction adds at most one leaf per account that it names, and two of its own.
+    let leaves = wmall_chain_runtime::accounts(unsigned).len() as u64 + 2;
+    let fee =
+        claim(unsigned.fee_payer.unwrap_or(unsigned.sender), rule.fee(bytes, leaves).min(unsigned.max_fee))?;
+    if fee.balance < rule.fee(bytes, 0) {
+        // Only a free system transaction is admitted without funds.
+        return Ok(Vec::new());
+    }
+    let outgoing = wmall_chain_runtime::outgoing(&unsigned.body, rule.asset);
+    Ok(match outgoing {
+        0 => vec![fee],
+        _ if fee.account == unsigned.sender => {
+            vec![Claim { units: fee.units.saturating_add(outgoing), ..fee }]
+        }
+        _ => vec![fee, claim(unsigned.sender, outgoing)?],
+    })
+}
+
+/// Reserved units by account. An account has an entry only while it has pending transactions.
+#[derive(Debug, Default)]
+pub(crate) struct Reservations(HashMap<AccountId, u128>);
+
+impl Reservations {
+    /// Reserves all of the claims or none.
+    ///
+    /// An account's first claim always succeeds: a lone transfer of too much fails with a receipt and pays.
+    pub(crate) fn reserve(&mut self, claims: &[Claim]) -> Result<(), Overdrawn> {
+        for &Claim { account, units, balance } in claims {
+            let reserved = self.0.get(&account).copied().unwrap_or(0);
+            if reserved > 0 && reserved + u128::from(units) > u128::from(balance) {
+                return Err(Overdrawn { account, balance, reserved: reserved.min(balance.into()) as u64 });
+            }
+        }
+        for claim in claims {
+            *self.0.entry(claim.account).or_default() += u128::from(claim.units);
+        }
+        Ok(())
+    }
+
+    /// Releases claims that were reserved.
+    pub(crate) fn release(&mut self, claims: &[Claim]) {
+        for claim in claims {
+            let left = self.0.remove(&claim.account).unwrap_or(0).saturating_sub(claim.units.into());
+            if left > 0 {
+                self.0.insert(claim.account, left);
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn claim(account: u8, units: u64) -> Claim {
+        Claim { account: AccountId([account; 32]), units, balance: 100 }
+    }
+
+    #[test]
+    fn claims_of_one_account_never_exceed_its_balance_together() {
+        let mut reservations = Reservations::default();
+        assert!(reservations.reserve(&[claim(1, 60)]).is_ok());
+        assert!(reservations.reserve(&[claim(2, 10), claim(1, 41)]).is_err());
+        assert!(reservations.reserve(&[claim(2, u64::MAX)]).is_ok(), "the failed call reserved nothing");
+        assert!(reservations.reserve(&[claim(2, 1)]).is_err());
+        assert!(reservations.reserve(&[claim(1, 40)]).is_ok());
+        reservations.release(&[claim(1, 60), claim(1, 40), claim(2, u64::MAX)]);
+        assert!(reservations.0.is_empty());
+    }
+}

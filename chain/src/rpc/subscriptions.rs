@@ -1,0 +1,114 @@
+//! Streams final blocks and history entries to subscribers, without gaps.
+
+use std::time::Duration;
+
+use jsonrpsee::core::SubscriptionResult;
+use jsonrpsee::{PendingSubscriptionSink, SubscriptionMessage, SubscriptionSink};
+use serde::Serialize;
+use wmall_chain_api::{PlaceView, Subject};
+
+use super::unread::Unread;
+use super::{Api, MOST, unreadable};
+
+/// A subscription ends if its client does not accept a message within this time.
+const SLOWEST: Duration = Duration::from_secs(10);
+/// The interval between attempts to fit a message into the client's budget.
+const RETRY: Duration = Duration::from_millis(100);
+/// The JSON-RPC envelope of a notification, without the method, the subscription id and the result.
+const ENVELOPE: &str = r#"{"jsonrpc":"2.0","method":"","params":{"subscription":,"result":}}"#;
+
+fn too_slow(height: u64) -> String {
+    format!("too slow a reader; go on from block {height}")
+}
+
+impl Api {
+    /// Sends one notification. `height` is where the client resumes if it is too slow.
+    async fn notify(
+        &self,
+        sink: &SubscriptionSink,
+        item: &(impl Serialize + Sync),
+        height: u64,
+    ) -> SubscriptionResult {
+        let result = serde_json::value::to_raw_value(item)?;
+        let id = serde_json::to_string(&sink.subscription_id())?;
+        let length = ENVELOPE.len() + sink.method_name().len() + id.len() + result.get().len();
+        let sent = async {
+            while self.unread.as_ref().is_some_and(|unread| !unread.try_charge(length)) {
+                tokio::time::sleep(RETRY).await;
+            }
+            sink.send(SubscriptionMessage::from(result)).await.ok()
+        };
+        Ok(tokio::time::timeout(SLOWEST, sent).await.ok().flatten().ok_or_else(|| too_slow(height))?)
+    }
+
+    pub(super) async fn stream_history(
+        &self,
+        pending: PendingSubscriptionSink,
+        of: Subject,
+        from: PlaceView,
+    ) -> SubscriptionResult {
+        let index = match self.index() {
+            Ok(index) => index,
+            Err(error) => {
+                pending.reject(error).await;
+                return Ok(());
+            }
+        };
+        let sink = pending.accept().await?;
+        let (mut heights, mut indexed) = (self.shared.heights.subscribe(), index.changes());
+        let mut next = from;
+        loop {
+            // A change after this point ends the next wait immediately.
+            heights.mark_unchanged();
+            indexed.mark_unchanged();
+            loop {
+                self.check_state().map_err(unreadable)?;
+                let building = match &self.unread {
+                    Some(unread) => Some(unread.turn_to_build().await),
+                    None => None,
+                };
+                let page = self.shared.history(index.clone(), (of.clone(), next), MOST);
+                let page = self.subscribers.cover(page).await?;
+                drop(building);
+                // The page stays in memory until its last entry is sent.
+                let bytes = page.entries.iter().map(|entry| entry.transaction.0.len()).sum();
+                let reserve = |unread: &Unread| unread.reserve(bytes).ok_or_else(|| too_slow(next.height));
+                let _held = self.unread.as_deref().filter(|_| bytes > 0).map(reserve).transpose()?;
+                for entry in &page.entries {
+                    self.notify(&sink, entry, entry.place.height).await?;
+                }
+                next = page.next;
+                if page.entries.len() < MOST {
+                    break;
+                }
+            }
+            tokio::select! {
+                changed = heights.changed() => changed?,
+                changed = indexed.changed() => changed?,
+                () = sink.closed() => return Ok(()),
+            }
+        }
+    }
+
+    pub(super) async fn stream_blocks(
+        &self,
+        pending: PendingSubscriptionSink,
+        from: u64,
+    ) -> SubscriptionResult {
+        let sink = pending.accept().await?;
+        let mut heights = self.shared.heights.subscribe();
+        let mut next = from.max(1);
+        loop {
+            let stable = heights.borrow_and_update().stable;
+            while next <= stable {
+                let Some(block) = self.subscribers.cover(self.block_at(next)).await? else { break };
+                self.notify(&sink, &block, next).await?;
+                next += 1;
+            }
+            tokio::select! {
+                changed = heights.changed() => changed?,
+                () = sink.closed() => return Ok(()),
+            }
+        }
+    }
+}

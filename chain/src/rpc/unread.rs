@@ -1,0 +1,294 @@
+//! Bounds the memory of responses that clients have not read.
+//!
+//! A response is charged to its client and to a global budget from when it is built until the socket accepts
+//! its last byte. A client is an RPC token, or one connection if the validator has no tokens. A response that
+//! does not fit is replaced by an error. A connection with a backlog is not read from, and it is closed if it
+//! accepts nothing for [`STALL`].
+
+use std::collections::VecDeque;
+use std::io;
+use std::pin::Pin;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::task::{Context, Poll, Waker, ready};
+use std::time::Duration;
+
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::time::Instant;
+use wmall_proto::share::Bounds;
+use wmall_transport::{Reservation, Room};
+
+const MIB: u64 = 1 << 20;
+/// Unread bytes of all clients and of one client. The largest response has 64 MiB.
+const BYTES: Bounds = Bounds { room: 256 * MIB, most: 80 * MIB, kept: 64 * MIB, first: MIB, reserve: 0 };
+/// The unread bytes, or responses, at which a connection's further requests wait in its socket.
+const BACKLOG_BYTES: usize = 1 << 20;
+const BACKLOG_RESPONSES: usize = 1024;
+const STALL: Duration = Duration::from_secs(20);
+/// Large responses that may be under construction, in all and for one connection.
+const BUILDING: usize = 8;
+const BUILDING_EACH: usize = 2;
+/// The error for a response that does not fit.
+pub(super) const OVER_BUDGET: &str = "too many responses are unread; read them and retry";
+
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Client {
+    Token(Arc<str>),
+    Connection(u64),
+}
+
+/// The budget of all connections.
+pub(super) struct Budget {
+    bytes: Room<Client>,
+    building: Arc<Semaphore>,
+    connections: AtomicU64,
+}
+
+impl Budget {
+    pub(super) fn new() -> Self {
+        Self {
+            bytes: Room::new(BYTES),
+            building: Arc::new(Semaphore::new(BUILDING)),
+            connections: AtomicU64::new(0),
+        }
+    }
+
+    /// Opens the account of a new connection. Needs a tokio runtime.
+    pub(super) fn connection(&self) -> Arc<Unread> {
+        let queue = Queue {
+            client: Client::Connection(self.connections.fetch_add(1, Ordering::Relaxed)),
+            responses: VecDeque::new(),
+            bytes: 0,
+            progress: Instant::now(),
+            is_closed: false,
+            wakers: [None, None],
+        };
+        let building = [Arc::new(Semaphore::new(BUILDING_EACH)), self.building.clone()];
+        let unread = Arc::new(Unread { budget: self.bytes.clone(), building, queue: Mutex::new(queue) });
+        tokio::spawn(close_when_stalled(Arc::downgrade(&unread)));
+        unread
+    }
+}
+
+/// The unread responses of one connection.
+pub(super) struct Unread {
+    budget: Room<Client>,
+    /// The permits of this connection, and of all connections.
+    building: [Arc<Semaphore>; 2],
+    queue: Mutex<Queue>,
+}
+
+struct Queue {
+    client: Client,
+    /// The unwritten bytes of each response, oldest first.
+    responses: VecDeque<(usize, Reservation<Client>)>,
+    bytes: usize,
+    /// When the socket last accepted bytes, or the queue stopped being empty.
+    progress: Instant,
+    is_closed: bool,
+    /// The tasks that wait to read and to write.
+    wakers: [Option<Waker>; 2],
+}
+
+const READER: usize = 0;
+const WRITER: usize = 1;
+
+impl Queue {
+    fn has_backlog(&self) -> bool {
+        self.bytes >= BACKLOG_BYTES || self.responses.len() >= BACKLOG_RESPONSES
+    }
+
+    fn close(&mut self) {
+        (self.is_closed, self.bytes) = (true, 0);
+        self.responses.clear();
+        self.wakers.iter_mut().filter_map(Option::take).for_each(Waker::wake);
+    }
+}
+
+async fn close_when_stalled(unread: Weak<Unread>) {
+    loop {
+        tokio::time::sleep(STALL / 4).await;
+        let Some(unread) = unread.upgrade() else { return };
+        let mut queue = unread.queue();
+        if queue.bytes > 0 && queue.progress.elapsed() >= STALL {
+            tracing::info!(
+                unread_bytes = queue.bytes,
+                "closed the connection of a client that does not read"
+            );
+            return queue.close();
+        }
+    }
+}
+
+impl Unread {
+    fn queue(&self) -> MutexGuard<'_, Queue> {
+        self.queue.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Charges this connection's responses to a token.
+    pub(super) fn set_token(&self, name: Arc<str>) {
+        self.queue().client = Client::Token(name);
+    }
+
+    /// Reserves `bytes` until the result is dropped. Returns `None` if a budget is exhausted.
+    pub(super) fn reserve(&self, bytes: usize) -> Option<Reservation<Client>> {
+        let queue = self.queue();
+        self.budget.try_take(queue.client.clone(), false, bytes as u64).ok().filter(|_| !queue.is_closed)
+    }
+
+    /// Waits for a turn to build a large response.
+    pub(super) async fn turn_to_build(&self) -> [Option<OwnedSemaphorePermit>; 2] {
+        let [own, all] = self.building.clone();
+        [own.acquire_owned().await.ok(), all.acquire_owned().await.ok()]
+    }
+
+    /// Charges a message that is about to be sent. Returns false, and charges nothing, if it does not fit.
+    pub(super) fn try_charge(&self, length: usize) -> bool {
+        self.reserve(length).map(|reservation| self.push(length, reservation)).is_some()
+    }
+
+    /// Charges a short message that must be sent whatever the budget says.
+    pub(super) fn charge(&self, length: usize) {
+        let reservation = self.budget.place(self.queue().client.clone(), false);
+        reservation.force(length as u64);
+        self.push(length, reservation);
+    }
+
+    fn push(&self, length: usize, reservation: Reservation<Client>) {
+        // The header of a WebSocket frame. An HTTP response has a longer one.
+        let framed = length
+            + match length {
+                0..126 => 2,
+                126..65_536 => 4,
+                _ => 10,
+            };
+        let mut queue = self.queue();
+        if queue.is_closed {
+            return;
+        }
+        if queue.bytes == 0 {
+            queue.progress = Instant::now();
+        }
+        queue.bytes += framed;
+        queue.responses.push_back((framed, reservation));
+    }
+
+    fn record_written(&self, mut written: usize) {
+        let mut queue = self.queue();
+        (queue.progress, queue.bytes) = (Instant::now(), queue.bytes.saturating_sub(written));
+        while let Some((left, _)) = queue.responses.pop_front_if(|(left, _)| *left <= written) {
+            written -= left;
+        }
+        if let Some((left, _)) = queue.responses.front_mut() {
+            *left -= written;
+        }
+        if !queue.has_backlog() {
+            queue.wakers[READER].take().into_iter().for_each(Waker::wake);
+        }
+    }
+
+    /// Polls `io`, or fails if the connection was closed. A pending task is woken when that happens.
+    fn poll<T>(
+        &self,
+        task: usize,
+        context: &mut Context<'_>,
+        io: impl FnOnce(&mut Context<'_>) -> Poll<io::Result<T>>,
+    ) -> Poll<io::Result<T>> {
+        let must_wait = {
+            let mut queue = self.queue();
+            if queue.is_closed {
+                return Poll::Ready(Err(io::ErrorKind::TimedOut.into()));
+            }
+            let must_wait = task == READER && queue.has_backlog();
+            if must_wait || task == WRITER {
+                queue.wakers[task] = Some(context.waker().clone());
+            }
+            must_wait
+        };
+        if must_wait { Poll::Pending } else { io(context) }
+    }
+}
+
+/// A connection whose writes release its unread responses.
+pub(super) struct Metered<S> {
+    pub(super) stream: S,
+    pub(super) unread: Arc<Unread>,
+}
+
+impl<S> Drop for Metered<S> {
+    fn drop(&mut self) {
+        self.unread.queue().close();
+    }
+}
+
+impl<S: AsyncRead + Unpin> AsyncRead for Metered<S> {
+    fn poll_read(
+        self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        let Self { stream, unread } = self.get_mut();
+        unread.poll(READER, context, |context| Pin::new(stream).poll_read(context, buffer))
+    }
+}
+
+impl<S: AsyncWrite + Unpin> AsyncWrite for Metered<S> {
+    fn poll_write(self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+        let Self { stream, unread } = self.get_mut();
+        let written =
+            ready!(unread.poll(WRITER, context, |context| Pin::new(stream).poll_write(context, bytes)))?;
+        unread.record_written(written);
+        Poll::Ready(Ok(written))
+    }
+
+    fn poll_flush(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        let Self { stream, unread } = self.get_mut();
+        unread.poll(WRITER, context, |context| Pin::new(stream).poll_flush(context))
+    }
+
+    fn poll_shutdown(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        let Self { stream, unread } = self.get_mut();
+        unread.poll(WRITER, context, |context| Pin::new(stream).poll_shutdown(context))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::FutureExt;
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+
+    use super::*;
+
+    const LARGE: usize = 10 << 20;
+
+    fn fill(unread: &Unread) -> usize {
+        (0..100).take_while(|_| unread.try_charge(LARGE)).count()
+    }
+
+    #[tokio::test]
+    async fn budgets_hold_per_token_and_globally_and_leave_room_for_small_responses() {
+        let budget = Budget::new();
+        let connections: Vec<_> = (0..6).map(|_| budget.connection()).collect();
+        connections[..2].iter().for_each(|unread| unread.set_token("shop".into()));
+        assert_eq!(connections[..5].iter().map(|unread| fill(unread)).collect::<Vec<_>>(), [8, 0, 8, 3, 0]);
+        assert!(connections[5].try_charge(100_000));
+        connections[0].record_written(LARGE + 9);
+        assert_eq!(fill(&connections[1]), 0, "one byte of the response is unwritten");
+        connections[0].record_written(1);
+        assert_eq!(fill(&connections[1]), 1);
+        connections[0].queue().close();
+        assert_eq!((fill(&connections[0]), fill(&connections[1])), (0, 7));
+    }
+
+    #[tokio::test]
+    async fn requests_are_not_read_while_responses_are_backed_up() {
+        let (unread, (stream, mut client)) = (Budget::new().connection(), tokio::io::duplex(2 * LARGE));
+        let mut server = Metered { stream, unread: unread.clone() };
+        client.write_all(b"x").await.unwrap();
+        assert!(unread.try_charge(LARGE));
+        assert!(server.read_u8().now_or_never().is_none());
+        server.write_all(&vec![0; LARGE]).await.unwrap();
+        assert_eq!(server.read_u8().await.unwrap(), b'x');
+    }
+}

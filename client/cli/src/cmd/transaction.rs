@@ -1,0 +1,149 @@
+//! Sends transactions, and reports what has become of them.
+
+use schemars::JsonSchema;
+use serde::Serialize;
+use wmall_chain_api::{Hex, KeyFile, Stage, TransactionState};
+use wmall_client::{Acknowledged, ChainClient, ChainError};
+use wmall_ledger::{Body, FinalReceipt, Transaction};
+
+use super::Context;
+use crate::args::{SendArgs, Until};
+use crate::exit::Failure;
+use crate::output::time;
+
+#[derive(Serialize, JsonSchema)]
+pub(super) struct Ordered {
+    id: Hex,
+    height: u64,
+    stage: Stage,
+    state: TransactionState,
+}
+
+#[derive(Serialize, JsonSchema)]
+pub(super) struct Done {
+    id: Hex,
+    height: u64,
+    code: u16,
+    fee: u64,
+    state: TransactionState,
+}
+
+/// A transaction that is in no block.
+#[derive(Serialize, JsonSchema)]
+pub(super) struct Unexecuted {
+    id: Hex,
+    /// `pending`, `dropped`, `expired` or `unknown`.
+    state: TransactionState,
+    /// Why it was dropped.
+    reason: Option<String>,
+    /// The latest block time at which it can execute, if that is known.
+    valid_until_ms: Option<u64>,
+    /// Validators that did not respond, and may hold it.
+    unreachable: Vec<String>,
+}
+
+fn stage(args: &SendArgs) -> Stage {
+    if args.until == Until::Ordered { Stage::Ordered } else { Stage::Final }
+}
+
+/// Signs and sends a new transaction.
+pub(super) async fn execute(
+    context: &Context,
+    chain: &ChainClient,
+    (key, body): (&KeyFile, Body),
+    args: &SendArgs,
+) -> Result<(), Failure> {
+    let executed = chain.execute(key, body, stage(args)).await?;
+    acknowledged(context, executed.id, &executed.acknowledged)
+}
+
+/// Sends a transaction that is already signed.
+pub(super) async fn submit(
+    context: &Context,
+    chain: &ChainClient,
+    transaction: &Transaction,
+    args: &SendArgs,
+) -> Result<(), Failure> {
+    let (id, expiry) = (transaction.unsigned.id().into(), transaction.unsigned.valid_until_ms);
+    let sent = chain.send_until(transaction, stage(args)).await.map_err(|error| {
+        let is_open = matches!(error, ChainError::Timeout { .. }) || error.is_unconfirmed();
+        Failure::from(error).in_doubt(is_open.then_some((id, expiry)))
+    })?;
+    acknowledged(context, id, &sent)
+}
+
+fn acknowledged(context: &Context, id: Hex, acknowledged: &Acknowledged) -> Result<(), Failure> {
+    match *acknowledged {
+        Acknowledged::Final(ref receipt) => done(context, receipt),
+        Acknowledged::Ordered(height) => {
+            let ordered = Ordered { id, height, stage: Stage::Ordered, state: TransactionState::Ordered };
+            context
+                .format
+                .print(&ordered, |o| format!("{} has its place in block {}: ordered", o.id, o.height))
+        }
+    }
+}
+
+/// A transaction without effect is a failure, though its fee is paid.
+fn done(context: &Context, proof: &FinalReceipt) -> Result<(), Failure> {
+    let receipt = &proof.receipt;
+    let (id, height) = (receipt.id.into(), proof.header.sequence.0);
+    let done = Done { id, height, code: receipt.code, fee: receipt.fee, state: TransactionState::Final };
+    context.format.print(&done, |done| format!("{} is final in block {}", done.id, done.height))?;
+    match done.code {
+        0 => Ok(()),
+        code => Err(Failure::check("no_effect", format!("the transaction had no effect: code {code}"))
+            .hint("docs/formats.md lists the codes of receipts")),
+    }
+}
+
+/// `chain tx`. Fails for a transaction that no validator is going to execute.
+pub(super) async fn show(context: &Context, chain: &ChainClient, id: Hex) -> Result<(), Failure> {
+    let status = chain.transaction_status(id).await?;
+    match (status.receipt, status.height) {
+        (Some(receipt), _) => return done(context, &receipt),
+        (None, Some(height)) => return acknowledged(context, id, &Acknowledged::Ordered(height)),
+        (None, None) => {}
+    }
+    let unreachable = status.unreachable.iter().map(ToString::to_string).collect();
+    let (state, reason, valid_until_ms) = (status.state, status.reason, status.valid_until_ms);
+    let shown = Unexecuted { id, state, reason, valid_until_ms, unreachable };
+    context.format.print(&shown, describe)?;
+    let (code, why) = match state {
+        TransactionState::Dropped => ("dropped", "was dropped"),
+        TransactionState::Expired => ("expired", "has expired"),
+        TransactionState::Unknown => ("not_found", "is unknown"),
+        _ => return Ok(()),
+    };
+    // These states have no proof, so the hint points to a check that has one.
+    let hint = "before paying again, let its expiry time pass and check `wmall chain statement`";
+    Err(Failure::check(code, format!("transaction {id} {why}")).hint(hint))
+}
+
+fn describe(shown: &Unexecuted) -> String {
+    let until = |verb: &str| {
+        shown
+            .valid_until_ms
+            .map_or_else(String::new, |ms| format!("; {verb} {}", time(ms.saturating_add(999))))
+    };
+    let state = match shown.state {
+        TransactionState::Dropped => {
+            format!(
+                "was dropped: {}{}",
+                shown.reason.as_deref().unwrap_or("no reason given"),
+                until("its expiry time is")
+            )
+        }
+        TransactionState::Expired => format!("has expired{}", until("it was valid until")),
+        TransactionState::Unknown => "is unknown".into(),
+        _ => format!("is pending and not final yet{}", until("it can execute until")),
+    };
+    match shown.unreachable.is_empty() || shown.state == TransactionState::Pending {
+        true => format!("{} {state}", shown.id),
+        false => format!(
+            "{} {state}; no response from {}, which may hold it",
+            shown.id,
+            shown.unreachable.join(", ")
+        ),
+    }
+}

@@ -1,0 +1,150 @@
+//! Proven reads of the current state of accounts.
+
+use jsonrpsee::core::client::Error as CallError;
+use jsonrpsee_ws_client::WsClient;
+use wmall_chain_api::{ApiCode, ChainApiClient, Hex, ProofView};
+use wmall_ledger::{
+    AccountId, AccountPage, AccountProof, AssetId, CertifiedCheckpoint, Checkpoint, Holding, Key, KeyProof,
+    account_key, decode, holding_key, prove, prove_key, state_root,
+};
+use wmall_rbft::{Digest, Time};
+
+use super::ChainClient;
+use super::error::{ChainError, failed};
+
+/// A state that a checkpoint proves.
+pub(super) struct ProvenState {
+    pub(super) root: Digest,
+    pub(super) height: u64,
+    pub(super) time: Time,
+}
+
+/// The value at one key, if there is one, and the state that contains it.
+pub(super) type Entry = (Option<Vec<u8>>, ProvenState);
+
+fn not_proven(why: impl ToString) -> ChainError {
+    ChainError::NotProven(why.to_string())
+}
+
+impl ChainClient {
+    /// Returns all holdings of an account, proven, and the height at which they held.
+    ///
+    /// An account with more than 10,000 assets is read in pages. Each page is proven at the newest checkpoint
+    /// of its moment, and the height is that of the oldest page.
+    pub async fn holdings(&self, id: &AccountId) -> Result<(Vec<Holding>, u64), ChainError> {
+        match self
+            .inquire(self.any().await?, |client| async move { self.holdings_at(&client, id).await })
+            .await
+        {
+            Err(ChainError::NotFound(_)) if self.epochs().current() == 0 => {
+                let (proof, state) = self.at_genesis(|state| prove(state, id))?;
+                Ok((proof.verify(&state.root, id).map_err(not_proven)?.1, state.height))
+            }
+            found => found,
+        }
+    }
+
+    /// Returns one proven page of an account and its height. Pass the page's `next` as `from` for the next one.
+    pub async fn holdings_page(
+        &self,
+        id: &AccountId,
+        from: Option<Key>,
+    ) -> Result<(AccountPage, u64), ChainError> {
+        self.inquire(self.any().await?, |client| async move { self.page_at(&client, id, from).await }).await
+    }
+
+    async fn holdings_at(
+        &self,
+        client: &WsClient,
+        id: &AccountId,
+    ) -> Result<(Vec<Holding>, u64), ChainError> {
+        match client.account_proof((*id).into()).await {
+            Err(CallError::Call(error)) if error.code() == ApiCode::OutOfBounds as i32 => {}
+            response => {
+                let view = response.map_err(failed)?;
+                let state = self.state_of(client, &view).await?;
+                let found = decode::<AccountProof>(&view.proof.0)?.verify(&state.root, id);
+                return Ok((found.map_err(not_proven)?.1, state.height));
+            }
+        }
+        let (mut page, mut height) = self.page_at(client, id, None).await?;
+        let mut holdings = std::mem::take(&mut page.holdings);
+        while let Some(from) = page.next {
+            let (next, at) = self.page_at(client, id, Some(from)).await?;
+            (page, height) = (next, height.min(at));
+            holdings.append(&mut page.holdings);
+        }
+        holdings.sort_by_key(|holding| holding.asset);
+        Ok((holdings, height))
+    }
+
+    async fn page_at(
+        &self,
+        client: &WsClient,
+        id: &AccountId,
+        from: Option<Key>,
+    ) -> Result<(AccountPage, u64), ChainError> {
+        let view = client.account_page((*id).into(), from.map(Hex)).await.map_err(failed)?;
+        let state = self.state_of(client, &view).await?;
+        let page = decode::<AccountProof>(&view.proof.0)?.verify_page(&state.root, id, from.as_ref());
+        Ok((page.map_err(not_proven)?, state.height))
+    }
+
+    /// Reads an account's holding of an asset, or its own entry if `asset` is `None`.
+    pub(super) async fn entry(
+        &self,
+        first: WsClient,
+        id: &AccountId,
+        asset: Option<AssetId>,
+    ) -> Result<Entry, ChainError> {
+        let key = &asset.map_or_else(|| account_key(id), |asset| holding_key(id, asset));
+        let request = |client: WsClient| async move {
+            let view = client.entry_proof((*id).into(), asset.map(|asset| asset.0)).await.map_err(failed)?;
+            self.entry_of(&client, &view, key).await
+        };
+        match self.inquire(first, request).await {
+            Err(ChainError::NotFound(_)) if self.epochs().current() == 0 => self.entry_at_genesis(key),
+            found => found,
+        }
+    }
+
+    /// Verifies the proof of one entry.
+    pub(super) async fn entry_of(
+        &self,
+        client: &WsClient,
+        view: &ProofView,
+        key: &Key,
+    ) -> Result<Entry, ChainError> {
+        let (state, proof) = (self.state_of(client, view).await?, decode::<KeyProof>(&view.proof.0)?);
+        Ok((proof.verify(&state.root, key).map_err(not_proven)?.map(<[u8]>::to_vec), state))
+    }
+
+    pub(super) fn entry_at_genesis(&self, key: &Key) -> Result<Entry, ChainError> {
+        let (proof, state) = self.at_genesis(|state| prove_key(state, key))?;
+        Ok((proof.verify(&state.root, key).map_err(not_proven)?.map(<[u8]>::to_vec), state))
+    }
+
+    /// Verifies the checkpoint of a proof. The caller checks the proof against the returned root.
+    async fn state_of(&self, client: &WsClient, view: &ProofView) -> Result<ProvenState, ChainError> {
+        let certified: CertifiedCheckpoint = decode(&view.checkpoint.0)?;
+        self.verify(client, &certified).await?;
+        let Checkpoint { sequence, time, state: root, .. } = certified.checkpoint;
+        Ok(ProvenState { root, height: sequence.0, time })
+    }
+
+    /// Proves from the genesis, which is the only proven state before the first stable checkpoint.
+    fn at_genesis<P>(
+        &self,
+        prove: impl FnOnce(&[(Key, Vec<u8>)]) -> P,
+    ) -> Result<(P, ProvenState), ChainError> {
+        if self.genesis.predecessor.is_some() {
+            let why =
+                "accounts of this chain go on from another one; its first checkpoint proves what they have";
+            return Err(ChainError::NotFound(why.into()));
+        }
+        let state = self.genesis.state().map_err(|e| ChainError::Genesis(e.into()))?;
+        let root = state_root(&state);
+        let state: Vec<_> = state.into_iter().collect();
+        Ok((prove(&state), ProvenState { root, height: 0, time: self.genesis.time }))
+    }
+}

@@ -1,0 +1,141 @@
+//! Finds out what has become of a transaction by asking every validator.
+//!
+//! Pools do not gossip, so usually only one validator knows of a pending transaction.
+
+use futures_util::stream::{FuturesUnordered, StreamExt};
+use jsonrpsee::core::client::Error as CallError;
+use jsonrpsee::types::error::METHOD_NOT_FOUND_CODE;
+use jsonrpsee_ws_client::WsClient;
+use wmall_chain_api::{ChainApiClient, Hex, LookupView, Stage, TransactionState};
+use wmall_ledger::{FinalReceipt, TransactionId};
+use wmall_proto::Address;
+
+use super::ChainClient;
+use super::dial::PROMPT;
+use super::error::{ChainError, failed};
+
+/// What the validators know of a transaction.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct TransactionStatus {
+    /// `Final` and `Ordered` are proven. `Dropped`, `Expired` and `Unknown` mean that at least F + 1 validators
+    /// responded and none of them holds the transaction.
+    pub state: TransactionState,
+    /// Why the transaction was dropped.
+    pub reason: Option<String>,
+    /// The latest block time at which the transaction can execute, if a validator knows it.
+    pub valid_until_ms: Option<u64>,
+    /// The block of an ordered or final transaction.
+    pub height: Option<u64>,
+    /// The receipt of a final transaction.
+    pub receipt: Option<FinalReceipt>,
+    /// Validators that did not respond. They may hold a transaction that the others do not know.
+    pub unreachable: Vec<Address>,
+}
+
+fn rank(state: TransactionState) -> u8 {
+    match state {
+        TransactionState::Unknown => 0,
+        TransactionState::Dropped => 1,
+        TransactionState::Expired => 2,
+        TransactionState::Pending => 3,
+        TransactionState::Ordered => 4,
+        TransactionState::Final => 5,
+    }
+}
+
+/// Calls `chain_lookup`, or `chain_transaction` on a validator of an older release.
+async fn lookup(client: &WsClient, id: Hex) -> Result<LookupView, ChainError> {
+    match client.lookup(id).await {
+        Err(CallError::Call(error)) if error.code() == METHOD_NOT_FOUND_CODE => {}
+        response => return response.map_err(failed),
+    }
+    let state = match client.transaction(id).await.map(|view| view.stage).map_err(failed) {
+        Ok(Stage::Final) => TransactionState::Final,
+        Ok(Stage::Ordered) => TransactionState::Ordered,
+        Ok(Stage::Pending | Stage::Stored) => TransactionState::Pending,
+        Err(ChainError::NotFound(_)) => TransactionState::Unknown,
+        Err(error) => return Err(error),
+    };
+    Ok(LookupView { state, reason: None, valid_until_ms: None })
+}
+
+impl ChainClient {
+    /// Asks every validator about a transaction and returns the most advanced state.
+    ///
+    /// # Errors
+    ///
+    /// Fails if no validator holds the transaction and fewer than F + 1 have responded; see
+    /// [`ChainError::is_unconfirmed`].
+    pub async fn transaction_status(&self, id: Hex) -> Result<TransactionStatus, ChainError> {
+        let mut responses = FuturesUnordered::new();
+        for validator in &self.validators {
+            responses.push(async move {
+                let response = async {
+                    let (client, status) = self.dialer.dial_with_status(validator, PROMPT).await?;
+                    Ok::<_, ChainError>((status, self.status_at(&client, id).await?))
+                };
+                (validator, response.await)
+            });
+        }
+        let (mut witnesses, mut unreachable, mut best) = (self.witnesses(), Vec::new(), None);
+        let mut error = ChainError::Unreachable("the configuration names none".into());
+        while let Some((address, response)) = responses.next().await {
+            match response {
+                Ok((_, found)) if found.state == TransactionState::Final => return Ok(found),
+                Ok((status, found)) => {
+                    witnesses.add(address, &status);
+                    best = best
+                        .into_iter()
+                        .chain([found])
+                        .max_by_key(|found: &TransactionStatus| rank(found.state));
+                }
+                Err(why) => {
+                    unreachable.push(address.clone());
+                    error = why;
+                }
+            }
+        }
+        let best = best.ok_or(error)?;
+        if rank(best.state) < rank(TransactionState::Pending) && !witnesses.suffice() {
+            let why = best.reason.map_or_else(String::new, |why| format!(" ({why})"));
+            return Err(witnesses.confirm(ChainError::NotFound(format!("transaction {id} is not held{why}"))));
+        }
+        Ok(TransactionStatus { unreachable, ..best })
+    }
+
+    async fn status_at(&self, client: &WsClient, id: Hex) -> Result<TransactionStatus, ChainError> {
+        let LookupView { mut state, reason, valid_until_ms } = lookup(client, id).await?;
+        let (mut height, mut receipt) = (None, None);
+        if state == TransactionState::Ordered
+            && let Ok(proof) = client.order_proof(id).await
+        {
+            height = Some(self.check_ordered(client, &TransactionId(id.0), &proof).await?);
+        } else if matches!(state, TransactionState::Ordered | TransactionState::Final) {
+            state = TransactionState::Pending;
+            if let Some(proof) = client.transaction(id).await.map_err(failed)?.proof {
+                let proven = self.check(client, id, &proof).await?;
+                (state, height, receipt) =
+                    (TransactionState::Final, Some(proven.header.sequence.0), Some(proven));
+            }
+        }
+        Ok(TransactionStatus { state, reason, valid_until_ms, height, receipt, unreachable: Vec::new() })
+    }
+
+    /// Returns the proven receipt of a final transaction, or `None` while the transaction is pending or ordered.
+    ///
+    /// # Errors
+    ///
+    /// Fails with [`ChainError::NotFound`] if the transaction was dropped, has expired or is unknown.
+    /// [`Self::transaction_status`] tells these apart.
+    pub async fn receipt(&self, id: Hex) -> Result<Option<FinalReceipt>, ChainError> {
+        let status = self.transaction_status(id).await?;
+        let why = match (status.state, status.reason) {
+            (TransactionState::Dropped, Some(why)) => format!("was dropped: {why}"),
+            (TransactionState::Expired, _) => "has expired".into(),
+            (TransactionState::Dropped | TransactionState::Unknown, _) => "is not known".into(),
+            _ => return Ok(status.receipt),
+        };
+        Err(ChainError::NotFound(format!("transaction {id} {why}")))
+    }
+}

@@ -1,0 +1,102 @@
+//! Builds and signs transactions so that two calls never produce the same one.
+//!
+//! A transaction's id covers its sender, lane, nonce, expiry time, fee limit and body. Two equal payments would
+//! share an id if all of these matched, and only one would be paid. Each call therefore gets its own expiry time:
+//! its remainder modulo [`SLOTS`] comes from a counter with a random start, not from the clock.
+
+use std::sync::LazyLock;
+use std::sync::atomic::{AtomicU16, Ordering};
+
+use jsonrpsee_ws_client::WsClient;
+use wmall_chain_api::{Bytes, ChainApiClient, KeyFile};
+use wmall_ledger::{
+    Account, Body, CertifiedCheckpoint, MAX_VALID_MS, Signed, Transaction, Unsigned, council, decode, encode,
+};
+use wmall_runtime::{clock, random};
+
+use super::ChainClient;
+use super::error::{ChainError, failed};
+
+/// The least time for which a transaction stays valid.
+pub(super) const VALID_MS: u64 = 120_000;
+const SLOTS: u64 = 1 << 16;
+
+/// The first time from `earliest` on that has the next slot of this process.
+fn unique_time(earliest: u64) -> u64 {
+    static NEXT: LazyLock<AtomicU16> = LazyLock::new(|| AtomicU16::new(u16::from_le_bytes(random::bytes())));
+    let slot = u64::from(NEXT.fetch_add(1, Ordering::Relaxed));
+    earliest + (slot + SLOTS - earliest % SLOTS) % SLOTS
+}
+
+/// The time of the next block. Block time never goes back, so it can be ahead of a corrected clock.
+pub(super) async fn chain_time(client: &WsClient) -> Result<u64, ChainError> {
+    let (block_time, now) = (client.status().await.map_err(failed)?.block_time_ms, clock::now_ms());
+    Ok(block_time.clamp(now, now + MAX_VALID_MS))
+}
+
+/// A new transaction.
+pub(super) struct Prepared {
+    pub(super) transaction: Transaction,
+    /// A checkpoint that existed before the transaction did. Not verified yet.
+    pub(super) anchor: Option<CertifiedCheckpoint>,
+}
+
+impl ChainClient {
+    /// Signs a transaction for the key's own account, with the next nonce of lane 0 and a fee limit of twice
+    /// the current fee. It stays valid for two to three minutes.
+    ///
+    /// Transactions signed concurrently get the same nonce, so only one of them can execute. Use
+    /// [`Self::execute`] or [`Self::act`] for concurrent payments from one key.
+    pub async fn sign(&self, key: &KeyFile, body: Body) -> Result<Transaction, ChainError> {
+        Ok(self.prepare(key, &body, 0).await?.transaction)
+    }
+
+    pub(super) async fn prepare(&self, key: &KeyFile, body: &Body, lane: u8) -> Result<Prepared, ChainError> {
+        let request = |client: WsClient| async move {
+            let anchor = client.checkpoint(None).await.ok().and_then(|bytes| decode(&bytes.0).ok());
+            let until = unique_time(chain_time(&client).await? + VALID_MS);
+            let unsigned = Unsigned::new(&self.genesis.id(), key.account(), 0, until, body.clone());
+            let nonces = client.account(key.account().into(), None).await.map_err(failed)?.nonces;
+            let nonce = nonces.get(usize::from(lane)).copied().unwrap_or(0);
+            let unsigned = Unsigned { lane, nonce, ..unsigned };
+            // A placeholder signature is good for an estimate and for nothing else.
+            let signatures = vec![Signed { key: key.public(), signature: [0; 64] }];
+            let draft = Transaction { unsigned: unsigned.clone(), signatures };
+            let fee = client.estimate(Bytes(encode(&draft))).await.map_err(failed)?.fee;
+            Ok(Prepared {
+                transaction: key.sign(Unsigned { max_fee: fee.saturating_mul(2), ..unsigned }),
+                anchor,
+            })
+        };
+        self.inquire(self.connect(self.home(&key.account())).await?, request).await
+    }
+
+    /// Drafts an unsigned transaction of the council, with the number of signatures that it needs. It stays
+    /// valid for almost a day.
+    pub async fn draft(&self, body: Body) -> Result<Transaction, ChainError> {
+        let (account, _) = self.entry(self.any().await?, &council(), None).await?;
+        let account = account.ok_or_else(|| ChainError::NotFound("the chain has no council".into()))?;
+        let (_, signatures) = decode::<Account>(&account)?.keys();
+        let client = self.any().await?;
+        let view = client.account(council().into(), None).await.map_err(failed)?;
+        let nonce = view.nonces.first().copied().unwrap_or(0);
+        let until = unique_time(chain_time(&client).await? + MAX_VALID_MS - VALID_MS - SLOTS);
+        let unsigned = Unsigned::new(&self.genesis.id(), council(), nonce, until, body);
+        Ok(Transaction { unsigned: Unsigned { signatures, ..unsigned }, signatures: Vec::new() })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    #[test]
+    fn expiry_times_differ_whether_the_clock_stands_or_moves_back() {
+        let earliest = (0..20_000).map(|call: u64| 1_000_000 - call / 2);
+        let times: Vec<(u64, u64)> = earliest.map(|earliest| (earliest, unique_time(earliest))).collect();
+        assert!(times.iter().all(|(earliest, time)| (*earliest..earliest + SLOTS).contains(time)));
+        assert_eq!(times.iter().map(|(_, time)| time).collect::<BTreeSet<_>>().len(), times.len());
+    }
+}

@@ -1,0 +1,101 @@
+//! Confirms negative responses. "Not found" and "rejected" have no proof, so they need F + 1 validators.
+
+use std::collections::BTreeMap;
+
+use futures_util::stream::{FuturesUnordered, StreamExt};
+use jsonrpsee_ws_client::WsClient;
+use wmall_chain_api::StatusView;
+use wmall_proto::Address;
+
+use super::ChainClient;
+use super::dial::PROMPT;
+use super::error::ChainError;
+
+/// The validators that have given a negative response to one request.
+pub(super) struct Witnesses {
+    /// The epoch that the client has verified, and its number of validators.
+    epoch: u64,
+    size: usize,
+    /// An address or a key counts only once.
+    keys: BTreeMap<String, [u8; 32]>,
+}
+
+impl Witnesses {
+    /// Counts a validator, unless it is a follower or lags behind.
+    pub(super) fn add(&mut self, address: &Address, status: &StatusView) {
+        let is_current = status.seat.is_some() && !status.is_behind() && status.epoch >= self.epoch;
+        if is_current && !self.keys.values().any(|key| *key == status.key.0) {
+            self.keys.insert(address.to_string(), status.key.0);
+        }
+    }
+
+    fn needed(&self) -> usize {
+        self.size.saturating_sub(1) / 3 + 1
+    }
+
+    /// Whether at least one of the witnesses must be correct.
+    pub(super) fn suffice(&self) -> bool {
+        self.keys.len() >= self.needed()
+    }
+
+    /// Returns `negative` if enough validators agree, and an "unconfirmed" error that quotes it otherwise.
+    pub(super) fn confirm(&self, negative: ChainError) -> ChainError {
+        match self.suffice() {
+            true => negative,
+            false => ChainError::unconfirmed(&negative, self.keys.len(), self.needed()),
+        }
+    }
+}
+
+impl ChainClient {
+    pub(super) fn witnesses(&self) -> Witnesses {
+        let epochs = self.epochs();
+        let size = epochs.size().unwrap_or(self.genesis.validators.len());
+        Witnesses { epoch: epochs.current(), size, keys: BTreeMap::new() }
+    }
+
+    /// Sends a request over `first`. If that fails, sends it to all validators and returns the first success.
+    pub(super) async fn inquire<T, F: Future<Output = Result<T, ChainError>>>(
+        &self,
+        first: WsClient,
+        request: impl Fn(WsClient) -> F,
+    ) -> Result<T, ChainError> {
+        let mut error = match request(first).await {
+            Ok(found) => return Ok(found),
+            Err(error) => error,
+        };
+        let (mut witnesses, mut responses) = (self.witnesses(), FuturesUnordered::new());
+        for validator in &self.validators {
+            let request = &request;
+            responses.push(async move {
+                let (client, status) = self.dialer.dial_with_status(validator, PROMPT).await.ok()?;
+                Some((validator, status, request(client).await))
+            });
+        }
+        // Each kind of negative response needs its own witnesses.
+        let (mut rejecting, mut missing, mut rejection) = (self.witnesses(), None, None);
+        while let Some(response) = responses.next().await {
+            match response {
+                Some((_, _, Ok(found))) => return Ok(found),
+                Some((address, status, Err(why @ ChainError::NotFound(_)))) => {
+                    witnesses.add(address, &status);
+                    missing = Some(why);
+                }
+                Some((address, status, Err(why @ ChainError::Refused(_)))) => {
+                    rejecting.add(address, &status);
+                    rejection = Some(why);
+                }
+                Some((_, _, Err(why @ ChainError::NotProven(_)))) => error = why,
+                Some(_) | None => {}
+            }
+        }
+        Err(match (missing, rejection, error) {
+            (Some(why), _, _) if witnesses.suffice() => why,
+            (_, Some(why), _) if rejecting.suffice() => why,
+            (_, _, why @ ChainError::NotProven(_)) => why,
+            (Some(why), _, _) | (_, _, why @ ChainError::NotFound(_)) => witnesses.confirm(why),
+            (_, Some(why), _) | (_, _, why @ ChainError::Refused(_)) => rejecting.confirm(why),
+            (None, None, why) => why,
+        })
+    }
+}

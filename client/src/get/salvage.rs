@@ -1,0 +1,141 @@
+//! Reads a file from the data nodes alone, after a metadata restore has lost its record.
+//!
+//! The pieces stay on the disks while deletion is held. The caller supplies the manifest, and every chunk is
+//! verified against it. The restored map may predate a rebalance, so all disks are tried after the mapped ones.
+
+use bytes::Bytes;
+use tokio::io::{AsyncWrite, AsyncWriteExt};
+use tokio::time::timeout;
+use wmall_manifest::{Manifest, Stripe};
+use wmall_proto::{ChunkId, DiskId, ErrorCode, PoolId, RpcError, Scheme, Topology};
+use wmall_transport::Target;
+
+use super::hedge::{SLOT_TIMEOUT, Wanted};
+use crate::error::ClientError;
+use crate::map::SlotTarget;
+use crate::store::{Client, ClientInner, Progress};
+
+impl Client {
+    /// Writes the file that `manifest` describes to `writer`, without asking the metadata nodes for it.
+    ///
+    /// # Errors
+    ///
+    /// Fails with [`ErrorCode::Unavailable`] if the reachable data nodes cannot supply a chunk.
+    pub async fn salvage<W: AsyncWrite + Unpin>(
+        &self,
+        manifest: &Manifest,
+        writer: &mut W,
+        progress: Option<Progress>,
+    ) -> Result<(), ClientError> {
+        let failed = |source| ClientError::Local { what: "writing the output", source };
+        self.inner.refresh().await?;
+        let mut written = 0;
+        for (number, chunk) in manifest.chunks().iter().enumerate() {
+            for part in self.inner.find_chunk(*chunk, manifest.chunk_length(number)).await? {
+                writer.write_all(&part).await.map_err(failed)?;
+                written += part.len() as u64;
+            }
+            progress.iter().for_each(|progress| progress(written));
+        }
+        writer.flush().await.map_err(failed)
+    }
+}
+
+impl ClientInner {
+    async fn find_chunk(&self, chunk: ChunkId, length: u32) -> Result<Vec<Bytes>, RpcError> {
+        let topology = self.map.topology();
+        for is_exhaustive in [false, true] {
+            for (pool, entry) in &topology.pools {
+                let scheme = entry.pool.scheme;
+                let places = match topology.row_of(*pool, &chunk) {
+                    Some((_, row)) if !is_exhaustive => self.map.places(&topology, row, 0),
+                    _ => every_place(&topology, scheme),
+                };
+                let found = match scheme.is_striped() {
+                    true => self.find_stripe(&places, (*pool, scheme), chunk, length).await,
+                    false => self.find_piece(&places, Wanted::copy(*pool, chunk, length)).await,
+                };
+                if let Some(parts) = found {
+                    return Ok(parts);
+                }
+            }
+        }
+        Err(RpcError::new(ErrorCode::Unavailable, format!("no data node has chunk {chunk}")))
+    }
+
+    async fn find_piece(&self, places: &[SlotTarget], wanted: Wanted) -> Option<Vec<Bytes>> {
+        for place in places {
+            if let Ok(Ok(parts)) = timeout(SLOT_TIMEOUT, self.read_whole(place, &wanted)).await {
+                return Some(parts);
+            }
+        }
+        None
+    }
+
+    async fn find_stripe(
+        &self,
+        places: &[SlotTarget],
+        (pool, scheme): (PoolId, Scheme),
+        chunk: ChunkId,
+        length: u32,
+    ) -> Option<Vec<Bytes>> {
+        let mut pieces = Vec::new();
+        for slot in 0..scheme.width() as u8 {
+            let wanted =
+                Wanted { pool, chunk, slot: Some(slot), length: scheme.piece_length(length), digest: None };
+            let holders: Vec<SlotTarget> =
+                places.iter().filter(|place| place.slot == slot).cloned().collect();
+            pieces.push(self.find_piece(&holders, wanted).await.map(|parts| parts.concat()));
+        }
+        tokio::task::spawn_blocking(move || join_verified(scheme, &pieces, chunk, length)).await.ok()?
+    }
+}
+
+/// Joins the pieces of a chunk. Their digests are lost, so one wrong piece is found by leaving out each in turn.
+fn join_verified(
+    scheme: Scheme,
+    pieces: &[Option<Vec<u8>>],
+    chunk: ChunkId,
+    length: u32,
+) -> Option<Vec<Bytes>> {
+    let stripe = Stripe::new(scheme).ok()?;
+    (0..=pieces.len()).rev().find_map(|left_out| {
+        let mut pieces = pieces.to_vec();
+        pieces.get_mut(left_out).map(Option::take);
+        let parts = stripe.join(pieces, length).ok()?;
+        (ChunkId::of(&parts.concat()) == chunk).then_some(parts)
+    })
+}
+
+/// Lists every slot on every disk.
+fn every_place(topology: &Topology, scheme: Scheme) -> Vec<SlotTarget> {
+    let slots = if scheme.is_striped() { scheme.width() as u8 } else { 1 };
+    let place = |(slot, disk): (u8, DiskId)| {
+        let node = topology.node_of(disk).filter(|_| topology.trusts(disk))?;
+        let target = Target::data(&node.name, &node.address);
+        Some(SlotTarget { slot, disk, target, silent: false, slow: false, moving: true })
+    };
+    topology
+        .disks
+        .keys()
+        .flat_map(|disk| (0..slots).map(move |slot| (slot, *disk)))
+        .filter_map(place)
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn stripe_is_joined_despite_one_missing_and_one_wrong_piece() {
+        let (scheme, bytes): (Scheme, Vec<u8>) = ("rs:4+2".parse().unwrap(), (0..=200).collect());
+        let cut = Stripe::new(scheme).unwrap().cut(&[Bytes::from(bytes.clone())]).unwrap();
+        let mut pieces: Vec<_> = cut.iter().map(|piece| Some(piece.to_vec())).collect();
+        (pieces[0], pieces[2]) = (None, pieces[3].clone());
+        let join = |pieces: &[_]| join_verified(scheme, pieces, ChunkId::of(&bytes), 201);
+        assert_eq!(join(&pieces).unwrap().concat(), bytes);
+        pieces[5] = None;
+        assert_eq!(join(&pieces), None);
+    }
+}

@@ -1,0 +1,319 @@
+//! Restores, rollbacks and deleted files. Every block that a client was told is final stays readable with the
+//! same hash, or the chain has stopped and `wmall health` says why.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::process::Command;
+
+use wmall_tests::{restore_member, wmall, wmall_fails};
+
+use super::*;
+
+const VALIDATORS: [&str; 4] = ["validator-1", "validator-2", "validator-3", "validator-4"];
+
+struct Net {
+    cluster: Cluster,
+    members: Vec<String>,
+    long: String,
+    short: String,
+    /// The hash of each block that a client was told is final.
+    told: BTreeMap<u64, Value>,
+}
+
+impl Net {
+    fn up(members: usize, options: &[&str]) -> Self {
+        let (count, chain) = (members.to_string(), ["--validators", "4", "--segment-blocks", "20"]);
+        let cluster =
+            Cluster::up_with(&[&["--metadata", &count, "--snapshot-blocks", "20"], options, &chain].concat());
+        let id = GenesisFiles::new(&cluster.folder().join("genesis")).load().unwrap().id();
+        let [long, short] = [wmall_archive::long_bucket, wmall_archive::short_bucket]
+            .map(|name| name(&id).unwrap().to_string());
+        let members = (1..=members).map(|n| format!("metadata-{n}")).collect();
+        Self { cluster, members, long, short, told: BTreeMap::new() }
+    }
+
+    fn each(&self, verb: &str, nodes: &[impl AsRef<str> + Sync]) {
+        std::thread::scope(|scope| {
+            nodes.iter().for_each(|node| drop(scope.spawn(|| self.cluster.devnet(verb, node.as_ref(), &[]))));
+        });
+    }
+
+    fn wait_all(&self, holds: impl Fn(&Value) -> bool) {
+        VALIDATORS.iter().for_each(|validator| wait_for(&self.cluster, validator, &holds));
+    }
+
+    fn top(&self) -> u64 {
+        self.told.keys().next_back().copied().unwrap_or(0)
+    }
+
+    fn pay(&mut self) {
+        let (_, at) = grow_to(&self.cluster, 0);
+        let hash = self.cluster.json(&["chain", "block", &at.to_string()])["hash"].clone();
+        assert_eq!(self.told.insert(at, hash), None, "a second block {at} is final");
+    }
+
+    /// Pays until the chain is past this block, and waits until the archive has all blocks.
+    fn grow_past(&mut self, blocks: u64) {
+        while self.top() <= blocks {
+            self.pay();
+        }
+        self.wait_archived();
+    }
+
+    fn wait_archived(&self) {
+        self.wait_all(|v| v["persisted_height"] == v["height"] && v["height"].as_u64() >= Some(self.top()));
+    }
+
+    fn findings(&self) -> BTreeMap<String, Value> {
+        let all = self.cluster.json_any(&["health"]).as_array().cloned().unwrap_or_default();
+        all.into_iter().map(|finding| (finding["code"].as_str().unwrap().into(), finding)).collect()
+    }
+
+    fn wait_finding(&self, code: &str) -> Value {
+        let mut found = None;
+        wait_until(code, LONG, || {
+            found = self.findings().remove(code);
+            found.is_some()
+        });
+        found.unwrap()
+    }
+
+    fn data(&self, node: &str) -> PathBuf {
+        self.cluster.folder().join("nodes").join(node).join("data")
+    }
+
+    fn copy(from: &Path, to: &Path) {
+        let _ = std::fs::remove_dir_all(to);
+        assert!(Command::new("cp").arg("-a").args([from, to]).status().unwrap().success());
+    }
+
+    fn back_up_validators(&self) {
+        self.each("stop", &VALIDATORS);
+        VALIDATORS.iter().for_each(|v| Self::copy(&self.data(v), &self.data(v).with_extension("backup")));
+        self.each("start", &VALIDATORS);
+    }
+
+    fn roll_back(&self, validators: &[&str]) {
+        self.each("stop", validators);
+        validators.iter().for_each(|v| Self::copy(&self.data(v).with_extension("backup"), &self.data(v)));
+        self.each("start", validators);
+    }
+
+    fn back_up_metadata(&self) {
+        self.cluster.run(&["meta", "snapshot", "save", &self.cluster.path("metadata.snap")]);
+    }
+
+    fn restore_metadata(&self) {
+        self.each("stop", &self.members);
+        let mut life = None;
+        for member in &self.members {
+            std::fs::remove_dir_all(self.data(member)).unwrap();
+            let config = self.cluster.node_config(member).display().to_string();
+            life = restore_member(&config, &self.cluster.path("metadata.snap"), life.as_deref());
+        }
+        self.each("start", &self.members);
+    }
+
+    /// Succeeds once the validators have rewritten what the restore lost.
+    fn allow_deletion(&self) {
+        let allow = ["--config", &self.cluster.config(), "meta", "allow-deletion"];
+        wait_until("deletion may go on", LONG, || wmall(&allow).status.success());
+    }
+
+    /// Deletes the newest file of a kind. A validator that starts notices, and the file or a newer one is back.
+    fn delete_newest(&self, kind: Kind, restarted: &str) {
+        let Some(name) = files(&self.cluster, &self.short, kind).pop() else { return };
+        self.cluster.run(&["rm", "--purge", &format!("{}/{name}", self.short)]);
+        self.each("stop", &[restarted]);
+        self.each("start", &[restarted]);
+        wait_until("the file is rewritten", LONG, || {
+            let segments =
+                files(&self.cluster, &self.long, Kind::Segment).into_iter().filter(|_| kind == Kind::Tail);
+            files(&self.cluster, &self.short, kind)
+                .into_iter()
+                .chain(segments)
+                .any(|found| found.last >= name.last)
+        });
+    }
+
+    /// The runbook's steps for CHAIN_STOPPED.
+    fn resume(&self) {
+        let height = height(&self.cluster, "final_height");
+        self.wait_all(|v| v["final_height"] == height);
+        self.each("stop", &VALIDATORS);
+        for validator in VALIDATORS {
+            let config = self.cluster.node_config(validator).display().to_string();
+            let (right, wrong) = (height.to_string(), (height - 10).to_string());
+            let resume = ["--config", &config, "validator", "resume", "--height"];
+            wmall_fails(&[&resume[..], &[&right]].concat()).expect(5, "unsafe");
+            wmall_fails(&[&resume[..], &[&wrong, "--yes"]].concat()).expect(5, "unsafe");
+            let resumed = wmall(&[&resume[..], &[&right, "--yes"]].concat());
+            assert!(resumed.status.success(), "{resumed:?}");
+        }
+        self.each("start", &VALIDATORS);
+        self.wait_all(|v| v["state"] == "active");
+    }
+
+    fn assert_final_blocks_are_readable(&self) {
+        for (at, hash) in &self.told {
+            assert_eq!(&self.cluster.json(&["chain", "block", &at.to_string()])["hash"], hash, "block {at}");
+        }
+        assert_eq!(
+            self.cluster.json(&["chain", "audit", "--to", &self.top().to_string()])["blocks"],
+            self.top()
+        );
+    }
+}
+
+#[test]
+fn segments_lost_by_a_metadata_restore_come_back_even_if_pruned() {
+    let mut net = Net::up(1, &["--data", "3"]);
+    net.grow_past(0);
+    net.back_up_metadata();
+    net.grow_past(70);
+    net.wait_all(|v| v["first_block"].as_u64() > Some(10));
+    let segments = files(&net.cluster, &net.long, Kind::Segment);
+    // Without data nodes the validators can find the gap but not repair it.
+    let data = ["data-1", "data-2", "data-3"];
+    net.each("stop", &data);
+    net.restore_metadata();
+    net.wait_finding("ARCHIVE_GAP");
+    assert!(!net.findings()["DELETION_HELD"]["advice"].as_str().unwrap().contains("allow-deletion"));
+    assert!(height(&net.cluster, "persisted_height") < 20);
+    net.cluster.fails(&["meta", "allow-deletion"]).expect(5, "unsafe");
+    let mut config: toml::Table = std::fs::read_to_string(net.cluster.config()).unwrap().parse().unwrap();
+    config.remove("chain");
+    let without_chain = net.cluster.folder().join("store-only.toml").display().to_string();
+    std::fs::write(&without_chain, config.to_string()).unwrap();
+    let unchecked = wmall_fails(&["--config", &without_chain, "meta", "allow-deletion"]);
+    assert!(unchecked.expect(5, "unsafe").stderr.contains("holds a chain's archive"), "{}", unchecked.stderr);
+    net.each("start", &data);
+    net.allow_deletion();
+    assert_eq!(files(&net.cluster, &net.long, Kind::Segment)[..segments.len()], segments);
+    net.wait_archived();
+    net.assert_final_blocks_are_readable();
+    net.delete_newest(Kind::Snapshot, "validator-2");
+    // An index that is rebuilt reads the pruned blocks from the archive.
+    net.each("stop", &VALIDATORS[..1]);
+    std::fs::remove_dir_all(net.data(VALIDATORS[0]).join("transactions")).unwrap();
+    net.each("start", &VALIDATORS[..1]);
+    wait_for(&net.cluster, VALIDATORS[0], |v| {
+        v["first_indexed"] == 1 && v["first_block"].as_u64() > Some(10)
+    });
+    let is_complete = |history: &Value| history.as_array().is_some_and(|all| all.len() == net.told.len());
+    net.cluster.wait_answer(
+        &["chain", "history", "--topic", "t"],
+        "the history is complete",
+        LONG,
+        is_complete,
+    );
+}
+
+#[test]
+fn rolled_back_validators_adopt_the_archive_and_resume_from_its_last_block() {
+    let mut net = Net::up(1, &["--data", "3"]);
+    net.grow_past(0);
+    net.back_up_validators();
+    net.grow_past(40);
+    net.roll_back(&VALIDATORS);
+    net.wait_all(|v| v["final_height"].as_u64() >= Some(net.top()) && v["rejoin"].is_object());
+    assert!(net.wait_finding("CHAIN_STOPPED")["what"].as_str().unwrap().contains("votes lost"));
+    net.cluster.fails(&["chain", "status"]).expect(4, "chain_halted");
+    net.assert_final_blocks_are_readable();
+    net.resume();
+    net.grow_past(net.top());
+    net.assert_final_blocks_are_readable();
+}
+
+#[test]
+fn fork_made_while_the_store_was_unreachable_stops_the_chain() {
+    let mut net = Net::up(1, &["--data", "1", "--scheme", "1x"]);
+    net.grow_past(0);
+    net.back_up_validators();
+    net.grow_past(60);
+    // A single copy is no reason to prune.
+    assert!(net.wait_finding("ARCHIVE_WEAK")["what"].as_str().unwrap().contains("node"));
+    net.wait_all(|v| v["first_block"].as_u64() <= Some(1));
+    net.each("stop", &net.members);
+    net.roll_back(&VALIDATORS);
+    assert!(grow_to(&net.cluster, 0).1 < net.top(), "the chain runs without its store");
+    net.each("start", &net.members);
+    net.wait_finding("CHAIN_FORKED");
+    net.wait_all(|v| v["state"] == "forked");
+    net.cluster.fails(&["chain", "audit"]).expect(4, "forked");
+    net.each("stop", &net.members);
+    net.each("stop", &VALIDATORS[..1]);
+    net.each("start", &VALIDATORS[..1]);
+    wait_for(&net.cluster, VALIDATORS[0], |v| v["state"] == "forked");
+    // The runbook's steps for keeping the history in the archive.
+    net.each("stop", &VALIDATORS);
+    net.each("start", &net.members);
+    VALIDATORS.iter().for_each(|validator| net.cluster.devnet("start", validator, &["--wipe"]));
+    net.wait_all(|v| v["final_height"].as_u64() >= Some(net.top()) && v["adopting_height"].is_null());
+    net.resume();
+    net.grow_past(net.top());
+    net.assert_final_blocks_are_readable();
+}
+
+#[test]
+#[ignore = "long; `make soak` runs it"]
+fn final_blocks_survive_random_incidents() {
+    let number = |name: &str, default| std::env::var(name).map_or(default, |n| n.parse().unwrap());
+    let (rounds, mut random) = (number("WMALL_ROUNDS", 50), Rng::new(number("WMALL_SEED", 18)));
+    let mut net = Net::up(3, &["--data", "5"]);
+    let nodes = ["validator", "metadata", "data"].map(|role| (1..=3).map(move |n| format!("{role}-{n}")));
+    let nodes: Vec<String> = nodes.into_iter().flatten().collect();
+    net.grow_past(0);
+    net.back_up_metadata();
+    net.back_up_validators();
+    let mut counts = BTreeMap::new();
+    for _ in 0..rounds {
+        let validator = VALIDATORS[random.roll(4) as usize];
+        let faults = ["kill", "kill", "backup", "restore", "rollback", "tail", "snapshot"];
+        let fault = faults[random.roll(faults.len() as u64) as usize];
+        eprintln!("{fault} at block {}", net.top());
+        *counts.entry(fault).or_insert(0) += 1;
+        match fault {
+            "kill" => {
+                let node = &nodes[random.roll(nodes.len() as u64) as usize];
+                // A validator that waits to rejoin does not vote, so the next loss may halt the chain.
+                let is_at_risk = net.findings().contains_key("CHAIN_AT_RISK");
+                net.cluster.devnet("kill", node, &[]);
+                if !is_at_risk {
+                    net.pay();
+                }
+                net.cluster.devnet("start", node, &[]);
+            }
+            "backup" => {
+                net.back_up_metadata();
+                net.back_up_validators();
+            }
+            "restore" => {
+                net.restore_metadata();
+                net.allow_deletion();
+            }
+            "rollback" => {
+                let chosen = 1 + random.roll(15);
+                let subset: Vec<&str> =
+                    (0..4).filter(|n| chosen >> n & 1 == 1).map(|n| VALIDATORS[n]).collect();
+                net.roll_back(&subset);
+            }
+            "tail" => net.delete_newest(Kind::Tail, validator),
+            _ => net.delete_newest(Kind::Snapshot, validator),
+        }
+        net.wait_all(|v| {
+            let is_settled = v["connected"] == 4 && v["adopting_height"].is_null();
+            is_settled && v["final_height"].as_u64() >= Some(net.top())
+        });
+        net.assert_final_blocks_are_readable();
+        let findings = net.findings();
+        assert!(!findings.contains_key("CHAIN_FORKED"), "{findings:?}");
+        if findings.contains_key("CHAIN_STOPPED") {
+            assert!(findings.contains_key("VALIDATOR_REJOINING"), "{findings:?}");
+            net.resume();
+        }
+        net.grow_past(net.top());
+    }
+    net.assert_final_blocks_are_readable();
+    println!("{counts:?}; {} blocks, none lost or contradicted", net.top());
+}
