@@ -145,7 +145,13 @@ impl Shared {
             Ok(true) => {}
             // Another call has brought it meanwhile.
             Ok(false) => return taken(id.into()),
-            Err(why) => return refused(shown, RefusalCode::CannotPay, why),
+            // The reserved funds may be released, so this rejection is not final.
+            Err(why) => {
+                return Submitted {
+                    retry_after_ms: Some(RETRY_AFTER_MS),
+                    ..refused(shown, RefusalCode::CannotPay, why)
+                };
+            }
         }
         let added = self.pool().add(transaction, next, source);
         match added {

@@ -69,6 +69,8 @@ pub(crate) struct Tracker {
     /// The same transactions by expiry time.
     ends: BTreeSet<(u64, TransactionId)>,
     reservations: Reservations,
+    /// The transactions that have claims, by lane and nonce.
+    claimants: BTreeSet<(Lane, u64, TransactionId)>,
     /// The reason and the expiry time of each dropped transaction.
     dropped: HashMap<TransactionId, (Dropped, u64)>,
     /// Their ids, oldest first.
@@ -84,7 +86,7 @@ impl Tracker {
     /// Records that a transaction is in one of this validator's batches on disk.
     pub(crate) fn record_stored(&mut self, transaction: &Unsigned) {
         let id = transaction.id();
-        if !self.own.contains_key(&id) {
+        if !self.own.contains_key(&id) && !self.is_used(&id) {
             self.enter(id, transaction, Vec::new());
         }
         self.own.entry(id).and_modify(|waiting| waiting.stage = Stage::Stored);
@@ -93,6 +95,9 @@ impl Tracker {
     fn enter(&mut self, id: TransactionId, transaction: &Unsigned, claims: Vec<Claim>) {
         let &Unsigned { sender, lane, nonce, valid_until_ms, .. } = transaction;
         let (stage, lane) = (Stage::Pending, (sender, lane));
+        if !claims.is_empty() {
+            self.claimants.insert((lane, nonce, id));
+        }
         self.own.insert(id, Waiting { stage, valid_until_ms, lane, nonce, claims, has_missed_blocks: false });
         self.ends.insert((valid_until_ms, id));
     }
@@ -116,6 +121,7 @@ impl Tracker {
     fn remove(&mut self, id: &TransactionId) -> Option<Waiting> {
         let waiting = self.own.remove(id)?;
         self.ends.remove(&(waiting.valid_until_ms, *id));
+        self.claimants.remove(&(waiting.lane, waiting.nonce, *id));
         self.reservations.release(&waiting.claims);
         Some(waiting)
     }
@@ -136,6 +142,15 @@ impl Tracker {
     pub(crate) fn drop_void(&mut self, id: &TransactionId, now: Time) {
         let has_expired = self.own.get(id).is_some_and(|waiting| waiting.valid_until_ms < now.0);
         self.drop_pending(id, if has_expired { Dropped::Expired } else { Dropped::Replaced });
+    }
+
+    /// Releases the claims of transactions that have lost their nonce. No block may ever name their batches.
+    pub(crate) fn drop_replaced(&mut self, lane: Lane, next_nonce: u64) {
+        let lowest = TransactionId([0; 32]);
+        let passed = self.claimants.range((lane, 0, lowest)..(lane, next_nonce, lowest));
+        let replaced: Vec<TransactionId> =
+            passed.map(|(.., id)| *id).filter(|id| !self.is_used(id)).collect();
+        replaced.iter().for_each(|id| self.drop_pending(id, Dropped::Replaced));
     }
 
     /// Remembers why a transaction had no effect.
@@ -184,6 +199,7 @@ impl Tracker {
         }
         for (index, receipt) in (0..).zip(receipts) {
             self.forget(&receipt.id);
+            self.dropped.remove(&receipt.id);
             let place = ReceiptPosition { height, index, code: receipt.code, fee: receipt.fee };
             if self.placed.insert(receipt.id, place).is_none() {
                 self.order.push_back(receipt.id);

@@ -135,11 +135,15 @@ impl VoteLog {
         written.map(|_| ()).map_err(|e| write_error("votes", &e))
     }
 
-    /// Durably discards everything above the stable checkpoint, including the view and a loss of votes.
-    /// `rejoining` is the nonce of a rejoin request that the chain has already accepted.
+    /// Durably discards everything above the stable checkpoint, including a loss of votes. `rejoining` is the
+    /// nonce of a rejoin request that the chain has already accepted.
+    ///
+    /// The validator moves to a view that all validators derive from the checkpoint's height. That view is above
+    /// every earlier one, so votes in lost logs and in backups cannot conflict with new votes.
     pub(crate) fn discard_votes(&mut self, rejoining: Option<Nonce>) -> Result<(), RunError> {
+        let resumed = View(self.durable.low().next().0.saturating_mul(1 << 16));
         let Durable { view, new_view, accepted, prepared, committed, amnesia, .. } = &mut self.durable;
-        (*view, *new_view, *amnesia) = (View(0), None, rejoining);
+        (*view, *new_view, *amnesia) = (resumed.max(*view), None, rejoining);
         (*accepted, *prepared, *committed) = Default::default();
         let written = self.journal.append_and_wait(self.compacted());
         written.map(|_| ()).map_err(|e| write_error("votes", &e))

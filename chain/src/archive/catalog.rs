@@ -28,6 +28,10 @@ fn file_name(name: &ArchiveName) -> String {
     name.to_string().split_off(Kind::Segment.prefix().len())
 }
 
+fn lowest_ending_at(last: Sequence) -> ArchiveName {
+    ArchiveName { kind: Kind::Segment, last, first: Sequence(0), file: FileId([0; 32]) }
+}
+
 impl Catalog {
     /// Opens or creates the catalog in a validator's data directory.
     pub(crate) fn open(data_dir: &Path) -> Result<Self> {
@@ -73,14 +77,13 @@ impl Catalog {
 
     /// Returns the first segment that ends at or after `height`.
     pub(super) fn next_from(&self, height: Sequence) -> Option<ArchiveName> {
-        let lowest =
-            ArchiveName { kind: Kind::Segment, last: height, first: Sequence(0), file: FileId([0; 32]) };
-        self.names().range(lowest..).next().copied()
+        self.names().range(lowest_ending_at(height)..).next().copied()
     }
 
     /// Returns the segment that contains the block at `height`.
     pub(super) fn covering(&self, height: Sequence) -> Option<ArchiveName> {
-        self.next_from(height).filter(|name| name.first <= height)
+        // Segments can overlap, because a hostile validator can cut valid blocks differently.
+        self.names().range(lowest_ending_at(height)..).find(|name| name.first <= height).copied()
     }
 
     /// Returns the first block of the second newest segment.
@@ -110,5 +113,8 @@ mod tests {
         assert_eq!([1, 20, 41, 300].map(found), [0, 0, 1, 1].map(|n: usize| Some(known[n].0)));
         assert_eq!([21, 40, 301].map(found), [None; 3]);
         assert_eq!(catalog.manifest(&known[1].0).unwrap(), known[1].1);
+        let (overlapping, manifest) = segment(21, 310);
+        catalog.add(&overlapping, &manifest).unwrap();
+        assert_eq!(found(21), Some(overlapping));
     }
 }

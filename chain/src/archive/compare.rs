@@ -26,6 +26,10 @@ const INTERVAL: Duration = Duration::from_secs(5);
 const UNREACHABLE_AFTER: Duration = Duration::from_secs(8);
 /// The timeout of one comparison. The store may answer slowly, or hold any number of invalid files.
 const TIMEOUT: Duration = Duration::from_secs(30);
+/// The timeout for reading one certificate.
+const READ_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long unreadable files or a flood of invalid ones may keep a validator from archiving.
+const INCOMPLETE_FOR: Duration = Duration::from_secs(300);
 const RETRY: Duration = Duration::from_millis(500);
 
 /// The state that carries over between comparisons.
@@ -40,6 +44,9 @@ struct Comparison<'a> {
     newer: Vec<CertifiedCheckpoint>,
     /// Validator sets that were learnt from the archive's epoch records.
     clients: BTreeMap<Epoch, LightClient>,
+    /// Whether the store answered a listing in this run, and whether it delivered a file.
+    has_listed: bool,
+    has_read: bool,
 }
 
 /// Compares until the validator stops. `archived` is the height that this validator had seen archived.
@@ -53,11 +60,19 @@ pub(super) async fn compare(
     own: &UnboundedSender<Own>,
 ) {
     let agreed = archived.min(Sequence(shared.heights.borrow().stable));
-    let (seen, newer, clients) = Default::default();
-    let mut comparison = Comparison { shared, shelf, agreed, seen, newer, clients };
+    let (seen, newer, clients, has_listed, has_read) = Default::default();
+    let mut comparison = Comparison { shared, shelf, agreed, seen, newer, clients, has_listed, has_read };
     let (mut first, started, mut has_succeeded) = (Some(first), Instant::now(), false);
+    let mut reachable_since = started;
     while shared.conditions.fork().is_none() {
         let outcome = timeout(TIMEOUT, comparison.run()).await.unwrap_or(Err(ArchiveError::Late(TIMEOUT)));
+        if !comparison.has_listed {
+            reachable_since = Instant::now();
+        }
+        // Files that were not examined are tried again in later runs.
+        let outcome = if reachable_since.elapsed() < INCOMPLETE_FOR { outcome } else { Ok(()) };
+        let is_progressing = comparison.has_read && matches!(outcome, Err(ArchiveError::Late(TIMEOUT)));
+        let is_unreachable = !is_progressing && started.elapsed() >= UNREACHABLE_AFTER;
         let newer = comparison.newer.clone();
         match &outcome {
             Ok(()) => shared.conditions.record_comparison(newer.last().map(|c| c.checkpoint.sequence)),
@@ -66,7 +81,7 @@ pub(super) async fn compare(
         }
         has_succeeded |= outcome.is_ok();
         // A send fails only if the engine has stopped.
-        match first.take_if(|_| has_succeeded || started.elapsed() >= UNREACHABLE_AFTER) {
+        match first.take_if(|_| has_succeeded || is_unreachable) {
             Some(first) => drop(first.send(newer)),
             None if first.is_none() && !newer.is_empty() => drop(own.send(Own::NewerCertificates(newer))),
             None => {}
@@ -77,24 +92,33 @@ pub(super) async fn compare(
 
 impl Comparison<'_> {
     async fn run(&mut self) -> Result<(), ArchiveError> {
+        (self.has_listed, self.has_read) = (false, false);
         self.settle()?;
+        let mut failure = None;
         loop {
             let (stable, newest) = (self.stable(), self.newer.last().map(|c| c.checkpoint.sequence));
             // A validator that is far behind needs only the newest of the certificates above it.
             let is_relevant = |name: &ArchiveName| name.last <= stable || Some(name.last) >= newest;
             let is_new = |name: &ArchiveName| is_relevant(name) && !self.seen.has(name);
             let found = self.shelf.certificates_after(self.agreed)?.newest(is_new).await?;
+            self.has_listed = true;
             for placed in found.iter().rev() {
-                match self.examine(&placed.name).await {
-                    Err(error) if !error.is_for_good() => return Err(error),
-                    _ => self.seen.add(placed.name),
+                let examined = timeout(READ_TIMEOUT, self.examine(&placed.name)).await;
+                match examined.unwrap_or(Err(ArchiveError::Late(READ_TIMEOUT))) {
+                    Err(error @ ArchiveError::Conflict(_)) => return Err(error),
+                    Err(error) if !error.is_for_good() => failure = Some(error),
+                    _ => {
+                        self.seen.add(placed.name);
+                        self.has_read = true;
+                    }
                 }
             }
-            if found.len() < MOST_NEWEST {
+            if found.len() < MOST_NEWEST || failure.is_some() {
                 break;
             }
         }
         self.settle()?;
+        failure.map_or(Ok(()), Err)?;
         if let Some(open) = self.shared.segment().filter(|_| self.newer.is_empty()) {
             self.agreed = self.agreed.max(Sequence(open.first.0.saturating_sub(1)));
         }

@@ -90,6 +90,9 @@ impl Engine {
             self.parts.shared.ready.notify_one();
         }
         drop(pool);
+        let mut tracker = self.parts.shared.tracker();
+        lanes.iter().for_each(|(lane, next)| tracker.drop_replaced(*lane, *next));
+        drop(tracker);
         self.parts.shared.check_again(lanes.iter().map(|((sender, _), _)| *sender), time);
         done
     }

@@ -42,6 +42,7 @@ async fn fees_apply_from_the_start_of_their_epoch_and_pending_ones_are_reserved(
     let responses = chain.client(0).await.submit((1..4).map(pending).collect()).await.unwrap();
     let codes: Vec<_> = responses.iter().map(|response| response.code).collect();
     assert_eq!(codes, [None, None, Some(RefusalCode::CannotPay)]);
+    assert!(responses[2].retry_after_ms.is_some());
     chain.stop_all().await;
 }
 

@@ -32,7 +32,12 @@ impl Epochs {
         self.ends.len() as u64
     }
 
-    /// The number of validators in that epoch, unless it is epoch 0.
+    /// The last block of an epoch that is known to have ended.
+    pub(super) fn end_of(&self, epoch: u64) -> Option<u64> {
+        Some(self.ends.get(usize::try_from(epoch).ok()?)?.checkpoint.sequence.0)
+    }
+
+    /// The number of validators in the current epoch, unless it is epoch 0.
     pub(super) fn size(&self) -> Option<usize> {
         Some(self.ends.last()?.checkpoint.next.as_ref()?.1.len())
     }

@@ -143,7 +143,9 @@ impl ChainClient {
         if let Some(anchor) = &attempt.anchor {
             let (light, _) = self.light_at(client, anchor.checkpoint.epoch.0).await?;
             light.check(anchor, &wmall_rbft::Zip215)?;
-            first = anchor.checkpoint.sequence.0.saturating_add(1);
+            // Retired validators could sign an anchor beyond the end of their epoch, and hide later blocks.
+            let end = self.epochs().end_of(anchor.checkpoint.epoch.0).unwrap_or(u64::MAX);
+            first = anchor.checkpoint.sequence.0.min(end).saturating_add(1);
         }
         is_absent(client, &unsigned.id(), first, &decode(&view.checkpoint.0)?).await
     }

@@ -230,7 +230,10 @@ fn stopped(answers: &Answers) -> Option<String> {
         let causes = [
             named("; stopped by a fork", answers, |s| s.fork.is_some()),
             named("; votes lost", answers, |s| s.rejoin.is_some()),
-            named("; catching up with the archive", answers, |s| s.adopting_height.is_some()),
+            explained(answers, |s| {
+                Some(format!("catching up with the archive's certificate of block {}", s.adopting_height?))
+            })
+            .map(|why| format!("; {why}")),
         ];
         let causes: String = causes.into_iter().flatten().collect();
         return Some(format!("{count} of {size} validators vote, and it takes {quorum}{causes}"));

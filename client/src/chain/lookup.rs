@@ -72,7 +72,7 @@ impl ChainClient {
         for validator in &self.validators {
             responses.push(async move {
                 let response = async {
-                    let (client, status) = self.dialer.dial_with_status(validator, PROMPT).await?;
+                    let (client, status) = self.dial_witness(validator, PROMPT).await?;
                     Ok::<_, ChainError>((status, self.status_at(&client, id).await?))
                 };
                 (validator, response.await)

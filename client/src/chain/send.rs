@@ -149,7 +149,10 @@ impl ChainClient {
                 Err(Failed::Refused(why, code)) => {
                     rejecting.add(validator, &status);
                     declining.add(validator, &status);
-                    rejection = Some((why, code));
+                    // A used nonce explains any other rejection, and lets the caller sign again.
+                    if !matches!(rejection, Some((_, Some(RefusalCode::NonceUsed)))) {
+                        rejection = Some((why, code));
+                    }
                 }
                 Err(Failed::Busy(why)) => {
                     declining.add(validator, &status);
@@ -162,9 +165,9 @@ impl ChainClient {
         }
         Err(match rejection {
             Some((why, Some(RefusalCode::NonceUsed))) => {
-                Unsent::NonceUsed(declining.confirm(ChainError::Refused(why)))
+                Unsent::NonceUsed(rejecting.confirm(ChainError::Refused(why)))
             }
-            Some((why, _)) => Unsent::Other(declining.confirm(ChainError::Refused(why))),
+            Some((why, _)) => Unsent::Other(rejecting.confirm(ChainError::Refused(why))),
             None => Unsent::Other(busy.map_or(last, |why| declining.confirm(why))),
         })
     }
@@ -178,7 +181,7 @@ impl ChainClient {
         let count = self.validators.len();
         // The last one of a round has longer, since all of them may be slow.
         let limit = if (tries + 1).is_multiple_of(count) { patience } else { PROMPT };
-        let (client, status) = self.dialer.dial_with_status(validator, limit).await?;
+        let (client, status) = self.dial_witness(validator, limit).await?;
         // One that is behind would judge by an old state. If all are, any has to do.
         if tries < count && status.is_behind() {
             return Err(ChainError::Refused(format!("{validator} is behind the others")));

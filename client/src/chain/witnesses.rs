@@ -1,6 +1,7 @@
 //! Confirms negative responses. "Not found" and "rejected" have no proof, so they need F + 1 validators.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use jsonrpsee_ws_client::WsClient;
@@ -12,46 +13,59 @@ use super::dial::PROMPT;
 use super::error::ChainError;
 
 /// The validators that have given a negative response to one request.
-pub(super) struct Witnesses {
-    /// The epoch that the client has verified, and its number of validators.
-    epoch: u64,
-    size: usize,
-    /// An address or a key counts only once.
-    keys: BTreeMap<String, [u8; 32]>,
+pub(super) struct Witnesses<'a> {
+    client: &'a ChainClient,
+    /// The key and the epoch that each address has reported. An address or a key counts only once.
+    reports: BTreeMap<String, ([u8; 32], u64)>,
 }
 
-impl Witnesses {
+impl Witnesses<'_> {
     /// Counts a validator, unless it is a follower or lags behind.
     pub(super) fn add(&mut self, address: &Address, status: &StatusView) {
-        let is_current = status.seat.is_some() && !status.is_behind() && status.epoch >= self.epoch;
-        if is_current && !self.keys.values().any(|key| *key == status.key.0) {
-            self.keys.insert(address.to_string(), status.key.0);
+        let is_new = !self.reports.values().any(|(key, _)| *key == status.key.0);
+        if is_new && status.seat.is_some() && !status.is_behind() {
+            self.reports.insert(address.to_string(), (status.key.0, status.epoch));
         }
     }
 
-    fn needed(&self) -> usize {
-        self.size.saturating_sub(1) / 3 + 1
+    /// Returns the number of witnesses in the newest verified epoch, and F + 1 for that epoch.
+    fn tally(&self) -> (usize, usize) {
+        let epochs = self.client.epochs();
+        let size = epochs.size().unwrap_or(self.client.genesis.validators.len());
+        let count = self.reports.values().filter(|(_, epoch)| *epoch >= epochs.current()).count();
+        (count, size.saturating_sub(1) / 3 + 1)
     }
 
     /// Whether at least one of the witnesses must be correct.
     pub(super) fn suffice(&self) -> bool {
-        self.keys.len() >= self.needed()
+        let (count, needed) = self.tally();
+        count >= needed
     }
 
     /// Returns `negative` if enough validators agree, and an "unconfirmed" error that quotes it otherwise.
     pub(super) fn confirm(&self, negative: ChainError) -> ChainError {
-        match self.suffice() {
-            true => negative,
-            false => ChainError::unconfirmed(&negative, self.keys.len(), self.needed()),
-        }
+        let (count, needed) = self.tally();
+        if count >= needed { negative } else { ChainError::unconfirmed(&negative, count, needed) }
     }
 }
 
 impl ChainClient {
-    pub(super) fn witnesses(&self) -> Witnesses {
-        let epochs = self.epochs();
-        let size = epochs.size().unwrap_or(self.genesis.validators.len());
-        Witnesses { epoch: epochs.current(), size, keys: BTreeMap::new() }
+    pub(super) fn witnesses(&self) -> Witnesses<'_> {
+        Witnesses { client: self, reports: BTreeMap::new() }
+    }
+
+    /// Connects to a validator and verifies the epochs up to its own, so that F is that of the current set.
+    pub(super) async fn dial_witness(
+        &self,
+        validator: &Address,
+        limit: Duration,
+    ) -> Result<(WsClient, StatusView), ChainError> {
+        let (client, status) = self.dialer.dial_with_status(validator, limit).await?;
+        if status.epoch > self.epochs().current() {
+            // A validator that cannot prove its epoch adds nothing to what the client knows.
+            let _ = tokio::time::timeout(PROMPT, self.light_at(&client, status.epoch)).await;
+        }
+        Ok((client, status))
     }
 
     /// Sends a request over `first`. If that fails, sends it to all validators and returns the first success.
@@ -68,7 +82,7 @@ impl ChainClient {
         for validator in &self.validators {
             let request = &request;
             responses.push(async move {
-                let (client, status) = self.dialer.dial_with_status(validator, PROMPT).await.ok()?;
+                let (client, status) = self.dial_witness(validator, PROMPT).await.ok()?;
                 Some((validator, status, request(client).await))
             });
         }

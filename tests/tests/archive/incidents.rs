@@ -123,7 +123,13 @@ impl Net {
     /// Deletes the newest file of a kind. A validator that starts notices, and the file or a newer one is back.
     fn delete_newest(&self, kind: Kind, restarted: &str) {
         let Some(name) = files(&self.cluster, &self.short, kind).pop() else { return };
-        self.cluster.run(&["rm", "--purge", &format!("{}/{name}", self.short)]);
+        let removed =
+            wmall(&["--config", &self.cluster.config(), "rm", "--purge", &format!("{}/{name}", self.short)]);
+        // Validators remove a file themselves once a newer one has replaced it.
+        assert!(
+            removed.status.success() || String::from_utf8_lossy(&removed.stderr).contains("not_found"),
+            "{removed:?}"
+        );
         self.each("stop", &[restarted]);
         self.each("start", &[restarted]);
         wait_until("the file is rewritten", LONG, || {
@@ -212,7 +218,12 @@ fn segments_lost_by_a_metadata_restore_come_back_even_if_pruned() {
 #[test]
 fn rolled_back_validators_adopt_the_archive_and_resume_from_its_last_block() {
     let mut net = Net::up(1, &["--data", "3"]);
-    net.grow_past(0);
+    // The backups are of a later view than the first.
+    let first = [primary(&net.cluster).0];
+    net.each("stop", &first);
+    net.pay();
+    net.each("start", &first);
+    net.wait_archived();
     net.back_up_validators();
     net.grow_past(40);
     net.roll_back(&VALIDATORS);
@@ -221,6 +232,10 @@ fn rolled_back_validators_adopt_the_archive_and_resume_from_its_last_block() {
     net.cluster.fails(&["chain", "status"]).expect(4, "chain_halted");
     net.assert_final_blocks_are_readable();
     net.resume();
+    net.grow_past(net.top());
+    // A backup from before the resume does not disturb the others.
+    net.roll_back(&VALIDATORS[..1]);
+    net.wait_all(|v| v["state"] == "active" && v["epoch"] == 1);
     net.grow_past(net.top());
     net.assert_final_blocks_are_readable();
 }
