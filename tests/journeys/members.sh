@@ -34,6 +34,10 @@ fill chain-0123456789abcdef "$(grep -oE 'chain-[0-9a-f]{16}' "$top/said" | sed -
 typed 'validator: The archive' 1,2
 at 5
 wmall --config validator.toml validator init
+wmall chain key show validator.key
+for member in 1 2 3 4; do
+  printf '[followers]\nallow = ["%s"]\n' "$(said key)" >>"$top/$member/validator.toml"
+done
 for member in 1 2 3 4 5; do
   at $member
   typed 'validator: The archive' 3

@@ -154,6 +154,12 @@ fn a_cluster_of_the_last_release_is_upgraded_under_load() {
     under_load(|cluster, goes_on| {
         let nodes = cluster.nodes();
         drop_units(&cluster.folder().join("genesis/chain.toml"));
+        // Earlier releases do not know this section.
+        for config in nodes.iter().map(|node| cluster.node_config(node)) {
+            let mut table: toml::Table = std::fs::read_to_string(&config).unwrap().parse().unwrap();
+            table.remove("followers");
+            std::fs::write(config, table.to_string()).unwrap();
+        }
         for _ in 0..2 {
             let mut older = Vec::new();
             for node in &nodes {

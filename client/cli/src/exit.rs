@@ -83,7 +83,7 @@ impl Failure {
     /// Something needs attention.
     pub(crate) fn unhealthy(errors: bool, findings: usize) -> Self {
         let (code, exit) = if errors { ("health_error", ERRORS) } else { ("health_warning", WARNINGS) };
-        Self::new(code, format!("{findings} findings need attention"), exit)
+        Self::new(code, format!("findings that need attention: {findings}"), exit)
     }
 
     /// The job that was waited for is still under way.
@@ -95,7 +95,7 @@ impl Failure {
     pub(crate) fn in_doubt(mut self, transaction: Option<(Hex, u64)>) -> Self {
         let Some((id, until_ms)) = transaction else { return self };
         self.reason += &format!("; it can still execute until {}", time(until_ms.saturating_add(999)));
-        self.hint(format!("do not pay again before then; `wmall chain tx {id}` shows its state"))
+        self.hint(format!("do not pay again while `wmall chain tx {id}` reports it as pending"))
     }
 
     /// The chain produces no blocks.

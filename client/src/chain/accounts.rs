@@ -36,7 +36,7 @@ impl ChainClient {
             .inquire(self.any().await?, |client| async move { self.holdings_at(&client, id).await })
             .await
         {
-            Err(ChainError::NotFound(_)) if self.epochs().current() == 0 => {
+            Err(why) if self.has_no_checkpoint(&why).await => {
                 let (proof, state) = self.at_genesis(|state| prove(state, id))?;
                 Ok((proof.verify(&state.root, id).map_err(not_proven)?.1, state.height))
             }
@@ -103,7 +103,7 @@ impl ChainClient {
             self.entry_of(&client, &view, key).await
         };
         match self.inquire(first, request).await {
-            Err(ChainError::NotFound(_)) if self.epochs().current() == 0 => self.entry_at_genesis(key),
+            Err(why) if self.has_no_checkpoint(&why).await => self.entry_at_genesis(key),
             found => found,
         }
     }
@@ -130,6 +130,22 @@ impl ChainClient {
         self.verify(client, &certified).await?;
         let Checkpoint { sequence, time, state: root, .. } = certified.checkpoint;
         Ok(ProvenState { root, height: sequence.0, time })
+    }
+
+    /// Whether a failed request means that the chain has no stable checkpoint yet.
+    ///
+    /// This needs no F + 1 validators if all that respond report height 0, because the result is still proven:
+    /// it is the state of the genesis, and is returned with that height.
+    async fn has_no_checkpoint(&self, failure: &ChainError) -> bool {
+        if self.epochs().current() > 0 {
+            return false;
+        }
+        if !failure.is_unconfirmed() {
+            return matches!(failure, ChainError::NotFound(_));
+        }
+        let statuses: Vec<_> =
+            self.statuses().await.into_iter().filter_map(|(_, status)| status.ok()).collect();
+        !statuses.is_empty() && statuses.iter().all(|status| status.final_height == 0)
     }
 
     /// Proves from the genesis, which is the only proven state before the first stable checkpoint.

@@ -60,7 +60,7 @@ const CHANGED: &str = " changed while it was read";
 impl ChainError {
     pub(super) fn unconfirmed(negative: &Self, witnesses: usize, needed: usize) -> Self {
         Self::NotProven(format!(
-            "{UNCONFIRMED}{negative} (from {witnesses} of the {needed} validators needed)"
+            "{UNCONFIRMED}{negative} ({needed} validators must confirm this, and {witnesses} did)"
         ))
     }
 

@@ -185,11 +185,8 @@ pub const CHAIN_CHECKS: &[ChainPromise] = &[
         broken: |answers| {
             explained(answers, |s| {
                 Some(match s.rejoin?.wait_ms.div_ceil(1000) {
-                    0 => "its votes are lost, and it waits for a quorum to let it rejoin".into(),
-                    seconds => format!(
-                        "its votes are lost, and its turn to rejoin comes in {}",
-                        show_ms(seconds * 1000)
-                    ),
+                    0 => "votes lost; waiting for a quorum to allow a rejoin".into(),
+                    seconds => format!("votes lost; the turn to rejoin comes in {}", show_ms(seconds * 1000)),
                 })
             })
         },
@@ -226,6 +223,12 @@ pub fn halt_of(answers: &Answers) -> Option<String> {
 
 fn stopped(answers: &Answers) -> Option<String> {
     let Voters { count, size, quorum } = voters(answers)?;
+    if count < quorum && heard(answers).all(|status| status.seat.is_none()) {
+        return Some(format!(
+            "only followers respond, and they reach {count} of {size} validators; the others are down, or do not \
+         list them in `followers.allow`"
+        ));
+    }
     if count < quorum {
         let causes = [
             named("; stopped by a fork", answers, |s| s.fork.is_some()),

@@ -99,7 +99,8 @@ impl ChainClient {
         let best = best.ok_or(error)?;
         if rank(best.state) < rank(TransactionState::Pending) && !witnesses.suffice() {
             let why = best.reason.map_or_else(String::new, |why| format!(" ({why})"));
-            return Err(witnesses.confirm(ChainError::NotFound(format!("transaction {id} is not held{why}"))));
+            return Err(witnesses
+                .confirm(ChainError::NotFound(format!("no responding node has transaction {id}{why}"))));
         }
         Ok(TransactionStatus { unreachable, ..best })
     }

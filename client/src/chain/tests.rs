@@ -127,6 +127,8 @@ fn each_condition_of_a_validator_has_a_finding() {
     let lost = four(|n, status| status.rejoin = (n > 2).then_some(RejoinView { wait_ms: 0 }));
     assert!(halt_of(&lost).unwrap().ends_with("votes lost: validator-3, validator-4"));
     assert_eq!(halt_of(&four(|_, _| {})), None);
+    let rejected = four(|_, status| (status.seat, status.connected) = (None, 0));
+    assert!(halt_of(&rejected).unwrap().contains("followers.allow"));
 }
 
 #[test]

@@ -103,7 +103,7 @@ pub(crate) struct Args {
     /// No progress on stderr.
     #[arg(long, short, global = true)]
     pub(crate) quiet: bool,
-    /// How long to wait for the metadata nodes, such as 5s.
+    /// How long to wait for the metadata nodes, or for a transaction to become final, such as 5s.
     #[arg(long, global = true, value_parser = humantime::parse_duration, value_name = "TIME")]
     pub(crate) timeout: Option<std::time::Duration>,
     #[command(subcommand)]

@@ -148,6 +148,8 @@ pub(super) async fn audit(
     let to = match to {
         Some(to) => to,
         None => {
+            // Fails with the cause if no validator of this chain responds.
+            chain.any().await?;
             let all = chain.statuses().await.into_iter().filter_map(|(_, status)| status.ok());
             all.map(|status| status.final_height).max().unwrap_or(0)
         }

@@ -116,7 +116,7 @@ pub(super) async fn show(context: &Context, chain: &ChainClient, id: Hex) -> Res
         _ => return Ok(()),
     };
     // These states have no proof, so the hint points to a check that has one.
-    let hint = "before paying again, let its expiry time pass and check `wmall chain statement`";
+    let hint = "pay again only after its expiry time, if `wmall chain statement` does not show the payment";
     Err(Failure::check(code, format!("transaction {id} {why}")).hint(hint))
 }
 
@@ -136,6 +136,13 @@ fn describe(shown: &Unexecuted) -> String {
         }
         TransactionState::Expired => format!("has expired{}", until("it was valid until")),
         TransactionState::Unknown => "is unknown".into(),
+        // Expiry follows block time, which stands still on a halted chain.
+        _ if shown.valid_until_ms.is_some_and(|until| until < wmall_runtime::clock::now_ms()) => {
+            format!(
+                "is pending{}, but no later block settles that yet; see `wmall chain status`",
+                until("it was valid until")
+            )
+        }
         _ => format!("is pending and not final yet{}", until("it can execute until")),
     };
     match shown.unreachable.is_empty() || shown.state == TransactionState::Pending {
