@@ -6,6 +6,7 @@
 
 use std::fmt::Display;
 use std::process::ExitCode;
+use std::time::{Duration, UNIX_EPOCH};
 
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -20,7 +21,6 @@ use wmall_traces::RequestTag;
 use wmall_transport::JoinError;
 
 use crate::format::Format;
-use crate::output::time;
 
 const FAILED: u8 = 1;
 const USAGE: u8 = 2;
@@ -94,7 +94,9 @@ impl Failure {
     /// Adds that a transaction can still execute until a given time.
     pub(crate) fn in_doubt(mut self, transaction: Option<(Hex, u64)>) -> Self {
         let Some((id, until_ms)) = transaction else { return self };
-        self.reason += &format!("; it can still execute until {}", time(until_ms.saturating_add(999)));
+        // The formatter fails beyond the year 9999, and a signed file can name any time.
+        let until = UNIX_EPOCH + Duration::from_secs(until_ms.div_ceil(1000).min(253_402_300_799));
+        self.reason += &format!("; it can still execute until {}", humantime::format_rfc3339_seconds(until));
         self.hint(format!("do not pay again while `wmall chain tx {id}` reports it as pending"))
     }
 

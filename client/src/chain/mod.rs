@@ -7,6 +7,7 @@
 
 mod accounts;
 mod audit;
+mod checkpoints;
 mod config;
 mod dial;
 mod epochs;
