@@ -237,7 +237,6 @@ fn stay_connected(config: String, stop: Arc<AtomicBool>) -> std::thread::JoinHan
 fn certificates_renew_themselves_and_no_request_is_dropped() {
     let life = "12s";
     let cluster = Cluster::up_with(&["--metadata", "3", "--data", "3", "--certificate-life", life]);
-    let carol = cluster.user("client", "carol", &["*:write"]);
     // The first certificates live for weeks; these nodes begin with short ones.
     let nodes = cluster.nodes();
     for node in &nodes {
@@ -252,6 +251,8 @@ fn certificates_renew_themselves_and_no_request_is_dropped() {
     cluster.wait_status("all are up", Duration::from_secs(30), |status| {
         status["nodes"].as_array().unwrap().iter().all(|n| n["state"] == "up" && !n["silent_ms"].is_null())
     });
+    // After the restarts, which can take longer than her first certificate is valid.
+    let carol = cluster.user("client", "carol", &["*:write"]);
     let certificate = |node: &str| {
         std::fs::read(cluster.folder().join("nodes").join(node).join("identity/cert.pem")).unwrap()
     };
@@ -301,6 +302,9 @@ fn certificates_renew_themselves_and_no_request_is_dropped() {
     let made = Instant::now();
     wait_until("the certificate ends", Duration::from_secs(5), || made.elapsed() > Duration::from_secs(2));
     refused(&carol, &["ls", "b"]);
+    // So does a new token, in the same directory.
+    assert_eq!(cluster.user("client", "carol", &["*:write"]), carol);
+    assert!(as_user(&carol, &["put", &file]).status.success());
     issue("1h");
     assert!(as_user(&carol, &["put", &file]).status.success());
 }
