@@ -126,7 +126,7 @@ impl Subtrees for IndexSubtrees<'_> {
             None => self.index.get(&key).map_err(|e| StateError(e.to_string()))?,
         };
         let root = bytes.and_then(|bytes| <[u8; 32]>::try_from(bytes).ok());
-        root.map(Digest).ok_or_else(|| StateError(format!("the index lacks subtree {id:?}")))
+        root.map(Digest).ok_or_else(|| StateError("the block index lacks a subtree".into()))
     }
 }
 

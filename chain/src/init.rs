@@ -66,8 +66,7 @@ fn at(path: &Path) -> impl FnOnce(std::io::Error) -> InitError + '_ {
 /// Makes the validator's folder, and its key if there is none. Returns the public key.
 pub fn init(config: &Config, options: InitOptions) -> Result<Hex, InitError> {
     let (folder, key_path) = (&config.raw.data_dir, &config.raw.key);
-    let exists = folder.join(BORN).exists();
-    if exists && !options.rejoin {
+    if Born::exists(folder) && !options.rejoin {
         return Err(InitError::Exists(folder.display().to_string()));
     }
     fs::create_dir_all(folder).map_err(at(folder))?;
@@ -103,6 +102,10 @@ pub(crate) fn put_votes_aside(folder: &Path) -> std::io::Result<()> {
 impl Born {
     fn write(&self, folder: &Path) -> std::io::Result<()> {
         write_durably(folder, BORN, &serde_json::to_vec_pretty(self)?, 0o644)
+    }
+
+    pub(crate) fn exists(folder: &Path) -> bool {
+        folder.join(BORN).exists()
     }
 
     /// Reads the record of a folder, which must be that of this key and chain.

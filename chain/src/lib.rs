@@ -9,6 +9,7 @@
 mod archive;
 mod batch_log;
 mod block_log;
+mod check;
 mod clock;
 mod conditions;
 mod config;
@@ -55,6 +56,7 @@ mod workers;
 #[cfg(test)]
 mod tests;
 
+pub use check::check;
 pub use config::{AccessConfig, Config, FollowersConfig, MovedValidator, RawConfig, RpcConfig};
 pub use error::RunError;
 #[cfg(feature = "testing")]

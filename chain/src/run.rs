@@ -4,7 +4,7 @@ use std::sync::{Arc, Weak};
 
 use tokio::sync::{mpsc, oneshot};
 use wmall_chain_api::{GenesisFiles, KeyFile};
-use wmall_client::ClientConfig;
+
 use wmall_rbft::Rbft;
 use wmall_runtime::control::Control;
 use wmall_runtime::metrics::Metrics;
@@ -12,6 +12,7 @@ use wmall_runtime::ops::Telemetry;
 use wmall_runtime::{FolderLock, Running, Shutdown, supervisor};
 
 use crate::archive::{ArchiveSettings, Catalog, Library, Recovery, archive, archive_snapshots, outgrown};
+use crate::check::archive_store;
 use crate::config::{Config, FollowersConfig};
 use crate::engine::{Engine, EngineParts, Events};
 use crate::error::RunError;
@@ -47,11 +48,7 @@ pub(crate) async fn run_on(
     let key = KeyFile::load(&config.raw.key)?;
     let genesis = GenesisFiles::new(&config.raw.genesis).load()?;
     let (rule, time) = (genesis.archive, genesis.time);
-    let store = match (&rule, &config.raw.archive) {
-        (Some(_), None) => return Err(RunError::NoStore),
-        (None, Some(_)) => return Err(RunError::NoArchive),
-        (_, path) => path.as_deref().map(ClientConfig::load).transpose()?,
-    };
+    let store = archive_store(&config, &genesis)?;
     let _lock = FolderLock::acquire(&config.raw.data_dir)?;
     let control = Control::bind(&config.raw.data_dir).map_err(RunError::Control)?;
     let (own_key, settings) = (key.clone(), config.clone());

@@ -14,8 +14,8 @@ use wmall_proto::layout::LayoutView;
 use wmall_proto::node_or_disk::NodeOrDisk;
 use wmall_proto::pool::{Bucket, BucketChange, BucketRules};
 use wmall_proto::rpc::{
-    Condition, MemberCommand, MetadataRequest, NameCommand, Query, QueryReply, Response, SnapshotInfo,
-    UserCommand,
+    Condition, MemberCommand, MetadataRequest, NameCommand, Query, QueryReply, Reference, Response,
+    SnapshotInfo, UserCommand,
 };
 use wmall_proto::status::{ClusterStatus, DrainView, ProcessReport, StopView};
 use wmall_proto::{
@@ -336,6 +336,30 @@ impl Client {
     /// Holds a file again that was let go.
     pub async fn repin(&self, file: FileId) -> Result<(), ClientError> {
         self.name(NameCommand::Repin(file)).await
+    }
+
+    /// Permanently deletes the removed versions in a bucket, and returns how many there were. Needs feature
+    /// level 3.
+    pub async fn purge_trash(&self, bucket: BucketName) -> Result<u64, ClientError> {
+        let (mut count, mut after) = (0, None);
+        loop {
+            let (page, more) = self.trash(bucket.clone(), String::new(), after, 1000).await?;
+            let versions: Vec<_> = page.into_iter().map(|entry| (entry.name, entry.version)).collect();
+            after = versions.last().cloned();
+            count += versions.len() as u64;
+            if after.is_some() {
+                self.name(NameCommand::Purge { bucket: bucket.clone(), versions }).await?;
+            }
+            if !more {
+                return Ok(count);
+            }
+        }
+    }
+
+    /// Adds a name, a removed version or a pin to a stored file, with the times that it had in another cluster.
+    /// Needs an operator's certificate and feature level 3.
+    pub async fn import(&self, file: FileId, reference: Reference) -> Result<(), ClientError> {
+        self.name(NameCommand::Import { file, reference }).await
     }
 
     /// A page of what the names of a bucket pointed to before, and whether there is more.

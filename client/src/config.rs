@@ -11,19 +11,56 @@ use wmall_transport::Identity;
 use crate::chain::ChainConfig;
 use crate::error::ClientError;
 
+pub(crate) const CHAIN_ONLY: &str = "the store needs `metadata` and `identity_dir`, which `wmall user init` writes; \
+                                     `[chain]` alone serves only chain commands";
+
 /// The configuration of a client.
+///
+/// A client of the chain alone needs only `chain`. Its `metadata` is then empty.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
+#[serde(try_from = "ClientFile")]
 pub struct ClientConfig {
     /// Folder with `ca.pem`, `cert.pem` and `key.pem`. A path is relative to the folder of this file.
     pub identity_dir: PathBuf,
     /// Metadata nodes to begin with; from them the client learns of all.
     pub metadata: Vec<MetadataAddress>,
     /// How long a call to them may take in all, retries included.
-    #[serde(rename = "timeout", default = "default_timeout_ms", with = "wmall_runtime::human::duration")]
+    #[serde(rename = "timeout", with = "wmall_runtime::human::duration")]
     pub timeout_ms: u64,
     /// The chain; none if there is none to be used.
     pub chain: Option<ChainConfig>,
+}
+
+/// The file as it may be written.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct ClientFile {
+    identity_dir: Option<PathBuf>,
+    #[serde(default)]
+    metadata: Vec<MetadataAddress>,
+    timeout: Option<Timeout>,
+    /// The first release's key for `timeout`.
+    timeout_ms: Option<u64>,
+    chain: Option<ChainConfig>,
+}
+
+#[derive(Deserialize)]
+struct Timeout(#[serde(with = "wmall_runtime::human::duration")] u64);
+
+impl TryFrom<ClientFile> for ClientConfig {
+    type Error = &'static str;
+
+    fn try_from(file: ClientFile) -> Result<Self, Self::Error> {
+        let ClientFile { identity_dir, metadata, timeout, timeout_ms, chain } = file;
+        if timeout.is_some() && timeout_ms.is_some() {
+            return Err("`timeout_ms` and `timeout` are the same setting; remove `timeout_ms`");
+        }
+        if identity_dir.is_none() && !metadata.is_empty() {
+            return Err("missing field `identity_dir`");
+        }
+        let timeout_ms = timeout.map(|Timeout(ms)| ms).or(timeout_ms).unwrap_or_else(default_timeout_ms);
+        Ok(Self { identity_dir: identity_dir.unwrap_or_default(), metadata, timeout_ms, chain })
+    }
 }
 
 fn default_timeout_ms() -> u64 {
@@ -46,9 +83,18 @@ impl ClientConfig {
         let mut config: Self = config::load_file(path)?;
         config::beside(path, &mut config.identity_dir);
         config.chain.iter_mut().for_each(|chain| chain.resolve(path));
-        if config.metadata.is_empty() {
-            let why = "`metadata` names no metadata node".to_string();
+        if config.metadata.is_empty() && config.chain.is_none() {
+            let why = "`metadata` names no metadata node, and there is no `[chain]` section".to_string();
             return Err(ConfigError::Invalid { path: path.display().to_string(), why });
+        }
+        Ok(config)
+    }
+
+    /// Like [`Self::load`], and rejects a file that has only a `[chain]` section.
+    pub fn load_for_store(path: &Path) -> Result<Self, ConfigError> {
+        let config = Self::load(path)?;
+        if config.metadata.is_empty() {
+            return Err(ConfigError::Invalid { path: path.display().to_string(), why: CHAIN_ONLY.into() });
         }
         Ok(config)
     }

@@ -11,6 +11,7 @@ mod admin;
 mod chain;
 mod check;
 mod config;
+mod deprecated;
 mod error;
 mod get;
 mod identity;
@@ -27,6 +28,8 @@ pub use chain::{
     finding_codes, halt_of, harm_of_deletion, harm_of_membership, harm_of_stop,
 };
 pub use config::ClientConfig;
+#[allow(deprecated)]
+pub use deprecated::Store;
 pub use error::ClientError;
 pub use get::{Download, Source};
 pub use put::{BeforeCommit, PutOptions, PutSummary};

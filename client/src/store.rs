@@ -11,7 +11,7 @@ use wmall_proto::rpc::{MetadataRequest, Query, QueryReply, Request, Response};
 use wmall_proto::{BucketName, ErrorCode, Pool, PoolId, PoolName, RequestId, RpcError, Scheme, Topology};
 use wmall_transport::{Endpoint, Identity, Members, Refused, RenewBy, Renewal};
 
-use crate::config::ClientConfig;
+use crate::config::{CHAIN_ONLY, ClientConfig};
 use crate::error::ClientError;
 use crate::map::TopologyCache;
 use crate::running::Running;
@@ -92,6 +92,9 @@ impl Client {
     /// it. Each call fails after the configuration's timeout, or sooner if it is dropped sooner, and the next
     /// one begins anew.
     pub async fn open(config: &ClientConfig) -> Result<Self, ClientError> {
+        if config.metadata.is_empty() {
+            return Err(RpcError::new(ErrorCode::BadRequest, CHAIN_ONLY).into());
+        }
         let identity = Identity::load(&config.identity_dir)?;
         let endpoint = Endpoint::client(&identity)?;
         let members = Arc::new(Members::new(endpoint.clone(), &config.metadata));

@@ -9,6 +9,7 @@
 
 mod backfill;
 mod capacity;
+mod check;
 mod config;
 mod corrupt;
 mod disk;
@@ -31,6 +32,7 @@ mod service;
 mod topology_cache;
 mod topology_file;
 
+pub use check::{check, is_format_1};
 pub use config::{COMPARE_MS, Config, DiskConfig, RawConfig, SCRUB_PASS_MS};
 #[cfg(feature = "testing")]
 pub use disk::scan_any_segment;

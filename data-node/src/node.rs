@@ -223,12 +223,13 @@ async fn all_disks_failed(disks: &[Arc<DiskStore>]) {
     }
 }
 
-fn load_identity(config: &Config) -> Result<Identity, RunError> {
+pub(crate) fn load_identity(config: &Config) -> Result<Identity, RunError> {
     let identity = Identity::load(&config.raw.identity_dir)?;
     let peer = identity.peer();
     if peer.role != Role::Data || peer.node != config.raw.name {
         let (found, expected) = (format!("{} {}", peer.role, peer.node), config.raw.name.to_string());
         return Err(RunError::WrongIdentity { found, expected });
     }
+    identity.check_key()?;
     Ok(identity)
 }

@@ -22,6 +22,8 @@ pub(crate) struct DataOps {
     bytes: IntGauge,
     segments: IntGauge,
     disks_by_state: prometheus::IntGaugeVec,
+    /// A deprecated name of the first release.
+    writable: IntGauge,
     delay: Gauge,
     server: ServerMetrics,
 }
@@ -42,7 +44,8 @@ impl DataOps {
             bytes: metrics.gauge("wmall_piece_bytes", "Bytes of those pieces.")?,
             segments: metrics.gauge("wmall_segment_bytes", "Bytes of segments, dead records included.")?,
             disks_by_state: metrics.gauges("wmall_disks", "Disks of this node.", "state", &states)?,
-            delay: metrics.ratio(
+            writable: metrics.gauge("wmall_writable_disks", "Deprecated: use wmall_disks with state writable.")?,
+delay: metrics.ratio(
                 "wmall_disk_delay_seconds",
                 "Second longest read, or write and sync, of the last minute, or the write under way; of the slowest disk.",
             )?,
@@ -84,6 +87,7 @@ impl Ops for DataOps {
         let failed = count(|u| u.failed);
         let full = count(|u| u.full && !u.failed);
         let writable = usages.len() as u64 - failed - full;
+        set(&self.writable, writable);
         for (state, disks) in [("writable", writable), ("full", full), ("failed", failed)] {
             set(&self.disks_by_state.with_label_values(&[state]), disks);
         }

@@ -17,6 +17,13 @@ const FILE: &str = "map";
 pub(crate) const FILES: [&str; 2] = [FILE, "map.new"];
 const MAGIC: &[u8; 8] = b"WMALLMAP";
 const VERSION: u8 = 3;
+const VERSION_OF_FORMAT_1: u8 = 2;
+
+/// Whether the first release wrote the copy of the map in this directory.
+pub(crate) fn is_format_1(folder: &Path) -> bool {
+    let bytes = std::fs::read(folder.join(FILE)).unwrap_or_default();
+    bytes.strip_prefix(MAGIC).and_then(<[u8]>::first) == Some(&VERSION_OF_FORMAT_1)
+}
 /// Magic, version and zeros, cluster.
 const HEAD: usize = 32;
 

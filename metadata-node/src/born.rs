@@ -31,6 +31,12 @@ struct Record {
     incarnation: Incarnation,
 }
 
+/// Whether the first release created this data directory.
+pub fn is_format_1(data_dir: &Path) -> bool {
+    let record = fs::read(data_dir.join(FILE)).ok().and_then(|bytes| serde_json::from_slice(&bytes).ok());
+    record.is_some_and(|record: serde_json::Value| record["version"] == 1 && record["role"] == "metadata")
+}
+
 impl Born {
     /// A life that begins now.
     pub(crate) fn new(id: u64) -> Self {

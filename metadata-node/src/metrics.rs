@@ -42,6 +42,9 @@ pub(crate) struct ClusterMetrics {
     members: IntGauge,
     backup: Gauge,
     clocks: GaugeVec,
+    /// Deprecated names of the first release.
+    moving: IntGauge,
+    alarm: Gauge,
 }
 
 impl ClusterMetrics {
@@ -118,9 +121,10 @@ impl ClusterMetrics {
             clocks: metrics.named_ratios(
                 "wmall_clock_off_seconds",
                 "How far each node's clock is ahead of the median of all, or behind it.",
-                &["node"],
-            )?,
-            metrics,
+                &["node"], )?,
+moving: metrics.gauge("wmall_moving_slots", "Deprecated: use wmall_repair_slots with state moving.")?,
+alarm: metrics.ratio("wmall_alarm_seconds", "Deprecated: use wmall_forecast_seconds with ratio 0.70 and case early.")?,
+metrics,
         })
     }
 
@@ -147,6 +151,9 @@ impl ClusterMetrics {
         {
             set(&self.slots.with_label_values(&[state]), slots);
         }
+        set(&self.moving, repair.moving);
+        let alarm_ms = status.forecast.as_ref().and_then(|forecast| forecast.alarm_in_ms(status.now_ms));
+        self.alarm.set(alarm_ms.map_or(f64::INFINITY, |ms| ms as f64 / 1e3));
         let capacity = &status.capacity;
         self.ratio.set(capacity.ratio_ppm as f64 / 1e6);
         for (kind, bytes) in CAPACITY.into_iter().zip([capacity.needed_bytes, capacity.total_bytes]) {

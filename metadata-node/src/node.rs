@@ -10,14 +10,14 @@ use std::time::Duration;
 use openraft::RaftMetrics;
 use openraft::storage::RaftLogStorage;
 use tokio::task::JoinHandle;
+use wmall_proto::MetadataAddress;
 use wmall_proto::ids::ClusterId;
-use wmall_proto::{MetadataAddress, Role};
 use wmall_runtime::metrics::Metrics;
 use wmall_runtime::{FolderLock, Running, Shutdown, supervisor};
 use wmall_state::State;
 use wmall_transport::{Endpoint, Identity, Issuer, JoinServer, RenewBy, Renewal, Target};
 
-use crate::born::Born;
+use crate::check::{check_identity, load_born};
 use crate::config::Config;
 use crate::init::others;
 use crate::join::Lifetimes;
@@ -42,10 +42,7 @@ async fn run_node(config: Config, shutdown: Shutdown) -> Result<(), RunError> {
     let open_files = wmall_runtime::files::raise_limit();
     let folder = config.raw.data_dir.clone();
     let no_member = || RunError::NotInitialised(folder.display().to_string());
-    let born = Born::load(&folder)?.ok_or_else(no_member)?;
-    if born.id != config.id {
-        return Err(RunError::WrongMember { found: born.id, expected: config.id });
-    }
+    let born = load_born(&config)?.ok_or_else(no_member)?;
     let _lock = FolderLock::acquire(&folder)?;
     // On a full volume nothing could be opened beside it.
     let ballast = gauge::ballast(&folder, &config.raw.volume);
@@ -173,11 +170,7 @@ async fn load_identity(config: &Config, renewal: &Renewal) -> Result<Identity, R
     if identity.peer().is_due(wmall_runtime::clock::now_ms()) {
         identity = renewal.renew().await.map_err(RunError::Renewal)?;
     }
-    let peer = identity.peer();
-    if peer.role != Role::Metadata || peer.node != config.raw.name {
-        let (found, expected) = (format!("{} {}", peer.role, peer.node), config.raw.name.to_string());
-        return Err(RunError::WrongIdentity { found, expected });
-    }
+    check_identity(config, &identity)?;
     Ok(identity)
 }
 

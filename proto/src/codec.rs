@@ -5,6 +5,7 @@
 //! they are laid out by hand.
 
 use bincode::config::{Configuration, Fixint, Limit, LittleEndian};
+use bincode::error::DecodeError;
 use bincode::{Decode, Encode};
 
 /// The most bytes a message header may have, encoded; bulk bytes travel behind the header.
@@ -54,8 +55,8 @@ pub fn decode<T: Decode<()>>(bytes: &[u8]) -> Result<T, CodecError> {
     if bytes.len() > MAX_MESSAGE {
         return Err(CodecError::TooLarge { length: bytes.len(), limit: MAX_MESSAGE });
     }
-    let (value, used) =
-        bincode::decode_from_slice(bytes, config()).map_err(|e| CodecError::Malformed(e.to_string()))?;
+    let (value, used) = bincode::decode_from_slice(bytes, config())
+        .map_err(|e| CodecError::Malformed(describe_decode_error(e)))?;
     match bytes.len() - used {
         0 => Ok(value),
         extra => Err(CodecError::Trailing { extra }),
@@ -78,6 +79,19 @@ pub fn encode_frame<T: Encode>(value: &T) -> Vec<u8> {
     out.extend_from_slice(&(body.len() as u32).to_le_bytes());
     out.extend_from_slice(&body);
     out
+}
+
+/// Describes a decoding error in words. bincode's own `Display` prints its `Debug` form.
+fn describe_decode_error(error: DecodeError) -> String {
+    match error {
+        DecodeError::UnexpectedEnd { .. } => "it ends early".into(),
+        DecodeError::LimitExceeded | DecodeError::OutsideUsizeRange(_) => "a length exceeds the limit".into(),
+        DecodeError::UnexpectedVariant { found, .. } => format!("tag {found} is unknown"),
+        DecodeError::Utf8 { .. } => "a string is not UTF-8".into(),
+        DecodeError::Other(why) => why.into(),
+        DecodeError::OtherString(why) => why,
+        _ => "a value is invalid".into(),
+    }
 }
 
 #[cfg(test)]

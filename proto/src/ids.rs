@@ -56,14 +56,14 @@ fn to_cid(codec: u64, digest: &[u8; 32]) -> String {
 
 fn parse_digest(text: &str, codec: u64, wanted: &'static str) -> Result<[u8; 32], ParseIdError> {
     // A file's CID happens to have 64 characters too, so hex is tried and not inferred from the length.
-    if let Some(digest) = parse_hex(text) {
+    if let Some(digest) = parse_hex(crate::text::hex_digits(text)) {
         return Ok(digest);
     }
     // A CID of ours is 60 characters or so; refuse to hand a megabyte to the decoder.
     if text.len() > 128 {
         return Err(ParseIdError::Malformed);
     }
-    let cid = Cid::try_from(text).map_err(|_| ParseIdError::Malformed)?;
+    let cid = Cid::try_from(crate::text::trim(text)).map_err(|_| ParseIdError::Malformed)?;
     if cid.hash().code() != MULTIHASH_BLAKE3 {
         return Err(ParseIdError::WrongHash);
     }
@@ -182,7 +182,7 @@ macro_rules! random_id {
         impl FromStr for $name {
             type Err = ParseIdError;
             fn from_str(text: &str) -> Result<Self, ParseIdError> {
-                parse_hex(text).map(Self).ok_or(ParseIdError::Malformed)
+                parse_hex($crate::text::hex_digits(text)).map(Self).ok_or(ParseIdError::Malformed)
             }
         }
 

@@ -25,6 +25,10 @@ pub enum JobKind {
     Replace,
 }
 
+/// The first release's name for [`NodeOrDisk`].
+#[deprecated(note = "use `node_or_disk::NodeOrDisk`")]
+pub type Place = NodeOrDisk;
+
 impl JobKind {
     /// The word, as it is printed.
     pub fn as_str(self) -> &'static str {

@@ -92,7 +92,7 @@ impl fmt::Display for JoinToken {
 impl FromStr for JoinToken {
     type Err = TokenError;
     fn from_str(text: &str) -> Result<Self, TokenError> {
-        let text = text.trim().strip_prefix(PREFIX).ok_or(TokenError::Prefix)?;
+        let text = crate::text::trim(text).strip_prefix(PREFIX).ok_or(TokenError::Prefix)?;
         if text.len() > MAX_JOIN_MESSAGE {
             return Err(TokenError::Damaged);
         }

@@ -40,6 +40,7 @@ mod schema;
 pub mod scheme;
 pub mod share;
 pub mod status;
+pub mod text;
 pub mod topology;
 pub mod volume;
 

@@ -7,6 +7,7 @@
 use bincode::{Decode, Encode};
 use ed25519_zebra::{SigningKey, VerificationKey};
 
+pub use crate::attestation::{Attestation, SignedAttestation};
 pub use crate::batch_signature::MAX_BATCH;
 use crate::batch_signature::{BatchSignature, SignedRoot, Signer};
 use crate::ids::{ChunkId, ClusterId, DiskId, Incarnation, PoolId, UploadId};

@@ -17,11 +17,21 @@ use crate::{ErrorCode, RpcError};
 pub const LEVELS: &[(u32, &str)] = &[
     (1, "all that there was before levels"),
     (2, "the role `viewer`: operators who see the cluster, but neither files nor users, and change nothing"),
+    (3, "importing objects with their original times (`wmall migrate`), and purging removed objects"),
 ];
+
+/// What to do with data of the first release, for error messages.
+pub const MIGRATE_HINT: &str = "run that cluster with its old binary, and copy its content into a new cluster with \
+                                `wmall migrate` (docs/guides/migrate.md)";
 
 /// The level from which on there are viewers.
 pub const VIEWERS: u32 = 2;
 
+/// The first level with [`NameCommand::Import`] and [`NameCommand::Purge`].
+///
+/// [`NameCommand::Import`]: crate::rpc::NameCommand::Import
+/// [`NameCommand::Purge`]: crate::rpc::NameCommand::Purge
+pub const IMPORTS: u32 = 3;
 /// The oldest level at which this release runs.
 const OLDEST: u32 = 1;
 const NEWEST: u32 = LEVELS[LEVELS.len() - 1].0;

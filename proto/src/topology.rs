@@ -8,13 +8,15 @@ use bincode::{Decode, Encode};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::address::{Address, MetadataAddress};
+use crate::address::Address;
+// The first release defined these two here.
 use crate::codec::{self, CodecError};
 use crate::identity::Revocation;
 use crate::ids::{ChunkId, DiskId, Incarnation, PoolId};
 use crate::names::{NodeName, PoolName, ZoneName};
 use crate::pg::{PgId, PgKey, PgRow};
 use crate::pool::Pool;
+pub use crate::{address::MetadataAddress, ids::ClusterId};
 
 /// Disks that a node may have, by all names that it ever registered and that were not forgotten.
 pub const MAX_DISKS_PER_NODE: usize = 64;
@@ -168,6 +170,10 @@ pub struct TopologyDelta {
     /// Disks, nodes, members and revocations.
     pub rest: Option<MapRest>,
 }
+
+/// The first release's name for [`TopologyDelta`].
+#[deprecated(note = "use `TopologyDelta`")]
+pub type MapChanges = TopologyDelta;
 
 /// The map without its pools.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]

@@ -1,6 +1,6 @@
 //! Small files, written durably and read with a reason where that fails.
 
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
@@ -35,7 +35,12 @@ pub(crate) fn malformed(path: &Path, why: impl ToString) -> FileError {
 }
 
 pub(crate) fn read(path: &Path) -> Result<String, FileError> {
-    fs::read_to_string(path).map_err(at(path))
+    wmall_runtime::text::read(path).map_err(at(path))
+}
+
+/// Reads a key, ignoring white space around its lines.
+pub(crate) fn read_key(path: &Path) -> Result<String, FileError> {
+    wmall_runtime::text::read_trimmed(path).map_err(at(path))
 }
 
 /// Writes a file that is not there yet, with this mode, and makes it durable.

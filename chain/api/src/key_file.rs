@@ -11,7 +11,7 @@ use wmall_ledger::{AccountId, Signed, Transaction, Unsigned};
 use wmall_rbft::{Ed25519Signer, PublicKey, Signer};
 
 use crate::encoded::Hex;
-use crate::files::{FileError, at, malformed, read, write_new};
+use crate::files::{FileError, at, malformed, read_key, write_new};
 
 const HEAD: &str = "wmall ed25519 secret key v1";
 /// Permissions of others.
@@ -47,14 +47,14 @@ impl KeyFile {
         if mode & (if is_credential { OTHERS_OF_CREDENTIAL } else { OTHERS }) != 0 {
             return Err(malformed(path, "others may read this key; `chmod 600` it"));
         }
-        let text = read(path)?;
+        let text = read_key(path)?;
         let mut lines = text.lines();
         let seed = match (lines.next(), lines.next()) {
-            (Some(HEAD), Some(hex)) => HEXLOWER_PERMISSIVE.decode(hex.trim().as_bytes()).ok(),
+            (Some(HEAD), Some(hex)) => hex.parse().ok(),
             _ => None,
         };
-        let seed = seed.and_then(|seed| <[u8; 32]>::try_from(seed).ok());
-        seed.map(|seed| Self(SigningKey::from(seed))).ok_or_else(|| malformed(path, "no key file"))
+        seed.map(|Hex(seed)| Self(SigningKey::from(seed)))
+            .ok_or_else(|| malformed(path, "not a key file; `wmall chain key new` creates one"))
     }
 
     /// Writes a file that is not there yet.

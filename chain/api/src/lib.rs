@@ -33,5 +33,5 @@ pub use token::Token;
 pub use views::{
     AccountView, BlockView, EntryView, EstimateView, FeeView, HistoryView, HoldingView, LookupView,
     ParametersView, PlaceView, ProgressView, ProofView, RefusalCode, ReleaseView, ReportView, SeatView,
-    Stage, StatusView, Subject, Submitted, TransactionState, TransactionView, ValidatorsView,
+    SimulationView, Stage, StatusView, Subject, Submitted, TransactionState, TransactionView, ValidatorsView,
 };

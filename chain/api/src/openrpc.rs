@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use crate::encoded::{Bytes, Hex};
 use crate::views::{
     AccountView, BlockView, EstimateView, HistoryView, LookupView, ParametersView, PlaceView, ProofView,
-    ReportView, Stage, StatusView, Subject, Submitted, TransactionView, ValidatorsView,
+    ReportView, SimulationView, Stage, StatusView, Subject, Submitted, TransactionView, ValidatorsView,
 };
 
 /// Collects methods, and the schemas that they share.
@@ -59,7 +59,8 @@ pub fn openrpc() -> Value {
     let ordered = "The proof that a transaction has its place, until it is final.";
     all.method::<Bytes>("orderProof", ordered, vec![id.clone()]);
     let draft = vec![all.parameter::<Bytes>("transaction")];
-    all.method::<EstimateView>("estimate", "The fee that a transaction would cost now.", draft);
+    all.method::<EstimateView>("estimate", "The fee that a transaction would cost now.", draft.clone());
+    all.method::<SimulationView>("simulate", "Like `estimate`, and explains a failure in words.", draft);
     let height = all.parameter::<Option<u64>>("height");
     all.method::<BlockView>("block", "A block; the last one without a height.", vec![height]);
     let height = vec![all.parameter::<u64>("height")];

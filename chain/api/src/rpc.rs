@@ -7,7 +7,8 @@ use jsonrpsee::types::{ErrorCode, ErrorObjectOwned};
 use crate::encoded::{Bytes, Hex};
 use crate::views::{
     AccountView, BlockView, EntryView, EstimateView, HistoryView, LookupView, ParametersView, PlaceView,
-    ProofView, ReportView, Stage, StatusView, Subject, Submitted, TransactionView, ValidatorsView,
+    ProofView, ReportView, SimulationView, Stage, StatusView, Subject, Submitted, TransactionView,
+    ValidatorsView,
 };
 
 /// Codes of errors, beside those of JSON-RPC 2.0.
@@ -64,6 +65,12 @@ pub trait ChainApi {
     /// most fee. Its signatures may be any bytes: the keys count.
     #[method(name = "estimate")]
     async fn estimate(&self, transaction: Bytes) -> RpcResult<EstimateView>;
+
+    /// Like `estimate`, and explains a failure in words. A fee that cannot be paid is reported as code 1.
+    #[method(name = "simulate")]
+    async fn simulate(&self, transaction: Bytes) -> RpcResult<SimulationView> {
+        Err(unsupported(transaction))
+    }
 
     /// A block; the last one without a height.
     #[method(name = "block")]

@@ -8,7 +8,7 @@ use pkcs8::spki::AlgorithmIdentifierRef;
 use pkcs8::{EncryptedPrivateKeyInfo, ObjectIdentifier, PrivateKeyInfo, SecretDocument};
 use rand_core::OsRng;
 
-use crate::files::{FileError, malformed, read, write_new};
+use crate::files::{FileError, malformed, read_key, write_new};
 use crate::key_file::KeyFile;
 
 /// Ed25519, as RFC 8410 names it.
@@ -40,7 +40,7 @@ impl KeyFile {
 
     /// Reads a key that [`KeyFile::seal`] has written, or another program.
     pub fn unseal(path: &Path, passphrase: &str) -> Result<Self, SealError> {
-        let text = read(path)?;
+        let text = read_key(path)?;
         let other = || malformed(path, "no Ed25519 key under a passphrase");
         let (label, sealed) = SecretDocument::from_pem(&text).map_err(|_| other())?;
         EncryptedPrivateKeyInfo::validate_pem_label(label).map_err(|_| other())?;
@@ -63,7 +63,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let (path, key) = (folder.path().join("sealed"), KeyFile::generate().unwrap());
         key.seal(&path, "correct horse").unwrap();
-        assert!(read(&path).unwrap().starts_with("-----BEGIN ENCRYPTED PRIVATE KEY-----\n"));
+        assert!(read_key(&path).unwrap().starts_with("-----BEGIN ENCRYPTED PRIVATE KEY-----\n"));
         assert_eq!(KeyFile::unseal(&path, "correct horse").unwrap().public(), key.public());
         assert!(matches!(KeyFile::unseal(&path, "battery"), Err(SealError::Passphrase(_))));
         assert!(matches!(key.seal(&path, "again"), Err(SealError::File(_))), "a key is never overwritten");

@@ -26,18 +26,27 @@ impl Token {
     /// of an operator may read the validator's settings and log.
     pub fn add_to(path: &Path, name: &str, is_operator: bool) -> Result<Self, FileError> {
         let is_good = !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_graphic());
-        let known = if path.exists() { read(path)? } else { String::new() };
+
         if !is_good {
             return Err(malformed(path, format!("{name:?} is no name: it has blanks, or nothing")));
         }
+        let mut file = File::options().append(true).create(true).mode(0o600).open(path).map_err(at(path))?;
+        // Concurrent callers take turns, so that none overwrites another's line.
+        file.lock().map_err(at(path))?;
+        let known = read(path)?;
         if known.lines().any(|line| line.split_whitespace().next() == Some(name)) {
             return Err(malformed(path, format!("{name} has a token; remove its line first")));
         }
         let token = Self(draw().map_err(at(path))?);
-        let add = || {
-            let mut file = File::options().append(true).create(true).mode(0o600).open(path)?;
-            let right = if is_operator { " operator" } else { "" };
-            writeln!(file, "{name} {}{right}", token.hash())?;
+        let right = if is_operator { " operator" } else { "" };
+        // Usually this only appends. A file that an editor saved in another encoding is rewritten.
+        let lines = known.lines().map(String::from).chain([format!("{name} {}{right}", token.hash())]);
+        let text: String = lines.map(|line| line + "\n").collect();
+        let mut add = || {
+            match text.as_bytes().strip_prefix(std::fs::read(path)?.as_slice()) {
+                Some(rest) => file.write_all(rest)?,
+                None => std::fs::write(path, &text)?,
+            }
             file.sync_all()
         };
         add().map_err(at(path))?;

@@ -111,6 +111,17 @@ pub struct EstimateView {
     pub code: u16,
 }
 
+/// The outcome that a transaction would have now.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct SimulationView {
+    /// The units that it would cost.
+    pub fee: u64,
+    /// The code of its receipt: 0 for success.
+    pub code: u16,
+    /// Why it would fail, in words.
+    pub reason: Option<String>,
+}
+
 /// The state of a validator.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct StatusView {

@@ -83,7 +83,8 @@ impl Entry {
 
     pub(crate) fn decode(bytes: &[u8], sequence: Sequence) -> Result<Self, BadSegment> {
         let wrong = |why: String| BadSegment::Block(sequence, why);
-        let (entry, used) = bincode::decode_from_slice(bytes, config()).map_err(|e| wrong(e.to_string()))?;
+        let (entry, used) = bincode::decode_from_slice(bytes, config())
+            .map_err(|e| wrong(wmall_rbft::describe_decode_error(e)))?;
         if used == bytes.len() { Ok(entry) } else { Err(wrong("bytes after its end".into())) }
     }
 

@@ -60,7 +60,7 @@ pub(crate) fn decode_in_place<'a, T: BorrowDecode<'a, ()>>(bytes: &'a [u8]) -> R
 }
 
 fn all_of<T>(bytes: &[u8], decoded: Result<(T, usize), DecodeError>) -> Result<T, Malformed> {
-    let (value, used) = decoded.map_err(|e| Malformed(e.to_string()))?;
+    let (value, used) = decoded.map_err(|e| Malformed(wmall_rbft::describe_decode_error(e)))?;
     match bytes.len().checked_sub(used) {
         Some(0) => Ok(value),
         _ => Err(Malformed("bytes after its end".into())),

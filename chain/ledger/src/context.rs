@@ -21,6 +21,8 @@ pub struct Context<'a, 'b> {
     pub(crate) state: &'a mut Overlay<'b>,
     pub(crate) events: Vec<Event>,
     pub(crate) module: u16,
+    /// Why the transaction is rejected. Simulations report it; it is no part of any receipt or hash.
+    pub(crate) reason: Option<String>,
     /// The chain.
     pub chain: ChainId,
     /// The block's place.
@@ -34,6 +36,17 @@ pub struct Context<'a, 'b> {
 }
 
 impl Context<'_, '_> {
+    /// Records why the transaction is rejected with `code`, for [`crate::simulate`], and returns `code`.
+    pub fn reject<C>(&mut self, code: C, reason: impl ToString) -> C {
+        self.reason = Some(reason.to_string());
+        code
+    }
+
+    /// Records the error of a failed step as the reason. See [`Self::reject`].
+    fn explained<E: ToString>(&mut self, step: Result<(), E>) -> Result<(), E> {
+        step.inspect_err(|error| self.reason = Some(error.to_string()))
+    }
+
     /// An entry of a table of this module.
     pub fn read<T: Decode<()>>(&self, module: u16, table: &str, entry: &[u8]) -> Option<T> {
         self.state.read(&keys::entry(module, table, entry))
@@ -73,9 +86,10 @@ impl Context<'_, '_> {
         units: u64,
     ) -> Result<(), MoneyError> {
         if self.asset(asset).is_none() {
-            return Err(MoneyError::UnknownAsset(asset));
+            return self.explained(Err(MoneyError::UnknownAsset(asset)));
         }
-        money::take(self.state, (from, to), (asset, units), Some(&self.id))?;
+        let taken = money::take(self.state, (from, to), (asset, units), Some(&self.id));
+        self.explained(taken)?;
         money::give(self.state, (to, from), (asset, units), Some(&self.id))
     }
 
@@ -95,7 +109,8 @@ impl Context<'_, '_> {
 
     /// Destroys units that an account has.
     pub fn burn(&mut self, from: &AccountId, asset: AssetId, units: u64) -> Result<(), MoneyError> {
-        money::take(self.state, (from, from), (asset, units), Some(&self.id))?;
+        let taken = money::take(self.state, (from, from), (asset, units), Some(&self.id));
+        self.explained(taken)?;
         money::change_supply(self.state, asset, |supply| supply.checked_sub(units))
     }
 
@@ -112,7 +127,7 @@ impl Context<'_, '_> {
     /// Asks for an epoch with these validators.
     pub fn change_seats(&mut self, keys: Vec<PublicKey>) -> Result<(), SeatsError> {
         let mut seats = self.seats();
-        seats.ask(NextSeats { asked: self.sequence, keys, rejoined: Vec::new() })?;
+        self.explained(seats.ask(NextSeats { asked: self.sequence, keys, rejoined: Vec::new() }))?;
         self.state.write(keys::seats(), &seats);
         Ok(())
     }
@@ -129,7 +144,7 @@ impl Context<'_, '_> {
 
     /// Sets the parameters of the next epoch.
     pub fn change_parameters(&mut self, next: &Parameters) -> Result<(), BadParameters> {
-        Parameters::of(self.state).check_next(next, self.state)?;
+        self.explained(Parameters::of(self.state).check_next(next, self.state))?;
         self.state.write(keys::next_parameters(), next);
         Ok(())
     }

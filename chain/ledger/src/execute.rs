@@ -16,7 +16,7 @@ use crate::genesis::council;
 use crate::history::Frontier;
 use crate::ids::{AccountId, TransactionId};
 use crate::keys;
-use crate::money::{self, pot};
+use crate::money::{self, MoneyError, pot};
 use crate::parameters::Parameters;
 use crate::seats::Seats;
 use crate::state::{Overlay, State, StateError, Writes, hash_writes};
@@ -24,7 +24,7 @@ use crate::supply;
 use crate::transaction::{Body, MAX_VALID_MS, Transaction, Unsigned};
 
 /// With its body the transaction would cost more than it allows, or than the body leaves to its payer.
-const FEE_TOO_LOW: u16 = 1;
+pub const FEE_TOO_LOW: u16 = 1;
 
 /// Acts that cost a validator or the council nothing, each day.
 pub const FREE_ACTS: u32 = 64;
@@ -79,7 +79,7 @@ pub fn execute(runtime: &dyn Runtime, below: &dyn State, block: &Block) -> Resul
     let (mut outcomes, mut fees) = (Vec::with_capacity(block.transactions.len()), 0u64);
     for transaction in &block.transactions {
         let id = transaction.unsigned.id();
-        let outcome = match run(runtime, &mut state, (block, &rule), (transaction, id)) {
+        let outcome = match run(runtime, &mut state, (block, &rule), (transaction, id), &mut None) {
             Ok(receipt) => {
                 fees = fees.saturating_add(receipt.fee);
                 Outcome::Done(receipt)
@@ -121,8 +121,17 @@ fn run_due(runtime: &dyn Runtime, state: &mut Overlay<'_>, block: &Block) {
         state.keep();
         let (module, events, chain) = (due.body.module, Vec::new(), due.chain());
         let (sequence, time) = (block.sequence, block.time);
-        let mut context =
-            Context { state, events, module, chain, sequence, time, sender: due.sender, id: due.by };
+        let mut context = Context {
+            state,
+            events,
+            module,
+            reason: None,
+            chain,
+            sequence,
+            time,
+            sender: due.sender,
+            id: due.by,
+        };
         match runtime.run_due(&due.body, &mut context) {
             Ok(()) => state.keep(),
             Err(_) => state.discard(),
@@ -130,11 +139,13 @@ fn run_due(runtime: &dyn Runtime, state: &mut Overlay<'_>, block: &Block) {
     }
 }
 
+/// Executes one transaction. If it has no effect, `reason` may receive the cause in words.
 fn run(
     runtime: &dyn Runtime,
     state: &mut Overlay<'_>,
     (block, rule): (&Block, &FeeRule),
     (transaction, id): (&Transaction, TransactionId),
+    reason: &mut Option<String>,
 ) -> Result<Receipt, Skipped> {
     let unsigned = &transaction.unsigned;
     let latest = block.time.plus(MAX_VALID_MS).0;
@@ -164,13 +175,17 @@ fn run(
         }
     };
     let bytes = length(transaction);
-    let pay = |state: &mut Overlay<'_>, fee: u64| {
-        fee == 0 || money::take(state, (&payer, &fee_pot()), (rule.asset, fee), Some(&id)).is_ok()
+    let pay = |state: &mut Overlay<'_>, fee: u64, reason: &mut Option<String>| {
+        let unpaid = |error: &MoneyError| *reason = Some(format!("cannot pay the fee: {error}"));
+        fee == 0
+            || money::take(state, (&payer, &fee_pot()), (rule.asset, fee), Some(&id))
+                .inspect_err(unpaid)
+                .is_ok()
     };
     // With the nonce alone: what it costs whatever its body does.
     use_up(state);
     let least = rule.fee(bytes, state.new_leaves());
-    if least > unsigned.max_fee || !pay(state, least) {
+    if least > unsigned.max_fee || !pay(state, least, reason) {
         state.discard();
         return Err(Skipped::CannotPay { fee: least });
     }
@@ -178,12 +193,14 @@ fn run(
     use_up(state);
     let (sequence, time) = (block.sequence, block.time);
     let (module, events, chain) = (unsigned.body.module, Vec::new(), ChainId(Digest(unsigned.chain)));
-    let mut context = Context { state, events, module, chain, sequence, time, sender: unsigned.sender, id };
+    let mut context =
+        Context { state, events, module, reason: None, chain, sequence, time, sender: unsigned.sender, id };
     let done = runtime.run(transaction, &mut context);
     let events = std::mem::take(&mut context.events);
+    *reason = context.reason.take();
     let fee = rule.fee(bytes, state.new_leaves());
     let code = match done {
-        Ok(()) if fee <= unsigned.max_fee && pay(state, fee) => {
+        Ok(()) if fee <= unsigned.max_fee && pay(state, fee, reason) => {
             state.keep();
             return Ok(Receipt { id, code: 0, fee, events });
         }
@@ -193,7 +210,7 @@ fn run(
     // It was good for that before its body, and is again without it.
     state.discard();
     use_up(state);
-    pay(state, least);
+    pay(state, least, reason);
     state.keep();
     Ok(Receipt { id, code, fee: least, events: Vec::new() })
 }
@@ -231,8 +248,28 @@ pub fn estimate(
     runtime: &dyn Runtime,
     below: &dyn State,
     transaction: &Transaction,
-    (sequence, time): (Sequence, Time),
+    place: (Sequence, Time),
 ) -> Result<Result<Receipt, Skipped>, StateError> {
+    simulate(runtime, below, transaction, place).map(|simulated| simulated.outcome)
+}
+
+/// The result of [`simulate`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Simulated {
+    /// The receipt, or why a block would skip the transaction.
+    pub outcome: Result<Receipt, Skipped>,
+    /// Details of a failure that its code does not convey, such as the missing amount.
+    pub reason: Option<String>,
+}
+
+/// Like [`estimate`], and explains a failure.
+pub fn simulate(
+    runtime: &dyn Runtime,
+    below: &dyn State,
+    transaction: &Transaction,
+    (sequence, time): (Sequence, Time),
+) -> Result<Simulated, StateError> {
     let (mut state, mut transaction) = (Overlay::new(below), transaction.clone());
     let unsigned = &transaction.unsigned;
     let nonce = account(&state, &transaction, &unsigned.sender).and_then(|known| known.nonce(unsigned.lane));
@@ -247,8 +284,9 @@ pub fn estimate(
     let block = Block { sequence, epoch, time, parent: none, proposal: none, transactions };
     let rule = Parameters::of(&state).fees;
     let id = transaction.unsigned.id();
-    let outcome = run(runtime, &mut state, (&block, &rule), (&transaction, id));
-    state.finish().map(|_| outcome)
+    let mut reason = None;
+    let outcome = run(runtime, &mut state, (&block, &rule), (&transaction, id), &mut reason);
+    state.finish().map(|_| Simulated { outcome, reason })
 }
 
 /// Puts the validators and parameters of an epoch in force, unless they are.

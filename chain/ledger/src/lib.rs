@@ -59,7 +59,9 @@ pub use checkpoint::Checkpoint;
 pub use codec::{Malformed, decode, encode};
 pub use context::Context;
 pub use due::DUE_AT_ONCE;
-pub use execute::{Executed, FREE_ACTS, Runtime, estimate, execute, would_skip};
+pub use execute::{
+    Executed, FEE_TOO_LOW, FREE_ACTS, Runtime, Simulated, estimate, execute, simulate, would_skip,
+};
 pub use fees::FeeRule;
 pub use genesis::{BadGenesis, Council, FirstAsset, FirstValidator, Genesis, Predecessor, council};
 pub use history::{Frontier, leaf, prove_consistency, prove_inclusion, verify_consistency, verify_inclusion};

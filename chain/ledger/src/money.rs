@@ -14,7 +14,7 @@ pub enum MoneyError {
     #[error("there is no asset {0}")]
     UnknownAsset(AssetId),
     /// The account has less than that.
-    #[error("the account has {has} units of asset {asset}, and not {wanted}")]
+    #[error("insufficient balance: has {has}, needs {wanted} (asset {asset})")]
     TooLittle {
         /// The asset.
         asset: AssetId,

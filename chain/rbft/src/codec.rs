@@ -2,6 +2,7 @@
 //! *signed* never pass through here: they are laid out by hand.
 
 use bincode::config::{Configuration, Fixint, Limit, LittleEndian};
+use bincode::error::DecodeError;
 use bincode::{Decode, Encode};
 
 /// The most bytes that a message may have. The longest that is meant is the new view of
@@ -47,11 +48,24 @@ pub(crate) fn decode_versioned<T: Decode<()>>(version: u8, bytes: &[u8]) -> Resu
 
 /// The value that these bytes are, all of them. Lengths beyond [`MAX_MESSAGE`] allocate nothing.
 pub(crate) fn decode<T: Decode<()>>(bytes: &[u8]) -> Result<T, CodecError> {
-    let (value, used) =
-        bincode::decode_from_slice(bytes, config()).map_err(|e| CodecError::Malformed(e.to_string()))?;
+    let (value, used) = bincode::decode_from_slice(bytes, config())
+        .map_err(|e| CodecError::Malformed(describe_decode_error(e)))?;
     match bytes.len() - used {
         0 => Ok(value),
         extra => Err(CodecError::Trailing(extra)),
+    }
+}
+
+/// Describes a decoding error in words. bincode's own `Display` prints its `Debug` form.
+pub fn describe_decode_error(error: DecodeError) -> String {
+    match error {
+        DecodeError::UnexpectedEnd { .. } => "it ends early".into(),
+        DecodeError::LimitExceeded | DecodeError::OutsideUsizeRange(_) => "a length exceeds the limit".into(),
+        DecodeError::UnexpectedVariant { found, .. } => format!("tag {found} is unknown"),
+        DecodeError::Utf8 { .. } => "a string is not UTF-8".into(),
+        DecodeError::Other(why) => why.into(),
+        DecodeError::OtherString(why) => why,
+        _ => "a value is invalid".into(),
     }
 }
 

@@ -52,7 +52,7 @@ mod vectors;
 #[cfg(feature = "testing")]
 pub use bug::Bug;
 pub use certificate::{BadCertificate, Certificate};
-pub use codec::{CodecError, MAX_MESSAGE};
+pub use codec::{CodecError, MAX_MESSAGE, describe_decode_error};
 pub use config::{Config, ConfigError};
 pub use durable::{Durable, Record};
 pub use evidence::{BadEvidence, Evidence};

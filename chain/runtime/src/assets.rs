@@ -123,7 +123,8 @@ impl Module for Assets {
             Act::Transfer { asset, outputs } => {
                 let fine = (1..=MAX_OUTPUTS).contains(&outputs.len());
                 if !fine || outputs.iter().any(|(_, units)| *units == 0) {
-                    return Err(Code::OutOfBounds);
+                    let reason = format!("a transfer pays 1 to {MAX_OUTPUTS} accounts at least 1 unit each");
+                    return Err(context.reject(Code::OutOfBounds, reason));
                 }
                 outputs.iter().try_for_each(|(to, units)| context.transfer((&sender, to), asset, *units))?;
             }
@@ -153,7 +154,9 @@ impl Module for Assets {
             Act::Schedule { asset, to, units, at_ms } => {
                 let ahead = at_ms.saturating_sub(context.time.0);
                 if units == 0 || !(1..=MAX_AHEAD_MS).contains(&ahead) {
-                    return Err(Code::OutOfBounds);
+                    let reason =
+                        "a scheduled transfer pays at least 1 unit, at a time within the next ten years";
+                    return Err(context.reject(Code::OutOfBounds, reason));
                 }
                 context.transfer((&sender, &scheduled()), asset, units)?;
                 context.schedule(Time(at_ms), encode(&(asset, to, units)));

@@ -1,6 +1,6 @@
 //! Why a transaction had no effect, as its receipt has it. A number never changes its meaning.
 
-use wmall_ledger::{MoneyError, SeatsError};
+use wmall_ledger::{FEE_TOO_LOW, MoneyError, SeatsError};
 
 /// A reason.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -35,6 +35,33 @@ pub enum Code {
     BadEvidence = 28,
     /// Another validator has rejoined less than ten minutes ago.
     TooSoon = 29,
+}
+
+const MEANINGS: [(u16, &str); 15] = [
+    (FEE_TOO_LOW, "the fee exceeds the transaction's limit or the payer's balance"),
+    (Code::UnknownModule as u16, "the chain has no such module"),
+    (Code::Malformed as u16, "the payload is malformed"),
+    (Code::OutOfBounds as u16, "a value is zero, empty or out of range"),
+    (Code::UnknownAsset as u16, "there is no such asset"),
+    (Code::TooLittle as u16, "insufficient balance"),
+    (Code::Overflow as u16, "a balance or a supply would overflow"),
+    (Code::NotIssuer as u16, "only the asset's issuer may do this"),
+    (Code::BadKeys as u16, "the keys or their threshold are invalid"),
+    (Code::NotCouncil as u16, "only the council may do this"),
+    (Code::NotValidator as u16, "only a validator may do this"),
+    (Code::NotReady as u16, "a joining validator's readiness statement is missing, invalid or too old"),
+    (Code::ChangeDue as u16, "another change of the validators is pending until the next epoch"),
+    (Code::BadEvidence as u16, "the evidence is invalid or too old"),
+    (Code::TooSoon as u16, "another validator rejoined less than ten minutes ago"),
+];
+
+/// Describes a receipt's nonzero code in words.
+pub fn explain(code: u16) -> String {
+    let known = MEANINGS.iter().find(|(known, _)| *known == code);
+    known.map_or_else(
+        || format!("a reason that this release does not know (code {code})"),
+        |(_, words)| (*words).into(),
+    )
 }
 
 impl From<SeatsError> for Code {

@@ -91,7 +91,9 @@ fn change_members(
     context: &mut Context<'_, '_>,
 ) -> Result<(), Code> {
     if keys.len() > MAX_VALIDATORS {
-        return Err(Code::OutOfBounds);
+        return Err(
+            context.reject(Code::OutOfBounds, format!("a chain has at most {MAX_VALIDATORS} validators"))
+        );
     }
     let seats = context.seats();
     for key in keys.iter().filter(|key| !seats.keys.contains(key)) {

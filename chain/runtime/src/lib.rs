@@ -38,7 +38,7 @@ use std::collections::BTreeSet;
 use bincode::{Decode, Encode};
 use wmall_ledger::{AccountId, AssetId, Body, Context, Runtime, Transaction, Unsigned, decode, encode};
 
-pub use codes::Code;
+pub use codes::{Code, explain};
 pub use statement::{BadStatement, Change, Statement};
 
 /// A module of a chain.

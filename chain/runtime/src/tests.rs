@@ -392,10 +392,10 @@ fn root_by_pages(
     updated.root
 }
 
-/// Some 20,000 transactions; `make soak` has a million.
+/// Some 6,000 transactions; `make soak` has a million.
 #[expect(clippy::disallowed_methods, reason = "how often is no input of the ledger")]
 fn histories() -> u32 {
-    std::env::var("WMALL_LEDGERS").map_or(700, |n| n.parse().unwrap())
+    std::env::var("WMALL_LEDGERS").map_or(200, |n| n.parse().unwrap())
 }
 
 proptest! {

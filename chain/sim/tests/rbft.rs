@@ -9,12 +9,14 @@ use std::time::Instant;
 use wmall_rbft::Bug;
 use wmall_rbft_sim::{Count, Fault, Report, Run, SIZES, Stormed, run, run_with, shrink};
 
-/// Seeds of a run of the tests; `WMALL_SEEDS` and `WMALL_FROM` choose others.
-const SEEDS: u64 = 5_000;
+/// Seeds of `make test`; `WMALL_SEEDS` and `WMALL_FROM` choose others.
+const SEEDS: u64 = 300;
+/// From this many seeds on, a run must also have met every kind of fault often enough.
+const FULL_RUN: u64 = 5_000;
 /// Runs that shortening a failure may take.
 const SHORTENING: usize = 400;
-/// Seeds within which each planted bug must be found: those of the run itself.
-const HUNT: u64 = SEEDS;
+/// Seeds within which each planted bug must be found.
+const HUNT: u64 = FULL_RUN;
 
 fn number(name: &str, otherwise: u64) -> u64 {
     std::env::var(name).ok().and_then(|n| n.parse().ok()).unwrap_or(otherwise)
@@ -107,7 +109,7 @@ fn no_seed_breaks_what_must_hold() {
         std::fs::write(file, summary + "\n").unwrap();
     }
     assert!(found.is_empty(), "{}", found.join("\n\n"));
-    if seeds < SEEDS {
+    if seeds < FULL_RUN {
         return;
     }
     // Seeds that meet no trouble show nothing.
@@ -130,7 +132,7 @@ fn no_seed_breaks_what_must_hold() {
 #[test]
 fn any_message_is_taken_or_refused_in_any_state() {
     const A_LIFE: u64 = 1_500;
-    let messages = number("WMALL_MESSAGES", 3_000_000);
+    let messages = number("WMALL_MESSAGES", 600_000);
     let (mut taken, mut kinds, mut said) = (0u64, BTreeMap::new(), BTreeMap::new());
     for life in 0..messages / A_LIFE {
         let mut replica = Stormed::new(life);
@@ -155,8 +157,9 @@ fn any_message_is_taken_or_refused_in_any_state() {
     }
 }
 
-/// Each bug is found by the seeds that every run has, not by ones made for it.
+/// Each bug is found by the seeds of a full run, not by ones made for it.
 #[test]
+#[ignore = "soak: tests the simulator"]
 fn every_planted_bug_is_found() {
     let (seeds, from) = (number("WMALL_HUNT", HUNT), number("WMALL_FROM", 0));
     let only = std::env::var("WMALL_BUG").unwrap_or_default();

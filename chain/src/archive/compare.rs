@@ -63,14 +63,14 @@ pub(super) async fn compare(
     let (seen, newer, clients, has_listed, has_read) = Default::default();
     let mut comparison = Comparison { shared, shelf, agreed, seen, newer, clients, has_listed, has_read };
     let (mut first, started, mut has_succeeded) = (Some(first), Instant::now(), false);
-    let mut reachable_since = started;
+    let mut failing_since = started;
     while shared.conditions.fork().is_none() {
         let outcome = timeout(TIMEOUT, comparison.run()).await.unwrap_or(Err(ArchiveError::Late(TIMEOUT)));
-        if !comparison.has_listed {
-            reachable_since = Instant::now();
+        if !comparison.has_listed || outcome.is_ok() {
+            failing_since = Instant::now();
         }
         // Files that were not examined are tried again in later runs.
-        let outcome = if reachable_since.elapsed() < INCOMPLETE_FOR { outcome } else { Ok(()) };
+        let outcome = if failing_since.elapsed() < INCOMPLETE_FOR { outcome } else { Ok(()) };
         let is_progressing = comparison.has_read && matches!(outcome, Err(ArchiveError::Late(TIMEOUT)));
         let is_unreachable = !is_progressing && started.elapsed() >= UNREACHABLE_AFTER;
         let newer = comparison.newer.clone();

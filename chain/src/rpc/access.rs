@@ -24,14 +24,14 @@ pub(crate) struct Source(pub(crate) Option<Arc<str>>);
 pub(super) struct Operator;
 
 /// TLS and tokens.
-pub(super) struct Access {
+pub(crate) struct Access {
     tls: Mutex<Tls>,
     tokens: PathBuf,
 }
 
 impl Access {
     /// Reads certificate and key. The error is for the operator.
-    pub(super) fn load(config: &AccessConfig) -> Result<Self, String> {
+    pub(crate) fn load(config: &AccessConfig) -> Result<Self, String> {
         let AccessConfig { certificate, key, tokens } = config.clone();
         std::fs::metadata(&tokens).map_err(|e| format!("{}: {e}", tokens.display()))?;
         let tls = Mutex::new(Tls::new(TlsFiles { certificate, key, callers: None })?);
@@ -47,8 +47,9 @@ impl Access {
     pub(super) async fn admit(&self, authorization: Option<&[u8]>) -> Option<(Source, Option<Operator>)> {
         let shown = std::str::from_utf8(authorization?).ok()?.strip_prefix("Bearer ")?;
         let hash = shown.trim().parse::<Token>().ok()?.hash();
-        let known = tokio::fs::read_to_string(&self.tokens).await;
+        let known = tokio::fs::read(&self.tokens).await;
         let known = known.inspect_err(|error| tracing::error!(%error, "the tokens can't be read")).ok()?;
+        let known = wmall_runtime::text::decode(&known)?;
         let mut lines = known.lines().map(|line| line.split_whitespace().collect::<Vec<_>>());
         // Hashes of tokens are no secret, so it does not matter how long it takes to compare them.
         let line = lines.find(|words| words.get(1) == Some(&hash.as_str()))?;

@@ -7,8 +7,8 @@ use jsonrpsee::core::{RpcResult, SubscriptionResult, async_trait};
 use jsonrpsee::{Extensions, PendingSubscriptionSink};
 use wmall_chain_api::{
     AccountView, ApiCode, BlockView, Bytes, ChainApiServer, EstimateView, Hex, HistoryView, LookupView,
-    ParametersView, PlaceView, ProofView, ReportView, SeatView, Stage, StatusView, Subject, Submitted,
-    TransactionView, ValidatorsView,
+    ParametersView, PlaceView, ProofView, ReportView, SeatView, SimulationView, Stage, StatusView, Subject,
+    Submitted, TransactionView, ValidatorsView,
 };
 use wmall_ledger::{AccountId, AssetId, Reader, TransactionId, account_key, encode, holding_key};
 use wmall_proto::status::ProcessReport;
@@ -67,7 +67,7 @@ impl ChainApiServer for Api {
                 let now = self
                     .shared
                     .find(&id)
-                    .map_or("not known here".into(), |(view, _)| format!("{:?}", view.stage));
+                    .map_or("not known here".into(), |(view, _)| format!("{:?}", view.stage).to_lowercase());
                 Err(error(ApiCode::Timeout, format!("transaction {} is {now}", Hex(id.0))))
             }
         }
@@ -103,6 +103,10 @@ impl ChainApiServer for Api {
 
     async fn estimate(&self, transaction: Bytes) -> RpcResult<EstimateView> {
         self.beside(move |this| this.estimate_of(&transaction.0)).await
+    }
+
+    async fn simulate(&self, transaction: Bytes) -> RpcResult<SimulationView> {
+        self.beside(move |this| this.simulation_of(&transaction.0)).await
     }
 
     async fn block(&self, height: Option<u64>) -> RpcResult<BlockView> {

@@ -16,11 +16,13 @@ use std::sync::{Arc, OnceLock, PoisonError, Weak};
 use jsonrpsee::core::RpcResult;
 use jsonrpsee::types::ErrorObjectOwned;
 use wmall_archive::{FinalBlock, StoredBatch, StoredBlock};
-use wmall_chain_api::{AccountView, ApiCode, BlockView, Bytes, EstimateView, HoldingView, ProofView};
-use wmall_chain_runtime::Modules;
+use wmall_chain_api::{
+    AccountView, ApiCode, BlockView, Bytes, EstimateView, HoldingView, ProofView, SimulationView,
+};
+use wmall_chain_runtime::{Modules, explain};
 use wmall_ledger::{
-    AccountId, AssetId, FinalReceipt, MAX_LANES, OrderedTransaction, Reader, StateError, Transaction,
-    TransactionId, encode, estimate, prove_inclusion,
+    AccountId, AssetId, FEE_TOO_LOW, FinalReceipt, MAX_LANES, OrderedTransaction, Reader, Simulated, Skipped,
+    StateError, Transaction, TransactionId, encode, prove_inclusion, simulate,
 };
 
 use wmall_rbft::{Checker, PublicKey, Sequence, Signature};
@@ -35,7 +37,7 @@ use crate::shared::Shared;
 use crate::tracker::ReceiptPosition;
 use crate::workers::Share;
 
-pub(crate) use access::Source;
+pub(crate) use access::{Access, Source};
 #[cfg(test)]
 pub(crate) use serve::CONNECTIONS;
 pub(crate) use serve::serve;
@@ -75,6 +77,10 @@ impl Checker for AnySignature {
 
 fn error(code: ApiCode, why: impl Into<String>) -> ErrorObjectOwned {
     ErrorObjectOwned::owned(code as i32, why, None::<()>)
+}
+
+fn rejected(why: impl ToString) -> ErrorObjectOwned {
+    error(ApiCode::OutOfBounds, why.to_string())
 }
 
 fn unreadable(why: StateError) -> ErrorObjectOwned {
@@ -165,17 +171,28 @@ impl Api {
         Ok(Some(Bytes(encode(&FinalBlock { block, path, checkpoint }))))
     }
 
-    fn estimate_of(&self, transaction: &[u8]) -> RpcResult<EstimateView> {
-        let refused = |why: String| error(ApiCode::OutOfBounds, why);
+    fn run_simulation(&self, transaction: &[u8]) -> RpcResult<Simulated> {
         let checked = Transaction::check(transaction, &self.shared.chain, &AnySignature);
-        let transaction = checked.map_err(|e| refused(e.to_string()))?;
+        let transaction = checked.map_err(rejected)?;
         self.check_state().map_err(unreadable)?;
         let state = self.shared.state();
         let place = (state.head().sequence.next(), state.head().time.plus(1));
-        let outcome = state.with_next_rules(|state| estimate(&Modules, state, &transaction, place));
-        let outcome = outcome.map_err(unreadable)?;
-        let receipt = outcome.map_err(|why| refused(why.to_string()))?;
+        state.with_next_rules(|state| simulate(&Modules, state, &transaction, place)).map_err(unreadable)
+    }
+
+    fn estimate_of(&self, transaction: &[u8]) -> RpcResult<EstimateView> {
+        let receipt = self.run_simulation(transaction)?.outcome.map_err(rejected)?;
         Ok(EstimateView { fee: receipt.fee, code: receipt.code })
+    }
+
+    fn simulation_of(&self, transaction: &[u8]) -> RpcResult<SimulationView> {
+        let Simulated { outcome, reason, .. } = self.run_simulation(transaction)?;
+        let (fee, code) = match outcome {
+            Ok(receipt) => (receipt.fee, receipt.code),
+            Err(Skipped::CannotPay { fee }) => (fee, FEE_TOO_LOW),
+            Err(why) => return Err(rejected(why)),
+        };
+        Ok(SimulationView { fee, code, reason: (code != 0).then(|| reason.unwrap_or_else(|| explain(code))) })
     }
 
     /// Refuses where a quorum has another state: nothing that this validator says would be true of the chain.

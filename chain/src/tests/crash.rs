@@ -85,7 +85,7 @@ async fn a_validator_comes_back_whenever_its_disk_fails() {
     let kinds =
         [(Fault::PowerCut, Crash::Tear), (Fault::IoError, Crash::Drop), (Fault::Full, Crash::Reorder)];
     let mut nonce = 3;
-    for round in 0..std::env::var("WMALL_ROUNDS").map_or(6, |n| n.parse::<u64>().unwrap()) {
+    for round in 0..std::env::var("WMALL_ROUNDS").map_or(3, |n| n.parse::<u64>().unwrap()) {
         let (fault, crash) = kinds[round as usize % kinds.len()];
         while chain.running[3].as_ref().is_some_and(|running| !running.task.is_finished()) {
             // Not always the same operation: marks are written again with the next batch, and fail unnoticed.

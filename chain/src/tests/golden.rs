@@ -149,7 +149,7 @@ fn the_state_is_the_same_wherever_the_power_fails_around_a_checkpoint() {
 }
 
 #[test]
-#[ignore = "takes minutes; `make soak` runs it"]
+#[ignore = "soak: takes minutes"]
 fn the_state_is_the_same_wherever_the_power_fails_from_the_first_start_into_the_second_epoch() {
     cut_power_in(0..=81);
 }

@@ -5,6 +5,7 @@
 //! ended by that signal; 141 with nothing said, as by SIGPIPE: nobody reads stdout any more.
 
 use std::fmt::Display;
+use std::path::Path;
 use std::process::ExitCode;
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -15,6 +16,7 @@ use wmall_chain_api::Hex;
 use wmall_client::{ChainError, ClientError, SendError};
 use wmall_devnet::DevnetError;
 use wmall_metadata_node::{InitError, RecoverError, RunError, SurvivorError};
+use wmall_proto::release::MIGRATE_HINT;
 use wmall_proto::{ErrorCode, RpcError};
 use wmall_runtime::{ConfigError, FolderError};
 use wmall_traces::RequestTag;
@@ -78,6 +80,18 @@ impl Failure {
     /// The command line does not make sense.
     pub(crate) fn usage(why: impl Display) -> Self {
         Self::new("usage", why.to_string(), USAGE)
+    }
+
+    /// A file or an address that a configuration names cannot be used.
+    pub(crate) fn bad_config(file: &Path, why: &dyn std::error::Error) -> Self {
+        Self::new("bad_config", format!("{}: {}", file.display(), chain(why)), BAD_CONFIG)
+    }
+
+    /// The first release wrote this directory or file.
+    pub(crate) fn old_format(path: &Path) -> Self {
+        let reason =
+            format!("{} holds data of the first release (format 1); nothing was changed", path.display());
+        Self::new("old_format", reason, FAILED).hint(MIGRATE_HINT)
     }
 
     /// Something needs attention.
@@ -175,7 +189,9 @@ impl Failure {
         if self.exit == STDOUT_CLOSED {
             return ExitCode::from(self.exit);
         }
-        let request = RequestTag::own().map(|id| id.to_string());
+        // No node has logged anything about an error that arose on this machine.
+        let is_local = self.code == "local" || [USAGE, BAD_CONFIG].contains(&self.exit);
+        let request = RequestTag::sent().filter(|_| !is_local).map(|id| id.to_string());
         let Self { code, reason, hint, exit, .. } = self;
         match format {
             Format::Table => {
@@ -183,8 +199,8 @@ impl Failure {
                 if !hint.is_empty() {
                     eprintln!("  try: {hint}");
                 }
-                // For what went wrong here there is nothing to look for elsewhere.
-                if let Some(request) = request.filter(|_| ![USAGE, WARNINGS, ERRORS].contains(exit)) {
+
+                if let Some(request) = request.filter(|_| ![WARNINGS, ERRORS].contains(exit)) {
                     eprintln!("  request: {request}");
                 }
             }

@@ -14,6 +14,7 @@ use tokio_rustls::client::TlsStream;
 use wmall_chain_api::{ChainApiClient, Hex, StatusView, Token};
 use wmall_proto::Address;
 use wmall_proto::address::Host;
+use wmall_runtime::text;
 
 use super::config::{ChainAccess, ChainConfig};
 use super::error::{ChainError, failed};
@@ -132,15 +133,16 @@ fn load(access: &ChainAccess) -> Result<(TlsConnector, HeaderMap), ChainError> {
     };
     let (authorities, token) = (&access.authorities, &access.token);
     let mut roots = rustls::RootCertStore::empty();
-    for certificate in CertificateDer::pem_file_iter(authorities).map_err(|e| at(authorities, &e))? {
-        let certificate = certificate.map_err(|e| at(authorities, &e))?;
+    let pem = text::read_trimmed(authorities).map_err(|e| at(authorities, &e))?;
+    for certificate in CertificateDer::pem_slice_iter(pem.as_bytes()) {
+        let certificate = certificate.map_err(|_| at(authorities, &"no certificate in PEM format"))?;
         roots.add(certificate).map_err(|e| at(authorities, &e))?;
     }
     let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
     let client = rustls::ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
     let client = client.map_err(|e| at(authorities, &e))?.with_root_certificates(roots).with_no_client_auth();
-    let text = std::fs::read_to_string(token).map_err(|e| at(token, &e))?;
-    let shown: Token = text.trim().parse().map_err(|why: String| at(token, &why))?;
+    let shown: Token =
+        text::read(token).map_err(|e| at(token, &e))?.parse().map_err(|why: String| at(token, &why))?;
     let mut value = HeaderValue::from_str(&format!("Bearer {shown}")).map_err(|e| at(token, &e))?;
     value.set_sensitive(true);
     let mut headers = HeaderMap::new();

@@ -20,6 +20,7 @@ mod lookup;
 mod safety;
 mod send;
 mod signing;
+mod simulate;
 mod statement;
 #[cfg(test)]
 mod tests;
@@ -33,8 +34,8 @@ use jsonrpsee::core::client::Subscription;
 use jsonrpsee_ws_client::WsClient;
 use wmall_archive::FinalBlock;
 use wmall_chain_api::{
-    BlockView, Bytes, ChainApiClient, EntryView, GenesisFiles, Hex, HistoryView, PlaceView, ReportView,
-    StatusView, Subject, ValidatorsView,
+    BlockView, Bytes, ChainApiClient, EntryView, GenesisFiles, Hex, HistoryView, ParametersView, PlaceView,
+    ReportView, StatusView, Subject, ValidatorsView,
 };
 use wmall_ledger::{CertifiedCheckpoint, FinalReceipt, Genesis, LightClient, decode};
 use wmall_proto::Address;
@@ -175,6 +176,11 @@ impl ChainClient {
     /// The validators of the present epoch, as one of them has them.
     pub async fn validators(&self) -> Result<ValidatorsView, ChainError> {
         self.any().await?.validators().await.map_err(failed)
+    }
+
+    /// Returns the parameters in force, as one validator reports them.
+    pub async fn parameters(&self) -> Result<ParametersView, ChainError> {
+        self.any().await?.parameters().await.map_err(failed)
     }
 
     /// The state of each validator, or why it does not answer.

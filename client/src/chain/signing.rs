@@ -12,6 +12,7 @@ use wmall_chain_api::{Bytes, ChainApiClient, KeyFile};
 use wmall_ledger::{
     Account, Body, CertifiedCheckpoint, MAX_VALID_MS, Signed, Transaction, Unsigned, council, decode, encode,
 };
+use wmall_rbft::PublicKey;
 use wmall_runtime::{clock, random};
 
 use super::ChainClient;
@@ -74,15 +75,29 @@ impl ChainClient {
     /// Drafts an unsigned transaction of the council, with the number of signatures that it needs. It stays
     /// valid for almost a day.
     pub async fn draft(&self, body: Body) -> Result<Transaction, ChainError> {
-        let (account, _) = self.entry(self.any().await?, &council(), None).await?;
-        let account = account.ok_or_else(|| ChainError::NotFound("the chain has no council".into()))?;
-        let (_, signatures) = decode::<Account>(&account)?.keys();
+        self.draft_in_lane(body, 0).await
+    }
+
+    /// Like [`Self::draft`], in a given nonce lane. Drafts in different lanes can all execute, in any order. Of
+    /// two open drafts in one lane, only the first to be submitted can.
+    pub async fn draft_in_lane(&self, body: Body, lane: u8) -> Result<Transaction, ChainError> {
+        let (_, signatures) = self.council().await?;
         let client = self.any().await?;
         let view = client.account(council().into(), None).await.map_err(failed)?;
-        let nonce = view.nonces.first().copied().unwrap_or(0);
+        let nonce = view.nonces.get(usize::from(lane)).copied();
+        let nonce = nonce.ok_or_else(|| ChainError::Refused(format!("lane {lane} does not exist")))?;
         let until = unique_time(chain_time(&client).await? + MAX_VALID_MS - VALID_MS - SLOTS);
         let unsigned = Unsigned::new(&self.genesis.id(), council(), nonce, until, body);
-        Ok(Transaction { unsigned: Unsigned { signatures, ..unsigned }, signatures: Vec::new() })
+        Ok(Transaction { unsigned: Unsigned { signatures, lane, ..unsigned }, signatures: Vec::new() })
+    }
+
+    /// Returns the council's current keys and how many of them must sign, proven.
+    pub async fn council(&self) -> Result<(Vec<PublicKey>, u8), ChainError> {
+        let (account, _) = self.entry(self.any().await?, &council(), None).await?;
+        let account = account.ok_or_else(|| ChainError::NotFound("the chain has no council".into()))?;
+        let account: Account = decode(&account)?;
+        let (keys, threshold) = account.keys();
+        Ok((keys.to_vec(), threshold))
     }
 }
 

@@ -59,6 +59,11 @@ impl KnownFolders {
         Ok(Self { folder, disks })
     }
 
+    /// Whether the node has never had a disk.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.disks.is_empty()
+    }
+
     /// The disk that was last in the folder of this one.
     pub(crate) fn of(&self, disk: &DiskConfig) -> Option<&KnownFolder> {
         self.disks.get(&disk.path)

@@ -7,7 +7,7 @@ use std::path::Path;
 #[derive(Debug, thiserror::Error)]
 pub enum DevnetError {
     /// There is a devnet in the folder already.
-    #[error("{0} holds a devnet already; `wmall devnet down --dir {0}` removes it")]
+    #[error("{0} holds a devnet already; `wmall devnet down --dir {0}` deletes it with all its data")]
     Exists(String),
     /// There is none.
     #[error("{0} holds no devnet; `wmall devnet up --dir {0}` makes one")]

@@ -60,7 +60,7 @@ impl Peer {
         let answer = self.peers.endpoint().call(&target, &call, timeout).await;
         let message = match answer.map_err(lost)? {
             Response::Raft(answer) => self.peers.judge_answer(&self.member, answer).map_err(lost)?,
-            other => return Err(lost(malformed(format!("an answer of another kind: {other:?}")))),
+            _ => return Err(lost(malformed("a response of another kind".to_string()))),
         };
         let bytes = match message {
             RaftResponse::Append(bytes) | RaftResponse::Vote(bytes) | RaftResponse::Snapshot(bytes) => bytes,

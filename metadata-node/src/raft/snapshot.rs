@@ -14,6 +14,7 @@ use std::time::{Duration, Instant};
 use openraft::SnapshotMeta;
 use tokio::sync::watch;
 use wmall_kv::StoreError;
+
 use wmall_state::{Audit, Auditor, State};
 
 use super::position::{members_to_raft, to_raft};
@@ -21,6 +22,7 @@ use crate::types::Member;
 
 const MAGIC: &[u8; 8] = b"WMALLSNP";
 const VERSION: u32 = 5;
+const VERSION_OF_FORMAT_1: u32 = 3;
 /// Ends the list of pairs; no key is that long.
 const END: u32 = u32::MAX;
 /// Longest key and value that are believed.
@@ -48,6 +50,12 @@ pub enum SnapshotError {
         path: String,
         /// The fault.
         why: &'static str,
+    },
+    /// The first release wrote it.
+    #[error("snapshot {path} is of the first release (format 1), whose clusters `wmall migrate` copies")]
+    Format1 {
+        /// The file.
+        path: String,
     },
     /// Of another cluster.
     #[error("snapshot {path} belongs to another cluster")]
@@ -305,6 +313,9 @@ fn read_through(
     let file = BufReader::new(File::open(path)?);
     let mut reader = Hashing { inner: file, hasher: blake3::Hasher::new() };
     let head = skip_head(&mut reader).map_err(|_| damaged("it ends early"))?;
+    if head[..8] == *MAGIC && head[8..12] == VERSION_OF_FORMAT_1.to_le_bytes() {
+        return Err(SnapshotError::Format1 { path: shown() });
+    }
     if head[..8] != *MAGIC || head[8..12] != VERSION.to_le_bytes() {
         return Err(damaged("not a snapshot of this version"));
     }

@@ -119,7 +119,10 @@ fn of_query(query: &Query) -> Need<'_> {
 
 fn of_name(command: &NameCommand) -> Need<'_> {
     let bucket = match command {
-        NameCommand::Remove { bucket, .. } | NameCommand::Restore { bucket, .. } => Some(bucket),
+        NameCommand::Import { .. } => return Need::Operator,
+        NameCommand::Remove { bucket, .. }
+        | NameCommand::Restore { bucket, .. }
+        | NameCommand::Purge { bucket, .. } => Some(bucket),
         NameCommand::Unpin { .. } | NameCommand::Repin(_) => None,
     };
     Need::Bucket(bucket, if command.is_for_good() { Access::Admin } else { Access::Write })

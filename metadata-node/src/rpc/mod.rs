@@ -200,6 +200,7 @@ impl Service {
     /// A removal that can't be undone takes an operator.
     async fn name(&self, request: RequestId, by: Actor, command: NameCommand) -> Result<Response, RpcError> {
         self.must_lead()?;
+        self.state.check_name_command(&command)?;
         let for_good = command.is_for_good();
         let command = Command::Name(command);
         match for_good {

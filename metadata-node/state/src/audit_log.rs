@@ -87,6 +87,9 @@ pub(crate) fn act_of(command: &Command) -> Option<String> {
         }
         Command::Name(NameCommand::Remove { bucket, name, .. }) => format!("rm {bucket}/{name} --purge"),
         Command::Name(NameCommand::Unpin { file, .. }) => format!("rm {file} --purge"),
+        Command::Name(NameCommand::Purge { bucket, versions }) => {
+            format!("purge {} removed objects of {bucket}", versions.len())
+        }
         Command::RemoveBucket { name, purge: false } => format!("bucket rm {name}"),
         Command::RemoveBucket { name, purge: true } => format!("bucket rm {name} --purge"),
         Command::AllowDeletion { .. } => "meta allow-deletion".into(),

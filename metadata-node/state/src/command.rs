@@ -458,8 +458,8 @@ impl Command {
             | Self::CreateBucket { .. }
             | Self::CommitPart { .. }
             | Self::CommitFile { .. }
-            | Self::Name(NameCommand::Restore { .. } | NameCommand::Repin(_)) => true,
-            Self::Name(NameCommand::Remove { .. } | NameCommand::Unpin { .. })
+            | Self::Name(NameCommand::Restore { .. } | NameCommand::Repin(_) | NameCommand::Import { .. }) => true,
+            Self::Name(NameCommand::Remove { .. } | NameCommand::Unpin { .. } | NameCommand::Purge { .. })
             // Shorter graces and smaller quotas make room.
             | Self::ChangeBucket { .. }
             | Self::RemoveBucket { .. }

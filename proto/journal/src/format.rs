@@ -145,6 +145,11 @@ pub(crate) fn encode_segment_header(
     out
 }
 
+/// Returns the format version that the start of a segment names, or `None` if the bytes are no segment header.
+pub fn segment_version(start: &[u8]) -> Option<u8> {
+    start.strip_prefix(&SEGMENT_MAGIC)?.first().copied()
+}
+
 /// Checks a segment's header against what is expected of it. None if it is not what was written.
 pub(crate) fn check_segment_header(
     bytes: &[u8; SEGMENT_HEADER as usize],

@@ -45,7 +45,7 @@ mod writer;
 
 pub use disk::{Disk, DiskFile};
 pub use error::{AppendError, OpenError};
-pub use format::{MAX_META, MAX_PAYLOAD};
+pub use format::{MAX_META, MAX_PAYLOAD, segment_version};
 pub use io_fault::IoFault;
 pub use journal::Journal;
 pub use options::{Nonces, Options, Record};

@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use bytes::Bytes;
 use rustix::fs::FallocateFlags;
-use rustix::io::ReadWriteFlags;
+use rustix::io::{Errno, ReadWriteFlags};
 
 use crate::direct::Direct;
 use crate::disk::{Disk, DiskFile};
@@ -63,15 +63,15 @@ impl Disk for RealDisk {
     fn create(&self, name: &str, size: u64) -> io::Result<Arc<dyn DiskFile>> {
         let path = self.folder.join(name);
         let file = OpenOptions::new().read(true).write(true).create_new(true).open(&path)?;
-        let allocated = rustix::fs::fallocate(&file, FallocateFlags::empty(), 0, size);
-        let checked = allocated.and_then(|()| rustix::fs::statvfs(&self.folder)).and_then(|stat| {
+        let checked = allocate(&file, size).and_then(|()| {
+            let stat = rustix::fs::statvfs(&self.folder)?;
             let left = stat.f_bavail * stat.f_frsize;
-            if left < self.keep_free { Err(rustix::io::Errno::NOSPC) } else { Ok(()) }
+            if left < self.keep_free { Err(Errno::NOSPC.into()) } else { Ok(()) }
         });
         if let Err(error) = checked {
             // A half-made file would keep the room that it could not get.
             let _ = std::fs::remove_file(&path);
-            return Err(error.into());
+            return Err(error);
         }
         Ok(self.file(file))
     }
@@ -106,6 +106,20 @@ impl Disk for RealDisk {
     }
 }
 
+/// Reserves `size` zero bytes for a new file. Writes them if the file system has no `fallocate`.
+fn allocate(file: &File, size: u64) -> io::Result<()> {
+    const BLOCK: u64 = 1 << 20;
+    match rustix::fs::fallocate(file, FallocateFlags::empty(), 0, size) {
+        Err(Errno::OPNOTSUPP | Errno::NOSYS) => {}
+        outcome => return Ok(outcome?),
+    }
+    let zeros = vec![0; BLOCK as usize];
+    for offset in (0..size).step_by(zeros.len()) {
+        file.write_all_at(&zeros[..BLOCK.min(size - offset) as usize], offset)?;
+    }
+    Ok(())
+}
+
 struct RealFile {
     file: File,
     /// Told from other files of the disk.
@@ -126,7 +140,7 @@ impl DiskFile for RealFile {
                     offset += n as u64;
                     IoSlice::advance_slices(&mut slices, n);
                 }
-                Err(rustix::io::Errno::INTR) => {}
+                Err(Errno::INTR) => {}
                 Err(error) => return Err(error.into()),
             }
         }
@@ -153,7 +167,7 @@ impl DiskFile for RealFile {
             let at = offset + buffer.len() as u64;
             match rustix::io::pread(&self.file, rustix::buffer::spare_capacity(&mut buffer), at) {
                 Ok(0) => return Err(io::ErrorKind::UnexpectedEof.into()),
-                Ok(_) | Err(rustix::io::Errno::INTR) => {}
+                Ok(_) | Err(Errno::INTR) => {}
                 Err(error) => return Err(error.into()),
             }
         }

@@ -4,7 +4,7 @@
 //! It corrects erasures only. A shard that is wrong makes everything that is computed from it wrong, so its
 //! caller verifies each by its digest first.
 
-use reed_solomon_erasure::galois_8::ReedSolomon;
+use reed_solomon_erasure::{Field, ReedSolomon, galois_8};
 
 use crate::error::StripeError;
 
@@ -20,41 +20,102 @@ pub trait ErasureCode: Send + Sync {
     fn restore_all(&self, shards: &mut [Option<Vec<u8>>]) -> Result<(), StripeError>;
 }
 
-/// The code that the store uses.
-pub(crate) struct Gf256(ReedSolomon);
+/// Returns the store's code, with the fastest arithmetic that this processor supports.
+pub(crate) fn gf256(data: usize, parity: usize) -> Result<Box<dyn ErasureCode>, StripeError> {
+    if has_simd() { code::<galois_8::Field>(data, parity) } else { code::<Portable>(data, parity) }
+}
 
-impl Gf256 {
-    pub(crate) fn new(data: usize, parity: usize) -> Result<Self, StripeError> {
-        can_run()?;
-        Ok(Self(ReedSolomon::new(data, parity).map_err(code_failed)?))
+fn code<F>(data: usize, parity: usize) -> Result<Box<dyn ErasureCode>, StripeError>
+where
+    F: Field<Elem = u8> + Send + Sync + 'static,
+{
+    Ok(Box::new(ReedSolomon::<F>::new(data, parity).map_err(code_failed)?))
+}
+
+/// On x86-64 the crate's C routines are compiled for Haswell, and crash on a processor without AVX2.
+fn has_simd() -> bool {
+    #[cfg(target_arch = "x86_64")]
+    return std::arch::is_x86_feature_detected!("avx2");
+    #[cfg(not(target_arch = "x86_64"))]
+    true
+}
+
+/// The crate's field without its C routines: [`Field`] then multiplies slices by table lookups.
+#[derive(Debug, Default, PartialEq)]
+struct Portable;
+
+impl Field for Portable {
+    const ORDER: usize = 256;
+    type Elem = u8;
+
+    fn add(a: u8, b: u8) -> u8 {
+        galois_8::add(a, b)
     }
-}
 
-/// The code's C part is built for AVX2; elsewhere it would end the process.
-#[cfg(target_arch = "x86_64")]
-fn can_run() -> Result<(), StripeError> {
-    if std::arch::is_x86_feature_detected!("avx2") { Ok(()) } else { Err(StripeError::Processor) }
-}
+    fn mul(a: u8, b: u8) -> u8 {
+        galois_8::mul(a, b)
+    }
 
-#[cfg(not(target_arch = "x86_64"))]
-fn can_run() -> Result<(), StripeError> {
-    Ok(())
+    fn div(a: u8, b: u8) -> u8 {
+        galois_8::div(a, b)
+    }
+
+    fn exp(a: u8, n: usize) -> u8 {
+        galois_8::exp(a, n)
+    }
+
+    fn zero() -> u8 {
+        0
+    }
+
+    fn one() -> u8 {
+        1
+    }
+
+    fn nth_internal(n: usize) -> u8 {
+        n as u8
+    }
 }
 
 fn code_failed(error: reed_solomon_erasure::Error) -> StripeError {
     StripeError::Code(error.to_string())
 }
 
-impl ErasureCode for Gf256 {
+impl<F: Field<Elem = u8> + Send + Sync> ErasureCode for ReedSolomon<F> {
     fn encode(&self, data: &[&[u8]], parity: &mut [Vec<u8>]) -> Result<(), StripeError> {
-        self.0.encode_sep(data, parity).map_err(code_failed)
+        self.encode_sep(data, parity).map_err(code_failed)
     }
 
     fn restore_data(&self, shards: &mut [Option<Vec<u8>>]) -> Result<(), StripeError> {
-        self.0.reconstruct_data(shards).map_err(code_failed)
+        self.reconstruct_data(shards).map_err(code_failed)
     }
 
     fn restore_all(&self, shards: &mut [Option<Vec<u8>>]) -> Result<(), StripeError> {
-        self.0.reconstruct(shards).map_err(code_failed)
+        self.reconstruct(shards).map_err(code_failed)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn portable_arithmetic_computes_the_same_shards() {
+        for (data, parity) in [(1, 1), (4, 2), (10, 4)] {
+            let shards: Vec<Vec<u8>> =
+                (0..data).map(|n| (0..1001).map(|i| (i * 31 + n * 7) as u8).collect()).collect();
+            let slices: Vec<&[u8]> = shards.iter().map(Vec::as_slice).collect();
+            let (usual, portable) = (gf256(data, parity).unwrap(), code::<Portable>(data, parity).unwrap());
+            let (mut expected, mut found) = (vec![vec![0; 1001]; parity], vec![vec![9; 1001]; parity]);
+            usual.encode(&slices, &mut expected).unwrap();
+            portable.encode(&slices, &mut found).unwrap();
+            assert_eq!(found, expected);
+
+            let all: Vec<_> = shards.into_iter().chain(expected).map(Some).collect();
+            let mut damaged = all.clone();
+            damaged[..parity].fill(None);
+            portable.restore_all(&mut damaged).unwrap();
+            assert_eq!(damaged, all);
+        }
     }
 }

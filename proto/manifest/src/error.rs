@@ -9,8 +9,9 @@ pub enum StripeError {
     /// Copies are no stripe.
     #[error("{0} keeps whole copies, no pieces")]
     NoStripe(Scheme),
-    /// The processor lacks what the code was built for.
-    #[error("Reed-Solomon pools need a processor with AVX2; use a pool of copies on this machine")]
+    /// Never returned: processors without AVX2 use a portable implementation.
+    #[deprecated(note = "Reed-Solomon works on every processor")]
+    #[error("Reed-Solomon pools need a processor with AVX2")]
     Processor,
     /// Not enough pieces, or of other lengths than the chunk's.
     #[error("{good} good pieces of the right length; {needed} are needed")]

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use wmall_proto::Scheme;
 use wmall_proto::chunk::PieceDigest;
 
-use crate::erasure::{ErasureCode, Gf256};
+use crate::erasure::{ErasureCode, gf256};
 use crate::error::StripeError;
 use crate::spare;
 
@@ -26,7 +26,7 @@ impl Stripe {
             return Err(StripeError::NoStripe(scheme));
         };
         let (data, parity) = (usize::from(data), usize::from(parity));
-        Ok(Self { data, parity, code: Box::new(Gf256::new(data, parity)?) })
+        Ok(Self { data, parity, code: gf256(data, parity)? })
     }
 
     /// The pieces of a chunk that came in these parts, slot by slot, all of `scheme.piece_length(chunk)`

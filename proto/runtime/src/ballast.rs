@@ -1,7 +1,9 @@
 //! A file that is given up when its file system is full, so that deleting and starting, which write before
 //! they free, still work.
 
-use std::fs::{self, OpenOptions};
+use std::fs::{self, File};
+use std::io::{self, Write};
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
@@ -22,7 +24,28 @@ pub struct Ballast {
 
 /// Bytes that the ballast of a folder takes now.
 pub fn held_in(folder: &Path) -> u64 {
-    fs::metadata(folder.join(FILE)).map_or(0, |meta| meta.len())
+    fs::metadata(folder.join(FILE)).map_or(0, |meta| reserved(&meta))
+}
+
+/// Returns a file's length if the file system has set blocks aside for it, and 0 if the file is sparse. ZFS
+/// reports somewhat fewer blocks than a file has.
+fn reserved(meta: &fs::Metadata) -> u64 {
+    if meta.blocks() * 512 >= meta.len() / 2 { meta.len() } else { 0 }
+}
+
+/// Makes an empty file occupy `bytes`, if a call of `fallocate` has not done so.
+///
+/// Some file systems lack that call, and on ZFS it succeeds and reserves nothing. The bytes are random, because
+/// zeros or a repeated block would be compressed or deduplicated.
+fn fill(mut file: &File, bytes: u64) -> io::Result<()> {
+    if reserved(&file.metadata()?) == bytes {
+        return Ok(());
+    }
+    const BLOCK: usize = 1 << 16;
+    for offset in (0..bytes).step_by(BLOCK) {
+        file.write_all(&crate::random::bytes::<BLOCK>()[..(bytes - offset).min(BLOCK as u64) as usize])?;
+    }
+    file.sync_all()
 }
 
 impl Ballast {
@@ -49,8 +72,12 @@ impl Ballast {
         if self.free().is_none_or(|free| free < 2 * self.bytes + 4 * self.low) {
             return;
         }
-        let file = OpenOptions::new().create(true).truncate(false).write(true).open(self.folder.join(FILE));
-        *there = file.is_ok_and(|f| fallocate(&f, FallocateFlags::empty(), 0, self.bytes).is_ok());
+        let made = File::create(self.folder.join(FILE)).and_then(|file| {
+            // `fill` checks the outcome.
+            let _ = fallocate(&file, FallocateFlags::empty(), 0, self.bytes);
+            fill(&file, self.bytes)
+        });
+        *there = made.is_ok();
         if !*there {
             // A half-made file would keep the room that it could not get.
             let _ = fs::remove_file(self.folder.join(FILE));
@@ -87,6 +114,26 @@ impl Ballast {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn ballast_occupies_space_where_preallocation_reserves_none() {
+        const BYTES: u64 = (1 << 20) + 5;
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join(FILE);
+        // This is what `fallocate` leaves on ZFS.
+        let sparse = || File::create(&path).and_then(|file| file.set_len(BYTES).map(|()| file)).unwrap();
+        let file = sparse();
+        assert_eq!(held_in(folder.path()), 0);
+        fill(&file, BYTES).unwrap();
+        assert_eq!(held_in(folder.path()), BYTES);
+        let content = fs::read(&path).unwrap();
+        let blocks: std::collections::BTreeSet<_> = content.chunks_exact(4096).collect();
+        assert_eq!(blocks.len(), 256, "equal blocks could be compressed");
+
+        sparse();
+        Ballast::new(folder.path().into(), BYTES, 0);
+        assert_eq!(held_in(folder.path()), BYTES, "a sparse ballast is replaced");
+    }
 
     #[test]
     fn a_ballast_of_before_is_found_and_given_up_where_too_little_is_free() {

@@ -1,6 +1,8 @@
 //! Layered configuration: defaults in the type, then the file, then the environment
 //! (`WMALL__SECTION__KEY=value`), then flags, which the command line applies itself.
 
+mod renamed;
+
 use std::path::{Path, PathBuf};
 
 use schemars::JsonSchema;
@@ -66,22 +68,26 @@ pub fn load<T: DeserializeOwned>(path: &Path) -> Result<T, ConfigError> {
 
 fn load_with<T: DeserializeOwned>(path: &Path, variables: Vec<(String, String)>) -> Result<T, ConfigError> {
     let shown = path.display().to_string();
-    let text =
-        std::fs::read_to_string(path).map_err(|source| ConfigError::Read { path: shown.clone(), source })?;
+    let text = crate::text::read(path).map_err(|source| ConfigError::Read { path: shown.clone(), source })?;
     let parse_error = |error: toml::de::Error| {
         let at = error.span().map_or(0, |s| s.start).min(text.len());
         let line = text.as_bytes()[..at].iter().filter(|&&b| b == b'\n').count() + 1;
         ConfigError::Parse { path: shown.clone(), line, why: error.message().to_string() }
     };
-    // Straight from the text first: only so do errors know their line.
-    let typed = toml::from_str::<T>(&text).map_err(parse_error);
+    let mut table: Table = toml::from_str(&text).map_err(parse_error)?;
+    let invalid = |why| ConfigError::Invalid { path: shown.clone(), why };
+    let typed = if renamed::update(&mut table).map_err(invalid)? {
+        T::deserialize(Value::Table(table.clone())).map_err(|error| invalid(error.message().to_string()))
+    } else {
+        // Only errors that come straight from the text know their line.
+        toml::from_str::<T>(&text).map_err(parse_error)
+    };
     if variables.is_empty() {
         return typed;
     }
-    let mut table: Table = toml::from_str(&text).map_err(parse_error)?;
     let names: Vec<String> = variables.iter().map(|(name, _)| name.clone()).collect();
     for (name, value) in variables {
-        overlay(&mut table, &name, value)?;
+        overlay(&mut table, &name, &value)?;
     }
     Value::Table(table).try_into().map_err(|error: toml::de::Error| match typed {
         // Faults of the file are reported with their line, whatever lies over it.
@@ -116,11 +122,12 @@ pub struct Setting {
 /// All settings of a file as they count, in its order.
 pub fn settings<T: Serialize + DeserializeOwned>(path: &Path) -> Result<Vec<Setting>, ConfigError> {
     let counts = Table::try_from(load::<T>(path)?).map_err(|e| ConfigError::Write(e.to_string()))?;
-    let written = std::fs::read_to_string(path).ok().and_then(|text| toml::from_str::<Table>(&text).ok());
-    let written = flat(&written.unwrap_or_default());
+    let written = flat(&load_file::<Table>(path)?);
     let variables: Vec<String> = std::env::vars().filter_map(|(name, _)| key_of(&name)).collect();
     let origin = |key: &String| match key {
-        key if variables.contains(key) => Origin::Environment,
+        key if variables.iter().any(|set| set == key || set.starts_with(&format!("{key}."))) => {
+            Origin::Environment
+        }
         key if written.iter().any(|(known, _)| known == key) => Origin::File,
         _ => Origin::Default,
     };
@@ -130,7 +137,8 @@ pub fn settings<T: Serialize + DeserializeOwned>(path: &Path) -> Result<Vec<Sett
 
 /// The setting that a variable of the environment is about.
 fn key_of(variable: &str) -> Option<String> {
-    Some(variable.strip_prefix(ENV_PREFIX)?.replace("__", ".").to_ascii_lowercase())
+    let key = variable.strip_prefix(ENV_PREFIX)?.replace("__", ".").to_ascii_lowercase();
+    Some(renamed::current_key(&key).to_string())
 }
 
 /// All values with their keys, those of sections behind the section's name.
@@ -225,18 +233,25 @@ pub fn beside(file: &Path, path: &mut PathBuf) {
     *path = file.parent().unwrap_or(Path::new("")).join(&*path);
 }
 
-fn overlay(table: &mut Table, name: &str, value: String) -> Result<(), ConfigError> {
-    let path: Vec<String> = name[ENV_PREFIX.len()..].split("__").map(str::to_ascii_lowercase).collect();
-    let Some((key, sections)) = path.split_last() else { return Ok(()) };
+/// Applies one variable. A number in its name selects an entry of a list, as in `WMALL__DISKS__0__MAX_BYTES`.
+fn overlay(table: &mut Table, name: &str, value: &str) -> Result<(), ConfigError> {
+    let misfit = |why| ConfigError::Environment { variable: name.to_string(), why };
+    let key = name[ENV_PREFIX.len()..].replace("__", ".").to_ascii_lowercase();
+    let (key, value) = renamed::convert(&key, typed(value)).map_err(misfit)?;
+    let mut path = key.split('.');
+    let Some(last) = path.next_back() else { return Ok(()) };
     let mut place = table;
-    for section in sections {
-        let next = place.entry(section.clone()).or_insert_with(|| Value::Table(Table::new()));
-        place = next.as_table_mut().ok_or_else(|| ConfigError::Environment {
-            variable: name.to_string(),
-            why: format!("{section} is no section"),
-        })?;
+    while let Some(section) = path.next() {
+        let next = match place.entry(section).or_insert_with(|| Value::Table(Table::new())) {
+            Value::Array(entries) => {
+                path.next().and_then(|index| entries.get_mut(index.parse::<usize>().ok()?))
+            }
+            other => Some(other),
+        };
+        let no_section = || misfit(format!("{section} is no section, or has no such entry"));
+        place = next.and_then(Value::as_table_mut).ok_or_else(no_section)?;
     }
-    place.insert(key.clone(), typed(&value));
+    place.insert(last.into(), value);
     Ok(())
 }
 

@@ -1,26 +1,63 @@
 //! Durations and sizes as people write them, in configurations and on the command line: `10m`, `64GiB`.
 
+use std::collections::BTreeSet;
+use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 /// Units of a duration, from the largest: milliseconds, and how one and many are written.
-const SPANS: [(u64, &str, &str); 4] =
-    [(86_400_000, "day", "days"), (3_600_000, "h", "h"), (60_000, "m", "m"), (1_000, "s", "s")];
+const SPANS: [(u64, &str, &str); 6] = [
+    (31_557_600_000, "year", "years"),
+    (2_630_016_000, "month", "months"),
+    (86_400_000, "day", "days"),
+    (3_600_000, "h", "h"),
+    (60_000, "m", "m"),
+    (1_000, "s", "s"),
+];
 /// Units of a size, from the largest.
 const SIZES: [(u32, &str); 4] = [(40, "TiB"), (30, "GiB"), (20, "MiB"), (10, "KiB")];
 
-/// Reads a number of bytes, with K, M, G or T for powers of 1024.
+/// Prints a warning about a typed value to stderr, once per process. A configuration is parsed several times,
+/// and before the log is set up.
+pub(crate) fn warn(text: String) {
+    static PRINTED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
+    if PRINTED.lock().unwrap_or_else(PoisonError::into_inner).insert(text.clone()) {
+        eprintln!("warning: {text}");
+    }
+}
+
+/// Returns the bytes of a unit in upper case.
+fn unit_bytes(unit: &str) -> Option<u128> {
+    if matches!(unit, "" | "B") {
+        return Some(1);
+    }
+    let (prefix, rest) = unit.split_at_checked(1)?;
+    let power = "KMGTP".find(prefix)? as u32 + 1;
+    match rest {
+        "" | "I" | "IB" => Some(1024u128.pow(power)),
+        "B" => Some(1000u128.pow(power)),
+        _ => None,
+    }
+}
+
+/// Parses a size such as `4096`, `10 GB` or `1.5TiB`, in any letter case.
+///
+/// `G`, `Gi` and `GiB` are powers of 1024, and `GB` is a power of 1000. A fraction is rounded down to whole bytes.
 pub fn parse_bytes(text: &str) -> Result<u64, String> {
-    let digits = text.trim_end_matches(|c: char| c.is_ascii_alphabetic());
-    let shift = match text[digits.len()..].to_ascii_uppercase().as_str() {
-        "" | "B" => 0,
-        "K" | "KIB" => 10,
-        "M" | "MIB" => 20,
-        "G" | "GIB" => 30,
-        "T" | "TIB" => 40,
-        unit => return Err(format!("{unit:?} is no unit; write K, M, G or T")),
-    };
-    let number: u64 = digits.trim_end().parse().map_err(|_| format!("{text:?} is no number of bytes"))?;
-    number.checked_shl(shift).filter(|n| n >> shift == number).ok_or_else(|| format!("{text} is too much"))
+    let invalid = || format!("{text:?} is not a size; write it like 4096, 10GB or 1.5TiB");
+    let too_large = || format!("{text} is too large");
+    let trimmed = text.trim().trim_start_matches('+');
+    let number = trimmed.trim_end_matches(|c: char| c.is_ascii_alphabetic());
+    let unit = unit_bytes(&trimmed[number.len()..].to_ascii_uppercase()).ok_or_else(invalid)?;
+    let (whole, fraction) = number.trim_end().split_once('.').unwrap_or((number.trim_end(), ""));
+    let digits = format!("{whole}{fraction}");
+    // "1.500" without a unit may mean fifteen hundred.
+    let is_ambiguous = unit == 1 && !fraction.is_empty();
+    if digits.is_empty() || !digits.bytes().all(|byte| byte.is_ascii_digit()) || is_ambiguous {
+        return Err(invalid());
+    }
+    let scaled = digits.parse::<u128>().ok().and_then(|digits| digits.checked_mul(unit));
+    let divisor = 10u128.checked_pow(fraction.len() as u32).ok_or_else(invalid)?;
+    u64::try_from(scaled.ok_or_else(too_large)? / divisor).map_err(|_| too_large())
 }
 
 /// Writes a number of bytes in the largest unit that it is a multiple of.
@@ -32,11 +69,35 @@ pub fn show_bytes(bytes: u64) -> String {
         .map_or_else(|| bytes.to_string(), |(shift, unit)| format!("{}{unit}", bytes >> shift))
 }
 
-/// Reads a duration into milliseconds.
+/// Parses a duration such as `500ms`, `14D` or `1h 30min`.
+///
+/// Units may have any letter case, except that `m` is minutes and `M` is months. `M` prints a warning.
+pub fn parse_duration(text: &str) -> Result<Duration, String> {
+    let (mut normal, mut number, mut months) = (String::new(), "", None);
+    let mut rest = text.trim();
+    while let Some(first) = rest.chars().next() {
+        let end = rest.find(|c: char| c.is_alphabetic() != first.is_alphabetic()).unwrap_or(rest.len());
+        let (word, after) = rest.split_at(end);
+        if word == "M" {
+            months = Some(number.trim());
+            normal += word;
+        } else {
+            normal += &word.to_lowercase();
+        }
+        (number, rest) = (word, after);
+    }
+    let parsed = humantime::parse_duration(&normal).map_err(|_| {
+        format!("{text:?} is not a duration; write it with a unit, like 500ms, 10min or 14days")
+    })?;
+    if let Some(n) = months {
+        warn(format!("{n}M means {n} months; write {n}min for minutes, or {n}months to avoid this warning"));
+    }
+    Ok(parsed)
+}
+
+/// Parses a duration into milliseconds. See [`parse_duration`].
 pub fn parse_ms(text: &str) -> Result<u64, String> {
-    let parsed: Duration = humantime::parse_duration(text)
-        .map_err(|_| format!("{text:?} is no duration; write it with its unit, as in 10m or 500ms"))?;
-    u64::try_from(parsed.as_millis()).map_err(|_| format!("{text} is too long"))
+    u64::try_from(parse_duration(text)?.as_millis()).map_err(|_| format!("{text} is too long"))
 }
 
 /// Writes milliseconds in the largest unit that they are a multiple of.
@@ -110,6 +171,31 @@ mod tests {
             (180 * 86_400_000, "180days"),
         ] {
             assert_eq!((show_ms(ms).as_str(), parse_ms(shown)), (shown, Ok(ms)));
+        }
+    }
+
+    #[test]
+    fn sizes_and_durations_are_read_as_people_type_them() {
+        for (text, bytes) in [
+            ("10GB", 10_000_000_000),
+            ("10 GB", 10_000_000_000),
+            (" 10gb ", 10_000_000_000),
+            ("10G", 10 << 30),
+            ("100Gi", 100 << 30),
+            ("1.5TiB", 3 << 39),
+            ("0.5 kib", 512),
+            ("1.1K", 1126),
+            ("2PB", 2 * 10u64.pow(15)),
+        ] {
+            assert_eq!(parse_bytes(text), Ok(bytes), "{text}");
+        }
+        for text in ["1,5GB", "1.500", "1.2.3G", "GB", ".", "1e3", "10 G B", "10\u{e9}", &"9".repeat(50)] {
+            assert!(parse_bytes(text).is_err(), "{text}");
+        }
+        for (text, same) in
+            [("14D", "14days"), ("2 Weeks", "14days"), ("1H30Min", "90m"), ("10M", "10months")]
+        {
+            assert_eq!(show_ms(parse_ms(text).unwrap()), same);
         }
     }
 

@@ -23,7 +23,7 @@ use serde::{Deserialize, Serialize};
 use crate::bounded::Bounded;
 use crate::metrics::Metrics;
 use crate::shutdown::Shutdown;
-use crate::tls::TlsFiles;
+use crate::tls::{Tls, TlsFiles};
 
 /// Connections at once.
 const CONNECTIONS: usize = 64;
@@ -49,6 +49,15 @@ impl OpsConfig {
     /// HTTP in the clear, for all who reach this address.
     pub fn at(listen: SocketAddr) -> Self {
         Self { listen, tls: None, token: None }
+    }
+
+    /// Reads the certificate and the token, and describes what would keep the endpoint from starting.
+    pub fn check_files(&self) -> Result<(), String> {
+        self.tls.clone().map(Tls::new).transpose().map_err(|why| format!("`ops.tls`: {why}"))?;
+        let Some(token) = &self.token else { return Ok(()) };
+        std::fs::metadata(token)
+            .map(drop)
+            .map_err(|error| format!("`ops.token`: {}: {error}", token.display()))
     }
 
     /// Takes paths as relative to the folder of the configuration that names them.
@@ -157,7 +166,7 @@ async fn admit(State(token): State<Arc<Option<PathBuf>>>, request: Request, next
     if let Some(path) = &*token {
         let shown = request.headers().get(header::AUTHORIZATION).and_then(|value| value.to_str().ok());
         let shown = shown.and_then(|value| value.strip_prefix("Bearer ")).map(str::trim);
-        let known = tokio::fs::read_to_string(path).await.unwrap_or_default();
+        let known = crate::text::decode(&tokio::fs::read(path).await.unwrap_or_default()).unwrap_or_default();
         let known = known.lines().next().unwrap_or_default().trim();
         // Compares hashes, so that the time taken does not show how much of a token is right.
         let hash = |text: &str| xxhash_rust::xxh3::xxh3_128(text.as_bytes());

@@ -41,10 +41,13 @@ impl TlsFiles {
     /// Reads them. The error is for the operator.
     fn acceptor(&self) -> Result<TlsAcceptor, String> {
         let at = |path: &Path, why: &dyn std::fmt::Display| format!("{}: {why}", path.display());
+        let pem = |path: &Path| crate::text::read_trimmed(path).map_err(|e| at(path, &e));
         let certificates: Result<Vec<_>, _> =
-            CertificateDer::pem_file_iter(&self.certificate).and_then(Iterator::collect);
-        let certificates = certificates.map_err(|e| at(&self.certificate, &e))?;
-        let key = PrivateKeyDer::from_pem_file(&self.key).map_err(|e| at(&self.key, &e))?;
+            CertificateDer::pem_slice_iter(pem(&self.certificate)?.as_bytes()).collect();
+        let certificates =
+            certificates.map_err(|_| at(&self.certificate, &"no certificate in PEM format"))?;
+        let key = PrivateKeyDer::from_pem_slice(pem(&self.key)?.as_bytes());
+        let key = key.map_err(|_| at(&self.key, &"no private key in PEM format"))?;
         let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
         let server = rustls::ServerConfig::builder_with_provider(provider.clone());
         let server = server.with_safe_default_protocol_versions().map_err(|e| e.to_string())?;
@@ -52,7 +55,8 @@ impl TlsFiles {
             None => server.with_no_client_auth(),
             Some(authority) => {
                 let mut roots = rustls::RootCertStore::empty();
-                let known = CertificateDer::from_pem_file(authority).map_err(|e| at(authority, &e))?;
+                let known = CertificateDer::from_pem_slice(pem(authority)?.as_bytes())
+                    .map_err(|e| at(authority, &e))?;
                 roots.add(known).map_err(|e| at(authority, &e))?;
                 let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider);
                 let verifier = verifier.allow_unauthenticated().build().map_err(|e| at(authority, &e))?;

@@ -175,9 +175,9 @@ const BROKEN: &[(&str, Break, &str)] = &[
     (
         "VERSION_SKEW",
         |s| s.nodes[0].release.as_mut().unwrap().version = "0.0.9".into(),
-        "releases run side by side: 1 process of 0.0.9, 3 processes of 0.1.0",
+        concat!("releases run side by side: 1 process of 0.0.9, 3 processes of ", env!("CARGO_PKG_VERSION")),
     ),
-    ("VERSION_SKEW", |s| s.feature_level = 1, "every process knows feature level 2, and the cluster is at 1"),
+    ("VERSION_SKEW", |s| s.feature_level = 1, "every process knows feature level 3, and the cluster is at 1"),
     (
         "CERTIFICATE_ENDS",
         |s| s.members[0].facts.as_mut().unwrap().certificate_ms = 249,

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::commit::Condition;
 use crate::Role;
 use crate::address::{Address, MetadataAddress};
+use crate::file::Pin;
 use crate::identity::{Scope, TokenId, User};
 use crate::ids::FileId;
 use crate::job::Operation;
@@ -155,6 +156,50 @@ pub enum NameCommand {
     },
     /// Holds a file again that was let go and whose grace is not over.
     Repin(FileId),
+    /// Permanently deletes up to 1,000 removed versions. Versions that no longer exist are skipped.
+    Purge {
+        /// The bucket.
+        bucket: BucketName,
+        /// The names and version numbers.
+        versions: Vec<(ObjectName, u64)>,
+    },
+    /// Adds a reference to a stored file, with the times that it had in another cluster. Operators only.
+    Import {
+        /// The file. An object needs it in the pool of its bucket.
+        file: FileId,
+        /// The reference to add.
+        reference: Reference,
+    },
+}
+
+/// What keeps an imported file alive. Times are milliseconds since the Unix epoch.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub enum Reference {
+    /// An object. The name must be free or point to the same file. A bucket with retention rejects new
+    /// objects, because an early `modified_ms` would shorten their protection.
+    Object {
+        /// The bucket.
+        bucket: BucketName,
+        /// The name.
+        name: ObjectName,
+        /// When it was written.
+        modified_ms: u64,
+    },
+    /// A removed object, which becomes the newest removed version of its name.
+    Removed {
+        /// The bucket.
+        bucket: BucketName,
+        /// The name.
+        name: ObjectName,
+        /// When it was written.
+        modified_ms: u64,
+        /// When it was removed.
+        removed_ms: u64,
+        /// When it can no longer be restored.
+        due_ms: u64,
+    },
+    /// A pin. It never shortens a pin that the file has already.
+    Pin(Pin),
 }
 
 impl NameCommand {
@@ -163,7 +208,8 @@ impl NameCommand {
     pub fn is_for_good(&self) -> bool {
         match self {
             Self::Remove { purge, .. } | Self::Unpin { purge, .. } => *purge,
-            Self::Restore { .. } | Self::Repin(_) => false,
+            Self::Purge { .. } => true,
+            Self::Restore { .. } | Self::Repin(_) | Self::Import { .. } => false,
         }
     }
 }

@@ -10,7 +10,7 @@ mod query;
 mod raft;
 mod request;
 
-pub use admin::{MemberCommand, NameCommand, SnapshotInfo, UserCommand};
+pub use admin::{MemberCommand, NameCommand, Reference, SnapshotInfo, UserCommand};
 pub use commit::{CommitOutcome, CommitRequest, Condition};
 pub use data::{
     Ack, AttestRequest, CheckRequest, DoubtedPiece, HeldPiece, ListRequest, PieceCheck, PiecePage,

@@ -23,6 +23,7 @@ impl Carried {
     /// The request that a call is made for, in this span of its trace; none for what a process does by
     /// itself.
     pub fn by(span: &Span) -> Option<Self> {
+        RequestTag::mark_sent();
         let found = sampled(span);
         let traced = found.map(|f| Self { trace: f.trace_id().to_bytes(), span: f.span_id().to_bytes() });
         traced.or_else(|| RequestTag::current().map(|id| Self { trace: id.0, span: [0; 8] }))

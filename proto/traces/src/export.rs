@@ -24,6 +24,10 @@ const ENDPOINTS: [&str; 2] = ["OTEL_EXPORTER_OTLP_TRACES_ENDPOINT", "OTEL_EXPORT
 const SAMPLER: &str = "OTEL_TRACES_SAMPLER";
 /// With `true`, a process runs without the layer of traces, and can be given no collector later.
 const DISABLED: &str = "OTEL_SDK_DISABLED";
+/// The value `none` turns traces off, like [`DISABLED`].
+const EXPORTER: &str = "OTEL_TRACES_EXPORTER";
+/// Replaces the service name `wmall`.
+const SERVICE_NAME: &str = "OTEL_SERVICE_NAME";
 /// How long a process waits for the collector when it ends.
 const LAST: Duration = Duration::from_secs(1);
 
@@ -54,8 +58,23 @@ fn is_set(name: &str) -> bool {
     std::env::var_os(name).is_some_and(|value| !value.is_empty())
 }
 
+fn has_value(name: &str, expected: &str) -> bool {
+    std::env::var(name).is_ok_and(|value| value.trim().eq_ignore_ascii_case(expected))
+}
+
+/// Returns the variable that names the collector, and its value.
+fn endpoint() -> Option<(&'static str, String)> {
+    ENDPOINTS.iter().find_map(|name| Some((*name, std::env::var(name).ok().filter(|url| !url.is_empty())?)))
+}
+
+/// The exporter is built without TLS.
+fn needs_tls(url: &str) -> bool {
+    url.trim().to_ascii_lowercase().starts_with("https://")
+}
+
+/// Whether the environment names a collector that spans can be sent to.
 fn is_set_by_environment() -> bool {
-    ENDPOINTS.iter().any(|name| is_set(name))
+    endpoint().is_some_and(|(_, url)| !needs_tls(&url))
 }
 
 /// Whether spans of this process are collected.
@@ -69,12 +88,24 @@ pub fn layer<S>(name: &str, config: Option<&TracesConfig>) -> Option<impl Layer<
 where
     S: Subscriber + for<'span> LookupSpan<'span>,
 {
-    let is_disabled = std::env::var(DISABLED).is_ok_and(|value| value.eq_ignore_ascii_case("true"));
-    if is_disabled || (!is_set_by_environment() && config.is_none()) {
+    if has_value(DISABLED, "true") || has_value(EXPORTER, "none") {
         return None;
     }
+    if let Some((variable, _)) = endpoint().filter(|(_, url)| needs_tls(url)) {
+        eprintln!(
+            "warning: {variable} is ignored, because traces cannot be sent over https://; use the http:// address \
+             of a local collector that forwards them"
+        );
+    }
+    if !is_set_by_environment() && config.is_none() {
+        return None;
+    }
+    let service = std::env::var(SERVICE_NAME).ok().filter(|name| !name.is_empty());
     let instance = KeyValue::new("service.instance.id", name.to_string());
-    let resource = Resource::builder().with_service_name("wmall").with_attribute(instance).build();
+    let resource = Resource::builder()
+        .with_service_name(service.unwrap_or_else(|| "wmall".into()))
+        .with_attribute(instance)
+        .build();
     // A process has one name.
     let _ = PROCESS.set(resource.clone());
     let provider = SdkTracerProvider::builder().with_batch_exporter(ToPresent).with_resource(resource);

@@ -6,6 +6,7 @@
 
 use std::fmt;
 use std::sync::OnceLock;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use opentelemetry_sdk::trace::{IdGenerator, RandomIdGenerator};
 use tracing::{Span, Subscriber};
@@ -18,6 +19,9 @@ pub struct RequestTag(pub(crate) [u8; 16]);
 
 /// The one request of a process that is a command.
 static OWN: OnceLock<RequestTag> = OnceLock::new();
+
+/// Whether a call to a node has carried a request id.
+static IS_SENT: AtomicBool = AtomicBool::new(false);
 
 impl fmt::Display for RequestTag {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -39,6 +43,18 @@ impl RequestTag {
     /// That of this process, if it is a command.
     pub fn own() -> Option<Self> {
         OWN.get().copied()
+    }
+
+    /// Returns [`Self::own`] once it has been sent to a node. Until then no log can mention it.
+    pub fn sent() -> Option<Self> {
+        Self::own().filter(|_| IS_SENT.load(Ordering::Relaxed))
+    }
+
+    pub(crate) fn mark_sent() {
+        // Checking first keeps the cache line shared between threads.
+        if !IS_SENT.load(Ordering::Relaxed) {
+            IS_SENT.store(true, Ordering::Relaxed);
+        }
     }
 
     pub(crate) fn set_own(self) {

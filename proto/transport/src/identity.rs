@@ -183,6 +183,13 @@ impl Identity {
         Ok(Self { ca, chain, key, peer })
     }
 
+    /// Checks that the private key belongs to the certificate.
+    pub fn check_key(&self) -> Result<(), IdentityError> {
+        let mismatch =
+            |_| IdentityError::Malformed { path: KEY_FILE.into(), what: "key that matches the certificate" };
+        certified(self).map(drop).map_err(mismatch)
+    }
+
     /// Whether this folder holds one.
     pub fn exists(folder: &Path) -> bool {
         folder.join(CERT_FILE).exists()
@@ -211,7 +218,11 @@ impl Identity {
 
 pub(crate) fn read(folder: &Path, name: &str) -> Result<Vec<u8>, IdentityError> {
     let path = folder.join(name);
-    fs::read(&path).map_err(|source| IdentityError::Read { path: path.display().to_string(), source })
+    let bytes =
+        fs::read(&path).map_err(|source| IdentityError::Read { path: path.display().to_string(), source })?;
+    // PEM parsers reject a byte order mark, and white space after a label.
+    let tidy = |text: String| text.lines().flat_map(|line| line.trim().bytes().chain([b'\n'])).collect();
+    Ok(wmall_proto::text::decode(&bytes).map_or(bytes, tidy))
 }
 
 /// Certificate and key, which must belong together.

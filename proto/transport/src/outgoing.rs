@@ -165,5 +165,8 @@ fn broken(target: &Target, error: &dyn std::fmt::Display) -> RpcError {
 
 /// Garbage tells of the peer that sent it, and not of the request.
 fn malformed(target: &Target, error: &dyn std::fmt::Display) -> RpcError {
-    RpcError::internal(format!("{} at {} sent a {error}", target.node, target.address))
+    RpcError::internal(format!("{} at {} sent a {error}", target.node, target.address)).hint(format!(
+        "if the node is of the first release (format 1), {}",
+        wmall_proto::release::MIGRATE_HINT
+    ))
 }

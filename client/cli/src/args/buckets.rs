@@ -3,7 +3,7 @@
 use clap::Subcommand;
 use wmall_proto::{BucketName, PoolName, Scheme};
 
-use super::parse::{Quota, parse_groups, parse_quota, parse_quota_bytes, parse_retention};
+use super::parse::{Quota, parse_duration, parse_groups, parse_quota, parse_quota_bytes, parse_retention};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum PoolCommand {
@@ -71,7 +71,7 @@ pub(crate) struct BucketRuleArgs {
     #[arg(long, value_parser = parse_retention, value_name = "TIME")]
     pub(crate) retain: Option<std::time::Duration>,
     /// For so long a removed object can be had back. [default: 1day]
-    #[arg(long, value_parser = humantime::parse_duration, value_name = "TIME")]
+    #[arg(long, value_parser = parse_duration, value_name = "TIME")]
     pub(crate) undelete: Option<std::time::Duration>,
     /// The most bytes that its objects may add up to, removed ones and parts of uploads included, or none.
     #[arg(long, value_parser = parse_quota_bytes, value_name = "N")]

@@ -7,6 +7,8 @@ use clap::{Args, Subcommand, ValueEnum};
 use wmall_chain_api::{Hex, parse_public_key};
 use wmall_proto::MetadataAddress;
 
+use super::parse::parse_duration;
+
 fn parse_key(text: &str) -> Result<Hex, String> {
     parse_public_key(text).map(Hex)
 }
@@ -81,7 +83,7 @@ pub(crate) enum ChainCommand {
         #[arg(long, default_value_t = 0)]
         asset: u32,
         /// Take the units now, and give them to the other account after so long: `14days`.
-        #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration)]
+        #[arg(long, value_name = "TIME", value_parser = parse_duration)]
         after: Option<Duration>,
         #[command(flatten)]
         send: SendArgs,
@@ -206,6 +208,9 @@ pub(crate) struct SendArgs {
     /// effect is certain.
     #[arg(long, value_enum, default_value = "final")]
     pub(crate) until: Until,
+    /// Send the transaction without simulating it first. If it fails, its fee is still paid.
+    #[arg(long)]
+    pub(crate) skip_simulation: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -280,16 +285,22 @@ pub(crate) enum CouncilCommand {
         /// The file to write.
         #[arg(long, value_name = "FILE", requires = "set")]
         out: Option<PathBuf>,
+        /// The nonce lane of the draft, 1 to 15. Open drafts need different lanes. [default: the next in turn]
+        #[arg(long, value_name = "N", requires = "out", value_parser = clap::value_parser!(u8).range(1..=15))]
+        lane: Option<u8>,
     },
     /// Show a decision, and who has signed it.
     Show {
         /// The decision.
         file: PathBuf,
     },
-    /// Add a signature to a decision.
+    /// Add a council member's signature to a decision.
     Sign {
         #[command(flatten)]
         sign: SignArgs,
+        /// Sign offline with a key that joined the council after the genesis.
+        #[arg(long)]
+        force: bool,
         /// The decision.
         file: PathBuf,
     },

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::Subcommand;
 use wmall_proto::Scheme;
 
-use super::parse::{parse_bytes, parse_groups};
+use super::parse::{parse_bytes, parse_duration, parse_groups};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum DevnetCommand {
@@ -39,19 +39,19 @@ pub(crate) enum DevnetCommand {
         #[arg(long, value_parser = parse_bytes, default_value = "8G", value_name = "N")]
         disk_bytes: u64,
         /// How long chunks that nothing refers to are kept.
-        #[arg(long, value_parser = humantime::parse_duration, default_value = "10min", value_name = "TIME")]
+        #[arg(long, value_parser = parse_duration, default_value = "10min", value_name = "TIME")]
         condemned_grace: std::time::Duration,
         /// How long an upload may take before it is given up.
-        #[arg(long, value_parser = humantime::parse_duration, default_value = "1day", value_name = "TIME")]
+        #[arg(long, value_parser = parse_duration, default_value = "1day", value_name = "TIME")]
         upload_grace: std::time::Duration,
         /// How long a data node is silent before it counts as down, and what it held is made anew elsewhere.
-        #[arg(long, value_parser = humantime::parse_duration, default_value = "10min", value_name = "TIME")]
+        #[arg(long, value_parser = parse_duration, default_value = "10min", value_name = "TIME")]
         down_grace: std::time::Duration,
         /// How long a scrub of everything may take.
-        #[arg(long, value_parser = humantime::parse_duration, default_value = "14days", value_name = "TIME")]
+        #[arg(long, value_parser = parse_duration, default_value = "14days", value_name = "TIME")]
         scrub_pass: std::time::Duration,
         /// How long certificates are valid that are issued later.
-        #[arg(long, value_parser = humantime::parse_duration, default_value = "30days", value_name = "TIME")]
+        #[arg(long, value_parser = parse_duration, default_value = "30days", value_name = "TIME")]
         certificate_life: std::time::Duration,
         /// The feature level that the cluster begins with. [default: the newest]
         #[arg(long, value_name = "N")]

@@ -57,6 +57,7 @@ const EXAMPLES: &[&str] = &[
     "wmall upgrade status",
     "wmall upgrade preflight",
     "wmall upgrade finalize",
+    "wmall migrate --old-binary ./wmall-old --old-config old/client.toml",
     "wmall support bundle incident.tar",
     "wmall pool create archive --scheme rs:4+2",
     "wmall pool ls",

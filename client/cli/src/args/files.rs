@@ -13,7 +13,7 @@ use super::parse::{parse_bytes, parse_chunk, parse_file, parse_object, parse_ran
 pub(crate) struct PutArgs {
     /// The file, or - for stdin.
     pub(crate) file: PathBuf,
-    /// BUCKET/NAME to point to it; BUCKET/ takes the file's own name.
+    /// The object's name, as BUCKET/NAME. After a trailing slash, the file's own name is appended.
     #[arg(value_parser = parse_object)]
     pub(crate) object: Option<(BucketName, Option<ObjectName>)>,
     /// Bytes of a chunk, such as 1M: 64K to 16M. [default: 4M]
@@ -59,7 +59,7 @@ pub(crate) struct GetArgs {
     /// A CID, or BUCKET/NAME.
     #[arg(value_parser = parse_source)]
     pub(crate) source: Source,
-    /// Where to write it; - for stdout. [default: the object's name, or the CID]
+    /// The file or directory to write to; - for stdout. [default: the object's name, or the CID]
     #[arg(short = 'O', long = "out", value_name = "FILE")]
     pub(crate) out: Option<PathBuf>,
     /// Only bytes A to B, both inclusive, from 0; A- goes on to the end.

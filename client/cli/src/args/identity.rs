@@ -9,7 +9,7 @@ use wmall_proto::identity::Scope;
 use wmall_proto::join::JoinToken;
 use wmall_proto::{Address, NodeName, Role, ZoneName};
 
-use super::parse::parse_bytes;
+use super::parse::{parse_bytes, parse_duration};
 
 /// The role that a certificate gives its holder.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -56,7 +56,7 @@ pub(crate) enum TokenCommand {
         #[arg(long = "scope", value_name = "SCOPE")]
         scopes: Vec<Scope>,
         /// How long it is good.
-        #[arg(long, value_parser = humantime::parse_duration, default_value = "1h", value_name = "TIME")]
+        #[arg(long, value_parser = parse_duration, default_value = "1h", value_name = "TIME")]
         ttl: Duration,
         /// Have every disk of the data node that joins wait for `wmall layout accept`.
         #[arg(long)]
@@ -132,7 +132,7 @@ pub(crate) struct ClusterIssueArgs {
     #[arg(long)]
     pub(crate) out: PathBuf,
     /// How long it is valid.
-    #[arg(long, value_parser = humantime::parse_duration, default_value = "30days", value_name = "TIME")]
+    #[arg(long, value_parser = parse_duration, default_value = "30days", value_name = "TIME")]
     pub(crate) lifetime: Duration,
 }
 

@@ -5,8 +5,10 @@ mod chain;
 mod devnet;
 mod examples;
 mod files;
+mod groups;
 mod identity;
 mod meta;
+mod migrate;
 mod operate;
 mod parse;
 mod roles;
@@ -15,7 +17,7 @@ use std::path::PathBuf;
 
 use clap::error::ErrorKind;
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand, ValueEnum};
-use parse::{parse_file, parse_source};
+use parse::{parse_duration, parse_file, parse_source};
 use wmall_proto::FileId;
 
 use crate::exit::Failure;
@@ -32,11 +34,15 @@ pub(crate) use identity::{
     UserCommand,
 };
 pub(crate) use meta::{MemberCommand, MetaCommand, RecoverArgs, SnapshotCommand};
+pub(crate) use migrate::MigrateArgs;
 pub(crate) use operate::{
     CapacityCommand, Consent, DiskCommand, DrainArgs, EventsArgs, HealthCommand, JobCommand, LayoutCommand,
     NodeCommand, PgCommand, SupportCommand, UpgradeCommand,
 };
 pub(crate) use roles::{ClusterCommand, ConfigCommand, RoleCommand, ValidatorCommand};
+
+const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), " (", env!("WMALL_BUILD_COMMIT"), ")");
+const GLOBAL: &str = "Global options";
 
 /// Reads the command line of this process; what makes no sense ends it.
 pub(crate) fn parse() -> Args {
@@ -75,7 +81,7 @@ fn wanted_format(words: impl Iterator<Item = String>) -> Format {
 
 /// The whole command line.
 pub(crate) fn command() -> clap::Command {
-    examples::with_examples(with_any_values(Args::command()), &[])
+    groups::with_grouped_help(examples::with_examples(with_any_values(Args::command()), &[]))
 }
 
 /// Behind an option that has to have a value comes its value, also one that begins with a hyphen, as names of
@@ -91,20 +97,20 @@ fn with_any_values(command: clap::Command) -> clap::Command {
 
 /// A storage cluster for chain data: what goes in is durable in several places and comes out proven.
 #[derive(Debug, Parser)]
-#[command(name = "wmall", version, propagate_version = true, arg_required_else_help = true)]
+#[command(name = "wmall", version = VERSION, propagate_version = true, arg_required_else_help = true)]
 pub(crate) struct Args {
     /// The configuration: a client's, or for the roles the node's own.
     /// [default for clients: ~/.config/wmall/client.toml]
-    #[arg(long, short, global = true, env = "WMALL_CONFIG", value_name = "FILE")]
+    #[arg(long, short, global = true, help_heading = GLOBAL, env = "WMALL_CONFIG", value_name = "FILE")]
     pub(crate) config: Option<PathBuf>,
     /// How answers are printed.
-    #[arg(long, short, global = true, value_enum, default_value_t)]
+    #[arg(long, short, global = true, help_heading = GLOBAL, value_enum, default_value_t)]
     pub(crate) output: Format,
     /// No progress on stderr.
-    #[arg(long, short, global = true)]
+    #[arg(long, short, global = true, help_heading = GLOBAL)]
     pub(crate) quiet: bool,
     /// How long to wait for the metadata nodes, or for a transaction to become final, such as 5s.
-    #[arg(long, global = true, value_parser = humantime::parse_duration, value_name = "TIME")]
+    #[arg(long, global = true, help_heading = GLOBAL, value_parser = parse_duration, value_name = "TIME")]
     pub(crate) timeout: Option<std::time::Duration>,
     #[command(subcommand)]
     pub(crate) command: Command,
@@ -130,7 +136,7 @@ pub(crate) enum Command {
         #[arg(long, value_name = "CID", value_parser = parse_file)]
         if_match: Option<FileId>,
     },
-    /// Have back what was removed.
+    /// Restore a removed object or file.
     Undelete {
         /// BUCKET/NAME, or a CID.
         #[arg(value_parser = parse_source)]
@@ -139,10 +145,10 @@ pub(crate) enum Command {
         #[arg(long, value_name = "VERSION")]
         former: Option<u64>,
     },
-    /// Files.
+    /// Show a file's chunks and redundancy.
     #[command(subcommand)]
     File(FileCommand),
-    /// Chunks.
+    /// Show where a chunk's pieces are stored.
     #[command(subcommand)]
     Chunk(ChunkCommand),
     /// Check a file: metadata, promises, one copy of every chunk.
@@ -207,9 +213,9 @@ pub(crate) enum Command {
         #[arg(long, value_name = "FILE")]
         node: Option<PathBuf>,
     },
-    /// Events: repairs and findings of the cluster itself, and their reasons.
+    /// List the cluster's own repairs and findings, with their reasons.
     Events(EventsArgs),
-    /// Data nodes.
+    /// List, add, drain and remove nodes.
     #[command(subcommand)]
     Node(NodeCommand),
     /// Disks of data nodes.
@@ -227,6 +233,8 @@ pub(crate) enum Command {
     /// Upgrade the cluster one process at a time: show the releases, check the cluster, finish the upgrade.
     #[command(subcommand)]
     Upgrade(UpgradeCommand),
+    /// Copy the whole content of a cluster of the first release (format 1) into this one.
+    Migrate(MigrateArgs),
     /// Collect diagnostics for support.
     #[command(subcommand)]
     Support(SupportCommand),

@@ -6,7 +6,7 @@ use wmall_proto::node_or_disk::NodeOrDisk;
 use wmall_proto::{NodeName, PoolName};
 
 use super::identity::{RoleName, TokenCommand};
-use super::parse::{parse_new_nodes, parse_setting};
+use super::parse::{parse_duration, parse_new_nodes, parse_setting};
 
 /// Whether to do it.
 #[derive(Debug, Clone, Copy, clap::Args)]
@@ -25,7 +25,7 @@ pub(crate) struct DrainArgs {
     #[command(flatten)]
     pub(crate) consent: Consent,
     /// Wait until it is empty, a day at most or as long as is said.
-    #[arg(long, value_parser = humantime::parse_duration, value_name = "TIME", num_args = 0..=1)]
+    #[arg(long, value_parser = parse_duration, value_name = "TIME", num_args = 0..=1)]
     #[arg(default_missing_value = "1day")]
     pub(crate) wait: Option<std::time::Duration>,
 }
@@ -64,7 +64,7 @@ pub(crate) enum NodeCommand {
         /// Its name.
         name: NodeName,
         /// For so long.
-        #[arg(long = "for", value_parser = humantime::parse_duration, value_name = "TIME", default_value = "1h")]
+        #[arg(long = "for", value_parser = parse_duration, value_name = "TIME", default_value = "1h")]
         time: std::time::Duration,
         /// It is over.
         #[arg(long, conflicts_with_all = ["time", "force"])]
@@ -233,7 +233,7 @@ pub(crate) enum JobCommand {
         /// Its number.
         number: u64,
         /// So long at most.
-        #[arg(long, value_parser = humantime::parse_duration, value_name = "TIME", default_value = "1day")]
+        #[arg(long, value_parser = parse_duration, value_name = "TIME", default_value = "1day")]
         wait: std::time::Duration,
     },
     /// Let nothing more begin to move.
@@ -275,7 +275,7 @@ pub(crate) enum HealthCommand {
         /// Its code.
         code: String,
         /// For so long.
-        #[arg(long, value_parser = humantime::parse_duration, value_name = "TIME", default_value = "1day")]
+        #[arg(long, value_parser = parse_duration, value_name = "TIME", default_value = "1day")]
         ttl: std::time::Duration,
     },
     /// Count it again.

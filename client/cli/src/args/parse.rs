@@ -5,7 +5,7 @@ use wmall_proto::capacity::NewNodes;
 use wmall_proto::pg::MAX_PG_BITS;
 use wmall_proto::{BucketName, ChunkId, FileId, ObjectName};
 
-pub(super) use wmall_runtime::human::parse_bytes;
+pub(super) use wmall_runtime::human::{parse_bytes, parse_duration};
 
 pub(super) fn parse_file(text: &str) -> Result<FileId, String> {
     text.parse().map_err(|e: wmall_proto::ids::ParseIdError| e.to_string())
@@ -28,7 +28,7 @@ pub(super) fn parse_source(text: &str) -> Result<Source, String> {
 
 pub(super) fn parse_object(text: &str) -> Result<(BucketName, Option<ObjectName>), String> {
     let (bucket, name) =
-        text.split_once('/').ok_or("write BUCKET/NAME, or BUCKET/ for the file's own name")?;
+        text.split_once('/').ok_or("write BUCKET/NAME, or BUCKET/PREFIX/ to append the file's own name")?;
     let bucket = BucketName::new(bucket).map_err(|e| e.to_string())?;
     if name.is_empty() {
         return Ok((bucket, None));
@@ -46,11 +46,15 @@ pub(super) fn parse_groups(text: &str) -> Result<u8, String> {
 }
 
 pub(super) fn parse_quota_bytes(text: &str) -> Result<Quota, String> {
-    if text == "none" { Ok(Quota(None)) } else { parse_bytes(text).map(|n| Quota(Some(n))) }
+    if text.eq_ignore_ascii_case("none") {
+        Ok(Quota(None))
+    } else {
+        parse_bytes(text).map(|n| Quota(Some(n)))
+    }
 }
 
 pub(super) fn parse_quota(text: &str) -> Result<Quota, String> {
-    if text == "none" {
+    if text.eq_ignore_ascii_case("none") {
         return Ok(Quota(None));
     }
     text.parse().map(|n| Quota(Some(n))).map_err(|_| format!("{text:?} is no number and not `none`"))
@@ -97,7 +101,7 @@ pub(super) fn parse_retention(text: &str) -> Result<std::time::Duration, String>
     if text.trim().eq_ignore_ascii_case("forever") {
         return Ok(std::time::Duration::from_millis(wmall_proto::pool::RETAIN_FOREVER_MS));
     }
-    humantime::parse_duration(text).map_err(|error| format!("{error}; try `365days` or `forever`"))
+    parse_duration(text).map_err(|error| format!("{error}, or write `forever`"))
 }
 
 #[cfg(test)]

@@ -1,5 +1,6 @@
 //! `chain`: the chain for its users, and `validator`: the role.
 
+use std::io::Read;
 use std::path::{Path, PathBuf};
 
 use schemars::JsonSchema;
@@ -10,7 +11,7 @@ use wmall_chain_api::{
     PredecessorEntry, Token,
 };
 use wmall_chain_runtime::assets::Act;
-use wmall_chain_runtime::records::Record;
+use wmall_chain_runtime::records::{MAX_DATA, Record};
 use wmall_client::{ChainClient, IngestedFile};
 use wmall_ledger::{AccountId, AssetId, Predecessor, Transaction, decode};
 use wmall_proto::BucketName;
@@ -31,8 +32,8 @@ impl Context {
                 .hint("add a `[chain]` section: docs/configuration.md")
         })?;
         let client = ChainClient::new(chain, self.chain_timeout())?;
-        let name = format!("verified-epochs-{:.16}", Hex::from(client.genesis().id().0).to_string());
-        Ok(client.with_epoch_file(&self.config_file()?.with_file_name(name)))
+        let file = self.chain_file(&client, "verified-epochs")?;
+        Ok(client.with_epoch_file(&file))
     }
 }
 
@@ -40,8 +41,10 @@ pub(crate) async fn run(context: &Context, command: ChainCommand) -> Result<(), 
     match command {
         ChainCommand::Key(command) => return key::key(context, command),
         ChainCommand::Token { file, name, operator } => {
-            let token = Token::add_to(&file, &name, operator);
-            return line(&token.map_err(|e| Failure::local("there is no token", &e))?.to_string());
+            let token = Token::add_to(&file, &name, operator)
+                .map_err(|e| Failure::local("cannot add the token", &e))?;
+            context.confirm(format!("added {name} to {}; the token is shown only once", file.display()));
+            return line(&token.to_string());
         }
         ChainCommand::Init(args) => return chain_init::init(context, args).await,
         ChainCommand::Genesis(command) => return genesis(context, command),
@@ -73,16 +76,18 @@ pub(crate) async fn run(context: &Context, command: ChainCommand) -> Result<(), 
             transaction::execute(context, &chain, (&load(&sign.key)?, act.body()), &args).await
         }
         ChainCommand::Record { sign, topic, file, send: args } => {
-            let body = Record { topic, data: read(&file)? }.body();
+            let body = Record { topic, data: read_record(&file)? }.body();
             transaction::execute(context, &chain, (&load(&sign.key)?, body), &args).await
         }
         ChainCommand::Ingest { sign, check, files } => {
             ingest(context, &chain, &load(&sign.key)?, check, &files).await
         }
         ChainCommand::Submit { file, force, send: args } => {
-            let transaction: Transaction =
-                decode(&read(&file)?).map_err(|e| Failure::usage(format!("{}: {e}", file.display())))?;
+            let transaction: Transaction = decode(&read(&file)?)
+                .map_err(|e| Failure::usage(format!("{} is not a transaction: {}", file.display(), e.0)))?;
+            council::check_signed(&transaction)?;
             council::check_membership(&chain, &transaction.unsigned.body, force).await?;
+            council::announce_parameters(&chain, &transaction.unsigned.body).await?;
             transaction::submit(context, &chain, &transaction, &args).await
         }
         ChainCommand::Account { account } => account_of(context, &chain, account).await,
@@ -111,6 +116,23 @@ pub(crate) async fn run(context: &Context, command: ChainCommand) -> Result<(), 
         | ChainCommand::Genesis(_)
         | ChainCommand::Verify { .. } => Ok(()),
     }
+}
+
+/// Reads the data of a record, and stops as soon as it exceeds the limit.
+fn read_record(file: &Path) -> Result<Vec<u8>, Failure> {
+    let mut data = Vec::new();
+    let read =
+        std::fs::File::open(file).and_then(|file| file.take(MAX_DATA as u64 + 1).read_to_end(&mut data));
+    if read.map_err(|e| Failure::local(format!("cannot read {}", file.display()), &e))? > MAX_DATA {
+        let reason = format!(
+            "{} is larger than a record's limit of {MAX_DATA} bytes; nothing was sent",
+            file.display()
+        );
+        return Err(
+            Failure::check("no_effect", reason).hint("`wmall chain ingest` splits a large file into records")
+        );
+    }
+    Ok(data)
 }
 
 /// Brings files in; with `check`, reads each back.
@@ -292,7 +314,9 @@ pub(crate) async fn validator(context: &Context, command: ValidatorCommand) -> R
         }
     };
     match command {
-        RoleCommand::CheckConfig => line("the configuration is good"),
+        RoleCommand::CheckConfig => {
+            super::check_config::report(context.role_config()?, "validator", wmall_chain::check(&config))
+        }
         RoleCommand::ShowConfig => super::config::show_config::<wmall_chain::RawConfig>(context),
         RoleCommand::Init(args) => {
             let key = wmall_chain::init(&config, InitOptions { rejoin: args.rejoin });

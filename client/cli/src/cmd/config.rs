@@ -2,21 +2,27 @@
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use wmall_runtime::config::{Origin, Setting, settings};
+use wmall_runtime::config::{Origin, Setting, load_file, settings};
 
 use super::Context;
 use crate::exit::Failure;
 use crate::output::table;
 
-/// Prints the configuration of any role. Each kind refuses the keys of the others, so a file is of one kind.
+/// Prints the configuration of any role. The file's keys tell the role, so that errors come from the right parser.
 pub(super) fn show(context: &Context, with_origin: bool) -> Result<(), Failure> {
     let file = context.config_file()?;
-    let found = settings::<wmall_chain::RawConfig>(&file)
-        .or_else(|_| settings::<wmall_metadata_node::RawConfig>(&file))
-        .or_else(|_| settings::<wmall_data_node::RawConfig>(&file))
-        .or_else(|_| settings::<wmall_client::ClientConfig>(&file));
-    let hint = "this goes by a client's keys; for a node's file, `wmall ROLE check-config` names the line";
-    print(context, &found.map_err(|error| Failure::from(error).hint(hint))?, with_origin)
+    let table: toml::Table = load_file(&file)?;
+    let has = |keys: &[&str]| keys.iter().any(|key| table.contains_key(*key));
+    let found = if has(&["members", "join_listen", "down_after"]) {
+        settings::<wmall_metadata_node::RawConfig>(&file)
+    } else if has(&["disks", "zone"]) {
+        settings::<wmall_data_node::RawConfig>(&file)
+    } else if has(&["name", "listen"]) {
+        settings::<wmall_chain::RawConfig>(&file)
+    } else {
+        settings::<wmall_client::ClientConfig>(&file)
+    };
+    print(context, &found?, with_origin)
 }
 
 /// Prints the configuration of one role.

@@ -1,43 +1,32 @@
 //! `chain council`: decisions as files that pass from hand to hand until enough of the council have signed
 //! them.
 
+mod decision;
+mod parameters;
+
+use std::io::Write;
 use std::path::Path;
 
-use schemars::JsonSchema;
-use serde::Serialize;
-use wmall_chain_api::{ChainApiClient, Hex, KeyFile, ParametersView};
+use wmall_chain_api::{Hex, KeyFile};
+use wmall_chain_runtime::Code;
 use wmall_chain_runtime::council::{Act, Ready};
 use wmall_client::{ChainClient, harm_of_membership};
-use wmall_ledger::{Body, Parameters, Transaction, decode, encode};
-use wmall_rbft::{Epoch, PublicKey};
+use wmall_ledger::{Body, MAX_LANES, Parameters, Transaction, decode, encode};
+use wmall_rbft::{Epoch, PublicKey, ValidatorSet};
+use wmall_runtime::OutFile;
 
+pub(super) use self::decision::Decision;
+use self::decision::show;
+use self::parameters::{change, parameter_rows, show_parameters};
 use super::Context;
 use super::files::{load, read};
 use crate::args::CouncilCommand;
 use crate::exit::Failure;
-use crate::output::{line, table};
+use crate::output::line;
 
-/// A decision in words, for those who are to sign it.
-#[derive(Serialize, JsonSchema)]
-pub(super) struct Decision {
-    id: Hex,
-    /// The last block time at which it counts, in milliseconds since the Unix epoch.
-    valid_until_ms: u64,
-    /// Signatures that it needs.
-    needed: u8,
-    /// The keys that have signed it.
-    signed_by: Vec<Hex>,
-    #[serde(flatten)]
-    act: ShownAct,
-}
-
-#[derive(Serialize, JsonSchema)]
-#[serde(rename_all = "snake_case")]
-enum ShownAct {
-    /// The validators, each with its address if it is new.
-    Validators(Vec<(Hex, Option<String>)>),
-    Parameters(ParametersView),
-}
+/// Lanes for parameter drafts. Membership drafts all use lane 0: each lists the whole next set, so one that
+/// executes must invalidate the others.
+const PARAMETER_LANES: u8 = MAX_LANES as u8 - 1;
 
 pub(super) async fn run(
     context: &Context,
@@ -54,33 +43,85 @@ pub(super) async fn run(
             }
             keys.retain(|key| !remove.iter().any(|removed| removed.0 == *key));
             keys.extend(joining.iter().map(|ready| ready.key));
+            // While another change is pending, the simulation does not get as far as this check.
+            ValidatorSet::new(Epoch(0), keys.clone())
+                .map_err(|why| invalid_draft(format!("this set of validators is invalid: {why}")))?;
             let body = Act::Membership { keys, joining }.body();
-            check_membership(chain, &body, force).await?;
-            draft(context, chain, body, &out).await
+            let decision = draft(chain, body, 0).await?;
+            check_membership(chain, &decision.unsigned.body, force).await?;
+            save_draft(context, chain, &decision, &out).await
         }
-        CouncilCommand::Parameters { set, out } => {
-            let now = chain.any().await?.parameters().await;
-            let now = now.map_err(|e| Failure::check("unavailable", e.to_string()))?;
-            let next = set.iter().try_fold(now, change)?;
-            match out {
-                Some(out) => {
-                    draft(context, chain, Act::Parameters(Parameters::from(&next)).body(), &out).await
+        CouncilCommand::Parameters { set, out, lane } => {
+            let next = set.iter().try_fold(chain.parameters().await?, change)?;
+            let Some(out) = out else {
+                if !set.is_empty() {
+                    context.confirm("note: this is a preview; --out writes a draft");
                 }
-                None => context.format.print(&next, show_parameters),
-            }
+                return context.format.print(&next, show_parameters);
+            };
+            let lane = lane.map_or_else(|| next_lane(context, chain), Ok)?;
+            let decision = draft(chain, Act::Parameters(Parameters::from(&next)).body(), lane).await?;
+            context.confirm("note: a draft sets all parameters, so of two open drafts the one submitted last decides them all");
+            save_draft(context, chain, &decision, &out).await
         }
-        CouncilCommand::Show { file } => show(context, &read_decision(&file)?),
-        CouncilCommand::Sign { sign, file } => {
-            let mut decision = read_decision(&file)?;
+        CouncilCommand::Show { file } => show(context, chain, &read_decision(&file)?).await,
+        CouncilCommand::Sign { sign, force, file } => {
+            let (mut decision, key) = (read_decision(&file)?, load(&sign.key)?);
+            if decision.unsigned.chain != chain.genesis().id().0.0 {
+                return Err(Failure::usage(format!("{} is a decision for another chain", file.display())));
+            }
+            check_member(chain, &key, force).await?;
             if decision.signatures.len() >= usize::from(decision.unsigned.signatures) {
                 return Err(Failure::usage("the decision has all signatures that it needs")
                     .hint("`chain submit` sends it"));
             }
-            load(&sign.key)?.add_to(&mut decision);
+            key.add_to(&mut decision);
             write(&file, &encode(&decision))?;
-            show(context, &decision)
+            show(context, chain, &decision).await
         }
     }
+}
+
+/// Rejects a key that is not on the council. Offline, the council of the genesis decides, unless `force` is set.
+async fn check_member(chain: &ChainClient, key: &KeyFile, force: bool) -> Result<(), Failure> {
+    let (keys, hint) = match chain.council().await {
+        Ok((keys, _)) => {
+            (keys, "sign with a member's key; `wmall chain council show FILE` lists the members")
+        }
+        Err(_) if force => return Ok(()),
+        Err(_) => (
+            chain.genesis().council.keys.clone(),
+            "no validator responds, so only the genesis was checked; use --force if the key joined later",
+        ),
+    };
+    if keys.contains(&key.public()) {
+        return Ok(());
+    }
+    Err(Failure::check("not_on_council", format!("key {} is not on the council", Hex(key.public())))
+        .hint(hint))
+}
+
+/// Rejects a decision that lacks signatures.
+pub(super) fn check_signed(transaction: &Transaction) -> Result<(), Failure> {
+    let (signed, needed) = (transaction.signatures.len(), usize::from(transaction.unsigned.signatures));
+    if signed >= needed || Act::of(&transaction.unsigned.body).is_none() {
+        return Ok(());
+    }
+    Err(Failure::check("refused", format!("the decision has {signed} of {needed} signatures"))
+        .hint("members add theirs with `wmall chain council sign`"))
+}
+
+/// Prints what a parameter decision changes as of now. That includes undoing a decision made since it was drafted.
+pub(super) async fn announce_parameters(chain: &ChainClient, body: &Body) -> Result<(), Failure> {
+    let Some(Act::Parameters(next)) = Act::of(body) else { return Ok(()) };
+    let (before, after) = (parameter_rows(&chain.parameters().await?), parameter_rows(&(&next).into()));
+    for (old, new) in before.iter().zip(&after).filter(|(old, new)| old != new) {
+        eprintln!("this decision changes {} from {} to {}", old[0], old[1], new[1]);
+    }
+    eprintln!(
+        "it sets all parameters from the next epoch on, and replaces any change that is still waiting for that epoch"
+    );
+    Ok(())
 }
 
 /// Rejects a membership change that would leave too few running validators. With `force`, only warns.
@@ -107,108 +148,80 @@ pub(super) async fn ready(
 ) -> Result<(), Failure> {
     let epoch = Epoch(chain.validators().await?.epoch);
     let signer = (key.public(), &key.signer() as &dyn wmall_rbft::Signer);
+    check_replaceable::<Ready>(out)?;
     write(out, &encode(&Ready::sign(&chain.genesis().id(), epoch, address.to_string(), signer)))?;
     line(&format!("{}: the council gives it a seat with `chain council seats --add`", out.display()))
 }
 
-async fn draft(context: &Context, chain: &ChainClient, body: Body, out: &Path) -> Result<(), Failure> {
-    let decision = chain.draft(body).await?;
-    write(out, &encode(&decision))?;
-    show(context, &decision)
+/// Returns the lane after the one that this client used last, or a random one if that is not known.
+fn next_lane(context: &Context, chain: &ChainClient) -> Result<u8, Failure> {
+    let file = context.chain_file(chain, "council-lane")?;
+    let last = std::fs::read_to_string(&file).ok().and_then(|text| text.trim().parse().ok());
+    let lane = last.unwrap_or_else(|| wmall_runtime::random::bytes::<1>()[0]) % PARAMETER_LANES + 1;
+    // The directory of the configuration may be read-only.
+    let _ = std::fs::write(&file, format!("{lane}\n"));
+    Ok(lane)
 }
 
+fn invalid_draft(reason: impl std::fmt::Display) -> Failure {
+    Failure::check("invalid_draft", format!("{reason}; no draft was written"))
+        .hint("`wmall chain seats` and `wmall chain council parameters` show the current values")
+}
+
+/// Drafts a decision, and rejects it if it could not execute.
+async fn draft(chain: &ChainClient, body: Body, lane: u8) -> Result<Transaction, Failure> {
+    let decision = chain.draft_in_lane(body, lane).await?;
+    let (mut members, needed) = chain.council().await?;
+    members.truncate(needed.into());
+    let simulated = chain.simulate(&decision.unsigned, &members).await?;
+    match simulated.reason {
+        Some(reason) if simulated.code == Code::ChangeDue as u16 => {
+            eprintln!("warning: {reason}; this draft starts from the current validators");
+        }
+        Some(reason) => return Err(invalid_draft(reason)),
+        None => {}
+    }
+    Ok(decision)
+}
+
+async fn save_draft(
+    context: &Context,
+    chain: &ChainClient,
+    decision: &Transaction,
+    out: &Path,
+) -> Result<(), Failure> {
+    check_replaceable::<Transaction>(out)?;
+    write(out, &encode(decision))?;
+    context.confirm(format!("created {}", out.display()));
+    show(context, chain, decision).await
+}
+
+/// Rejects an output path that holds something other than a `T`, such as a key.
+fn check_replaceable<T: bincode::Decode<()>>(out: &Path) -> Result<(), Failure> {
+    if !out.metadata().is_ok_and(|meta| meta.is_file() && meta.len() > 0) || decode::<T>(&read(out)?).is_ok()
+    {
+        return Ok(());
+    }
+    Err(Failure::usage(format!("{} holds another kind of file, and was not replaced", out.display()))
+        .hint("choose another --out"))
+}
+
+/// Replaces a file atomically, so that an interrupted command loses no signature.
 fn write(file: &Path, bytes: &[u8]) -> Result<(), Failure> {
-    std::fs::write(file, bytes).map_err(|e| Failure::local(format!("cannot write {}", file.display()), &e))
+    let written = OutFile::create(file).and_then(|mut out| {
+        out.file().write_all(bytes)?;
+        out.publish()
+    });
+    written.map_err(|e| Failure::local(format!("cannot write {}", file.display()), &e))
 }
 
 fn read_decision(file: &Path) -> Result<Transaction, Failure> {
-    decode(&read(file)?).map_err(|e| Failure::usage(format!("{} is no decision: {e}", file.display())))
+    decode(&read(file)?).map_err(|e| Failure::usage(format!("{} is not a decision: {}", file.display(), e.0)))
 }
 
 fn read_ready(file: &Path) -> Result<Ready, Failure> {
     let hint = "`chain ready` writes such a file";
-    decode(&read(file)?).map_err(|e| Failure::usage(format!("{}: {e}", file.display())).hint(hint))
-}
-
-/// Sets one parameter, by its name in `chain.toml`.
-fn change(mut parameters: ParametersView, text: &String) -> Result<ParametersView, Failure> {
-    let malformed =
-        || Failure::usage(format!("{text:?} is not NAME=NUMBER, with a name that is shown without --set"));
-    let (name, number) = text.split_once('=').ok_or_else(malformed)?;
-    let number = match name {
-        "max_batch_bytes" => wmall_runtime::human::parse_bytes(number).map_err(Failure::usage)?,
-        _ => number.parse().map_err(|_| malformed())?,
-    };
-    let small = u32::try_from(number).map_err(|_| malformed());
-    let fees = &mut parameters.fees;
-    match name {
-        "archive_bound" => parameters.archive_bound = number,
-        "max_batches" => parameters.max_batches = small?,
-        "max_batch_bytes" => parameters.max_batch_bytes = small?,
-        "fees.asset" => fees.asset = small?,
-        "fees.base" => fees.base = number,
-        "fees.per_byte" => fees.per_byte = number,
-        "fees.per_leaf" => fees.per_leaf = number,
-        _ => return Err(malformed()),
-    }
-    Ok(parameters)
-}
-
-fn parameter_rows(parameters: &ParametersView) -> Vec<Vec<String>> {
-    let ParametersView { checkpoint_interval, archive_bound, max_batches, max_batch_bytes, fees } =
-        parameters;
-    let rows = [
-        ("checkpoint_interval", *checkpoint_interval),
-        ("archive_bound", *archive_bound),
-        ("max_batches", u64::from(*max_batches)),
-        ("max_batch_bytes", u64::from(*max_batch_bytes)),
-        ("fees.asset", u64::from(fees.asset)),
-        ("fees.base", fees.base),
-        ("fees.per_byte", fees.per_byte),
-        ("fees.per_leaf", fees.per_leaf),
-    ];
-    rows.map(|(name, value)| vec![name.to_string(), value.to_string()]).into()
-}
-
-fn show_parameters(parameters: &ParametersView) -> String {
-    table(&["parameter", "value"], parameter_rows(parameters))
-}
-
-fn show(context: &Context, decision: &Transaction) -> Result<(), Failure> {
-    let unsigned = &decision.unsigned;
-    let act =
-        Act::of(&unsigned.body).ok_or_else(|| Failure::usage("this transaction is no act of the council"))?;
-    let act = match act {
-        Act::Membership { keys, joining } => {
-            let address =
-                |key| joining.iter().find(|ready| ready.key == key).map(|ready| ready.address.clone());
-            ShownAct::Validators(keys.into_iter().map(|key| (Hex(key), address(key))).collect())
-        }
-        Act::Parameters(parameters) => ShownAct::Parameters((&parameters).into()),
-    };
-    let shown = Decision {
-        id: unsigned.id().into(),
-        valid_until_ms: unsigned.valid_until_ms,
-        needed: unsigned.signatures,
-        signed_by: decision.signatures.iter().map(|signed| Hex(signed.key)).collect(),
-        act,
-    };
-    context.format.print(&shown, |shown| {
-        let what = match &shown.act {
-            ShownAct::Validators(seats) => {
-                let row = |(key, address): &(Hex, Option<String>)| {
-                    vec![key.to_string(), address.clone().unwrap_or_else(|| "as it is".into())]
-                };
-                table(&["validator", "address"], seats.iter().map(row))
-            }
-            ShownAct::Parameters(parameters) => show_parameters(parameters),
-        };
-        let (signed, needed) = (shown.signed_by.len(), shown.needed);
-        let next = if signed >= usize::from(needed) {
-            "`chain submit` sends it"
-        } else {
-            "`chain council sign` signs it"
-        };
-        format!("{}\n\n{what}\n\n{signed} of {needed} signatures; {next}", shown.id)
+    decode(&read(file)?).map_err(|e| {
+        Failure::usage(format!("{} is not a readiness statement: {}", file.display(), e.0)).hint(hint)
     })
 }

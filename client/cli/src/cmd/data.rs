@@ -10,6 +10,7 @@ use wmall_proto::{ErrorCode, FileId, ObjectName, RpcError};
 use wmall_runtime::OutFile;
 
 use super::Context;
+use super::files::make_folder;
 use crate::args::{GetArgs, PutArgs};
 use crate::exit::Failure;
 use crate::format::Format;
@@ -21,10 +22,11 @@ pub(crate) async fn put(context: &Context, args: PutArgs) -> Result<(), Failure>
     let stdin = args.file.as_os_str() == "-";
     let chunk_size = args.chunk_size.map(|n| u32::try_from(n).unwrap_or(u32::MAX));
     let object = match args.object {
-        Some((bucket, Some(name))) => Some((bucket, name)),
-        Some((bucket, None)) => Some((bucket, own_name(&args.file, stdin)?)),
+        Some((bucket, Some(name))) if !name.as_str().ends_with('/') => Some((bucket, name)),
+        Some((bucket, prefix)) => Some((bucket, own_name(prefix.as_ref(), &args.file, stdin)?)),
         None => None,
     };
+    let stored = object.as_ref().map(|(bucket, name)| format!("stored {bucket}/{name}"));
     let file = if stdin { None } else { Some(Input::open(&args.file).await?) };
     let store = context.connect().await?;
     let shown = Shown::new("put", file.as_ref().map_or(0, Input::size), true, context.quiet);
@@ -44,6 +46,7 @@ pub(crate) async fn put(context: &Context, args: PutArgs) -> Result<(), Failure>
     };
     drop(shown);
     store.close().await;
+    stored.inspect(|stored| context.confirm(stored));
     match context.format {
         Format::Table => output::line(&summary.id.to_string()),
         format => format.print(&summary, |_| String::new()),
@@ -140,10 +143,25 @@ pub(crate) async fn undelete(context: &Context, source: Source, version: Option<
     Ok(())
 }
 
-fn own_name(file: &Path, stdin: bool) -> Result<ObjectName, Failure> {
+/// Appends the file's own name to a prefix.
+fn own_name(prefix: Option<&ObjectName>, file: &Path, stdin: bool) -> Result<ObjectName, Failure> {
     let name = file.file_name().filter(|_| !stdin).and_then(|n| n.to_str());
-    let name = name.ok_or_else(|| Failure::usage("name the object: BUCKET/NAME"))?;
-    ObjectName::new(name).map_err(Failure::usage)
+    let unnamed =
+        || Failure::usage("the input has no name to append after the slash").hint("write BUCKET/NAME");
+    ObjectName::new(format!("{}{}", prefix.map_or("", ObjectName::as_str), name.ok_or_else(unnamed)?))
+        .map_err(Failure::usage)
+}
+
+/// Returns the file to write. A directory, or a path with a trailing slash, receives the object's own name.
+fn destination(out: Option<PathBuf>, source: &Source) -> Result<PathBuf, Failure> {
+    match out {
+        Some(out) if out.as_os_str() == "-" => Ok(out),
+        Some(out) if out.as_os_str().as_encoded_bytes().ends_with(b"/") || out.is_dir() => {
+            make_folder(&out)?;
+            Ok(out.join(default_name(source)))
+        }
+        out => Ok(out.unwrap_or_else(|| default_name(source))),
+    }
 }
 
 /// Gets a file. A file on disk appears under its name only when it is whole.
@@ -153,7 +171,7 @@ pub(crate) async fn get(context: &Context, args: GetArgs) -> Result<(), Failure>
     let download = store.get(&args.source, range).await?;
     let shown = Shown::new("get", download.length(), true, context.quiet);
     let progress = Some(shown.callback(context.quiet));
-    let out = args.out.unwrap_or_else(|| default_name(&args.source));
+    let out = destination(args.out, &args.source)?;
     if out.as_os_str() == "-" {
         download.copy_to(&mut tokio::io::stdout(), progress).await.map_err(|error| match error {
             ClientError::Local { source, .. } => Failure::stdout(&source),

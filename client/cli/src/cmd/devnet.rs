@@ -103,7 +103,7 @@ async fn up(dir: &Path, options: &UpOptions) -> Result<(), Failure> {
     let said = announce(&devnet.layout().client());
     if options.detach {
         said?;
-        return line(&format!("`wmall devnet down --dir {}` ends it", dir.display()));
+        return line(&format!("`wmall devnet down --dir {}` stops it and deletes its data", dir.display()));
     }
     // Without anybody who reads this it ends as it would by Ctrl-C.
     let said = said.and_then(|()| line("Ctrl-C ends it"));

@@ -13,6 +13,10 @@ use crate::exit::Failure;
 use crate::output::table;
 
 pub(super) async fn run(context: &Context, command: Option<HealthCommand>) -> Result<(), Failure> {
+    if command.is_none() && context.client_config()?.metadata.is_empty() {
+        context.confirm("note: the configuration names no metadata nodes, so only the chain is checked");
+        return report(context, &chain_health(&validator_statuses(context).await?));
+    }
     let store = context.connect().await?;
     let mute = match command {
         None => None,
@@ -33,8 +37,12 @@ pub(super) async fn run(context: &Context, command: Option<HealthCommand>) -> Re
         keep_deletion_held(&mut findings);
     }
     store.close().await;
+    report(context, &findings)
+}
+
+fn report(context: &Context, findings: &[Finding]) -> Result<(), Failure> {
     context.format.print(&findings, |all| describe(all))?;
-    match worst(&findings) {
+    match worst(findings) {
         None => Ok(()),
         Some(worst) => {
             let count = findings.iter().filter(|f| !f.muted).count();

@@ -50,8 +50,11 @@ impl Entry {
     }
 
     fn row(&self) -> Vec<String> {
-        let done =
-            if self.code == 0 { self.act.clone() } else { format!("{}: code {}", self.act, self.code) };
+        let done = if self.code == 0 {
+            self.act.clone()
+        } else {
+            format!("{}: failed, {}", self.act, wmall_chain_runtime::explain(self.code))
+        };
         vec![self.height.to_string(), time(self.time_ms), self.id.to_string(), self.sender.to_string(), done]
     }
 }

@@ -45,7 +45,10 @@ pub(super) async fn token(context: &Context, command: TokenCommand) -> Result<()
         TokenCommand::Rm { id } => {
             let store = context.connect().await?;
             let tokens = store.tokens().await?;
-            let found = tokens.iter().find(|t| t.id.short() == id).map(|t| t.id);
+            let found = tokens
+                .iter()
+                .find(|t| t.id.short().eq_ignore_ascii_case(wmall_runtime::text::hex_digits(&id)))
+                .map(|t| t.id);
             let found = found.ok_or_else(|| {
                 Failure::check("not_found", format!("there is no token {id}")).hint("`wmall node token ls`")
             })?;
@@ -125,8 +128,10 @@ pub(super) async fn user(context: &Context, command: UserCommand) -> Result<(), 
         }
         UserCommand::Set { name, scopes } => {
             let store = context.connect().await?;
+            let done = format!("scopes of {name}: {}", words(&scopes));
             store.set_scopes(User { name, scopes }).await?;
             store.close().await;
+            context.confirm(done);
             Ok(())
         }
     }
@@ -202,7 +207,7 @@ fn audit_row(line: &AuditRecord) -> Vec<String> {
 /// Checks a file of lines.
 fn verify(file: &Path) -> Result<(), Failure> {
     let failed = |why: &dyn std::error::Error| Failure::local(file.display(), why);
-    let text = std::fs::read_to_string(file).map_err(|e| failed(&e))?;
+    let text = wmall_runtime::text::read(file).map_err(|e| failed(&e))?;
     let lines: Result<Vec<AuditRecord>, _> = text.lines().map(serde_json::from_str).collect();
     let lines = lines.map_err(|e| failed(&e))?;
     check(&lines)?;

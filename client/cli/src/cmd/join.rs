@@ -14,6 +14,7 @@ use wmall_runtime::ops::OpsConfig;
 use wmall_runtime::{ConfigError, OutFile};
 use wmall_transport::{Endpoint, Identity, Issuer, JoinError, Members};
 
+use super::check_config;
 use super::files::make_folder;
 use crate::args::{DataJoinArgs, JoinArgs, MetadataJoinArgs};
 use crate::exit::Failure;
@@ -115,6 +116,7 @@ pub(super) async fn data_node(args: DataJoinArgs) -> Result<(), Failure> {
         max_bytes: disk_bytes,
         weight: 100,
     };
+    check_config::reject_old_disk(&joining.dir.join(&disk.path))?;
     let (name, metadata) = (joining.name.clone(), joining.token.addresses());
     let config = RawConfig {
         advertise: joining.advertise.clone(),
@@ -150,6 +152,7 @@ pub(super) async fn metadata_node(args: MetadataJoinArgs) -> Result<(), Failure>
         ..RawConfig::new(joining.name.clone(), joining.listen, vec![entry])
     };
     config.clone().validate().map_err(Failure::usage)?;
+    check_config::reject_old_metadata(&joining.dir.join(&config.data_dir))?;
     let own = joining.identity().await?;
     if !Issuer::exists(&identity) {
         fetch_issuer(&own, &joining.token, &identity).await?;

@@ -5,7 +5,7 @@ use serde::Serialize;
 use wmall_chain_api::{Hex, KeyFile, SealError};
 
 use super::Context;
-use super::files::{load, read};
+use super::files::load;
 use crate::args::{KeyCommand, PassphraseArgs};
 use crate::exit::Failure;
 
@@ -22,17 +22,24 @@ pub(super) fn key(context: &Context, command: KeyCommand) -> Result<(), Failure>
         KeyCommand::New { file } => {
             let key = KeyFile::generate().map_err(|e| Failure::local("cannot draw a key", &e))?;
             key.save(&file).map_err(|e| Failure::local("the key was not written", &e))?;
+            context.confirm(format!("created {}", file.display()));
             key
         }
         KeyCommand::Show { file } => load(&file)?,
         KeyCommand::Export { file, out, passphrase } => {
             let key = load(&file)?;
             key.seal(&out, &passphrase.read(true)?).map_err(sealed)?;
+            context.confirm(format!("created {}", out.display()));
             key
         }
         KeyCommand::Import { file, out, passphrase } => {
-            let key = KeyFile::unseal(&file, &passphrase.read(false)?).map_err(sealed)?;
+            let passphrase = passphrase.read(false)?;
+            // Earlier releases took a byte order mark in the passphrase file for a part of the passphrase.
+            let key = KeyFile::unseal(&file, &passphrase)
+                .or_else(|_| KeyFile::unseal(&file, &format!("\u{feff}{passphrase}")));
+            let key = key.map_err(sealed)?;
             key.save(&out).map_err(|e| Failure::local("the key was not written", &e))?;
+            context.confirm(format!("created {}", out.display()));
             key
         }
     };
@@ -52,8 +59,8 @@ impl PassphraseArgs {
     fn read(&self, is_new: bool) -> Result<String, Failure> {
         let found = match &self.passphrase_file {
             Some(file) => {
-                let text = String::from_utf8(read(file)?)
-                    .map_err(|e| Failure::local(format!("{} is no text", file.display()), &e))?;
+                let text = wmall_runtime::text::read(file)
+                    .map_err(|e| Failure::local(format!("cannot read {}", file.display()), &e))?;
                 text.lines().next().unwrap_or_default().to_string()
             }
             None => {

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use wmall_metadata_node::{Config, InitError, RestoreError, restore, verify_snapshot};
+use wmall_metadata_node::{InitError, RestoreError, SnapshotError, restore, verify_snapshot};
 use wmall_proto::{MetadataAddress, NodeName};
 use wmall_runtime::{OutFile, ScratchFolder};
 
@@ -38,12 +38,20 @@ pub(crate) async fn run(context: &Context, command: MetaCommand) -> Result<(), F
     }
 }
 
+fn old_snapshot(file: &Path) -> Failure {
+    Failure::old_format(file)
+        .hint(format!("restore it with the old binary, {}", wmall_proto::release::MIGRATE_HINT))
+}
+
 async fn snapshot(context: &Context, command: SnapshotCommand) -> Result<(), Failure> {
     match command {
         SnapshotCommand::Save { file, local: true, from: None } => super::recover::save(context, &file).await,
         SnapshotCommand::Save { file, from, .. } => save(context, &file, from.as_ref()).await,
         SnapshotCommand::Verify { file } => {
-            let failed = |e| Failure::local(format!("{} is no good snapshot", file.display()), &e);
+            let failed = |e| match e {
+                SnapshotError::Format1 { .. } => old_snapshot(&file),
+                e => Failure::local(format!("{} is no good snapshot", file.display()), &e),
+            };
             let summary = verify_snapshot(&file).map_err(failed)?;
             context.format.print(&summary, describe)?;
             match summary.audit.troubles.len() {
@@ -52,8 +60,9 @@ async fn snapshot(context: &Context, command: SnapshotCommand) -> Result<(), Fai
             }
         }
         SnapshotCommand::Restore { file, life } => {
-            let config = Config::load(context.role_config()?)?;
+            let config = super::check_config::metadata_node(context.role_config()?)?;
             let failed = |e: RestoreError| match &e {
+                RestoreError::Snapshot(SnapshotError::Format1 { .. }) => old_snapshot(&file),
                 RestoreError::Init(living @ InitError::Living { .. }) => Failure::metadata_init(living),
                 _ => Failure::local(format!("{} was not restored", file.display()), &e),
             };
@@ -65,7 +74,7 @@ async fn snapshot(context: &Context, command: SnapshotCommand) -> Result<(), Fai
             }
             line(&format!(
                 "{} is ready; when every member is, start them and check your data; deletion stays held, and \
-                 `wmall health` says when it is safe to end that",
+                 `wmall health` says what to check before you end that",
                 config.raw.name
             ))
         }
@@ -165,7 +174,8 @@ async fn member(context: &Context, command: MemberCommand) -> Result<(), Failure
             });
         }
         MemberCommand::Add { member, id } => {
-            store.add_member(id, member.name, member.address).await?;
+            store.add_member(id, member.name.clone(), member.address).await?;
+            context.confirm(format!("added {} as member {id}", member.name));
         }
         MemberCommand::SetAddress { member } => {
             let name = member.name.clone();

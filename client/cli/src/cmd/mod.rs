@@ -4,6 +4,7 @@ mod capacity;
 mod chain;
 mod chain_init;
 mod chain_status;
+mod check_config;
 mod config;
 mod consent;
 mod council;
@@ -24,6 +25,7 @@ mod key;
 mod layout;
 mod manual;
 mod meta;
+mod migrate;
 mod namespace;
 mod place;
 mod process;
@@ -41,7 +43,8 @@ mod upgrade;
 use std::path::{Path, PathBuf};
 
 use tracing::{Instrument, Span};
-use wmall_client::{Client, ClientConfig};
+use wmall_chain_api::Hex;
+use wmall_client::{ChainClient, Client, ClientConfig};
 
 use crate::args::{Args, Command, ConfigCommand, SupportCommand};
 use crate::exit::Failure;
@@ -63,6 +66,13 @@ impl Context {
             .ok_or_else(|| Failure::usage("name the node's configuration with --config FILE"))
     }
 
+    /// Confirms on stderr what a command has done, unless `--quiet` is set.
+    pub(crate) fn confirm(&self, done: impl std::fmt::Display) {
+        if !self.quiet {
+            eprintln!("{done}");
+        }
+    }
+
     /// How long a transaction may take to become final.
     pub(crate) fn chain_timeout(&self) -> std::time::Duration {
         const USUAL: std::time::Duration = std::time::Duration::from_secs(30);
@@ -78,6 +88,12 @@ impl Context {
         self.config.clone().map_or_else(default_config, Ok)
     }
 
+    /// Returns the path of a file that the client keeps for this chain, next to its configuration.
+    fn chain_file(&self, chain: &ChainClient, kind: &str) -> Result<PathBuf, Failure> {
+        let name = format!("{kind}-{:.16}", Hex::from(chain.genesis().id().0).to_string());
+        Ok(self.config_file()?.with_file_name(name))
+    }
+
     /// Connects to the cluster that the configuration names.
     pub(crate) async fn connect(&self) -> Result<Client, Failure> {
         Ok(Client::connect(&self.timed_config()?).await?)
@@ -89,7 +105,7 @@ impl Context {
     }
 
     fn timed_config(&self) -> Result<ClientConfig, Failure> {
-        let mut config = self.client_config()?;
+        let mut config = ClientConfig::load_for_store(&self.config_file()?)?;
         if let Some(timeout) = self.timeout {
             config.timeout_ms = timeout.as_millis() as u64;
         }
@@ -150,6 +166,7 @@ async fn answer(context: &Context, command: Command) -> Result<(), Failure> {
         Command::Pg(command) => place::pg(context, command).await,
         Command::Job(command) => job::run(context, command).await,
         Command::Support(SupportCommand::Bundle { file }) => support::bundle(context, &file).await,
+        Command::Migrate(args) => migrate::run(context, &args).await,
         Command::Upgrade(command) => upgrade::run(context, command).await,
         Command::User(command) => identity::user(context, command).await,
         Command::Audit(args) => identity::audit(context, &args).await,
@@ -163,7 +180,8 @@ async fn answer(context: &Context, command: Command) -> Result<(), Failure> {
         Command::Validator(command) => chain::validator(context, command).await,
         Command::Devnet(command) => devnet::run(context, command).await,
         Command::Completions { shell } => manual::completions(shell),
-        Command::Man { dir } => manual::pages(&dir),
+        Command::Man { dir } => manual::pages(&dir)
+            .inspect(|()| context.confirm(format!("wrote the manual pages to {}", dir.display()))),
         Command::Schemas => crate::output::line(&schemas::text()),
     }
 }

@@ -112,8 +112,9 @@ pub(crate) async fn pool(context: &Context, command: PoolCommand) -> Result<(), 
     match command {
         PoolCommand::Create { name, scheme, pgs } => {
             let store = context.connect().await?;
-            store.create_pool(name, scheme, pgs).await?;
+            store.create_pool(name.clone(), scheme, pgs).await?;
             store.close().await;
+            context.confirm(format!("created pool {name} with scheme {scheme}"));
             Ok(())
         }
         PoolCommand::Ls => {
@@ -136,13 +137,17 @@ pub(crate) async fn bucket(context: &Context, command: BucketCommand) -> Result<
     let store = context.connect().await?;
     let buckets = match command {
         BucketCommand::Create { name, pool, rules: args } => {
-            store.create_bucket(name, pool.as_ref(), rules(&args)).await?;
+            store.create_bucket(name.clone(), pool.as_ref(), rules(&args)).await?;
             store.close().await;
+            context.confirm(format!("created bucket {name}"));
+            show_retention(&args);
             return Ok(());
         }
         BucketCommand::Set { name, rules } => {
-            store.change_bucket(name, change(&rules)).await?;
+            store.change_bucket(name.clone(), change(&rules)).await?;
             store.close().await;
+            context.confirm(format!("changed bucket {name}"));
+            show_retention(&rules);
             return Ok(());
         }
         BucketCommand::Rm { name, purge } => {
@@ -179,6 +184,18 @@ pub(crate) async fn bucket(context: &Context, command: BucketCommand) -> Result<
             }),
         )
     })
+}
+
+/// Prints the date that a new retention runs to. `--quiet` does not hide it, because it cannot be undone.
+fn show_retention(args: &BucketRuleArgs) {
+    /// The end of the year 9999, beyond which dates cannot be printed.
+    const LAST_DATE_MS: u64 = 253_402_300_799_000;
+    let Some(retention_ms) = args.retain.map(millis).filter(|ms| *ms > 0) else { return };
+    let end = match wmall_runtime::clock::now_ms().saturating_add(retention_ms) {
+        end if end > LAST_DATE_MS => "forever".into(),
+        end => format!("until {}", time(end)),
+    };
+    eprintln!("an object written now is locked {end}; retention cannot be shortened");
 }
 
 /// A span of time for people.

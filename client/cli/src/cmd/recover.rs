@@ -3,7 +3,7 @@
 
 use std::path::Path;
 
-use wmall_metadata_node::{Config, Recovered, Standing, Survivor};
+use wmall_metadata_node::{Recovered, Standing, Survivor};
 
 use super::render::describe;
 use super::{Context, consent};
@@ -12,7 +12,7 @@ use crate::exit::Failure;
 
 /// Writes the state of a stopped member, with all of its log.
 pub(super) async fn save(context: &Context, file: &Path) -> Result<(), Failure> {
-    let survivor = Survivor::open(&Config::load(context.role_config()?)?).await?;
+    let survivor = Survivor::open(&super::check_config::metadata_node(context.role_config()?)?).await?;
     if !context.quiet && survivor.standing().past_applied > 0 {
         eprintln!("{}", uncertain(survivor.standing()));
     }
@@ -26,7 +26,7 @@ pub(super) async fn recover(context: &Context, args: &RecoverArgs) -> Result<(),
         return Err(Failure::usage(why).hint("`wmall meta snapshot restore` begins with a file instead"));
     }
     let path = context.role_config()?;
-    let survivor = Survivor::open(&Config::load(path)?).await?;
+    let survivor = Survivor::open(&super::check_config::metadata_node(path)?).await?;
     survivor.may_recover()?;
     let what = losses(survivor.standing());
     if args.dry_run {

@@ -10,7 +10,7 @@ use wmall_runtime::{ConfigError, Shutdown};
 use wmall_transport::Issuer;
 
 use super::config::show_config;
-use super::{Context, join};
+use super::{Context, check_config, join};
 use crate::args::{ClusterCommand, ClusterIssueArgs, DataJoinArgs, MetadataJoinArgs, RoleCommand};
 use crate::exit::Failure;
 use crate::output::line;
@@ -116,7 +116,7 @@ pub(crate) async fn metadata_node(
     context: &Context,
     command: RoleCommand<MetadataJoinArgs>,
 ) -> Result<(), Failure> {
-    use wmall_metadata_node::{Config, RawConfig, init, run};
+    use wmall_metadata_node::{Config, RawConfig, check, init, run};
     let command = match command {
         RoleCommand::Init(args) if args.join.join.is_some() => return join::metadata_node(args).await,
         other => other,
@@ -124,16 +124,17 @@ pub(crate) async fn metadata_node(
     let file = context.role_config()?;
     match command {
         RoleCommand::CheckConfig => {
-            Config::load(file)?;
-            line("the configuration is good")
+            check_config::report(file, "metadata-node", check(&check_config::metadata_node(file)?))
         }
         RoleCommand::ShowConfig => show_config::<RawConfig>(context),
         RoleCommand::Init(_) => {
-            let config = Config::load(file)?;
-            init(&config).await.map_err(|e| Failure::metadata_init(&e))
+            let config = check_config::metadata_node(file)?;
+            init(&config).await.map_err(|e| Failure::metadata_init(&e))?;
+            context.confirm(format!("initialised {} in {}", config.raw.name, config.raw.data_dir.display()));
+            Ok(())
         }
         RoleCommand::Run { exit_with_parent } => {
-            let config = Config::load(file)?;
+            let config = check_config::metadata_node(file)?;
             wmall_runtime::logging::init_node(
                 &config.raw.log,
                 &config.raw.traces,
@@ -147,7 +148,7 @@ pub(crate) async fn metadata_node(
 }
 
 pub(crate) async fn data_node(context: &Context, command: RoleCommand<DataJoinArgs>) -> Result<(), Failure> {
-    use wmall_data_node::{Config, RawConfig, init, replace, run};
+    use wmall_data_node::{Config, RawConfig, check, init, replace, run};
     let command = match command {
         RoleCommand::Init(args) if args.join.join.is_some() => return join::data_node(args).await,
         other => other,
@@ -155,12 +156,11 @@ pub(crate) async fn data_node(context: &Context, command: RoleCommand<DataJoinAr
     let file = context.role_config()?;
     match command {
         RoleCommand::CheckConfig => {
-            Config::load(file)?;
-            line("the configuration is good")
+            check_config::report(file, "data-node", check(&check_config::data_node(file)?))
         }
         RoleCommand::ShowConfig => show_config::<RawConfig>(context),
         RoleCommand::Init(args) => {
-            let config = Config::load(file)?;
+            let config = check_config::data_node(file)?;
             let formatted = match args.replace {
                 Some(name) => replace(&config, &name).map(|()| vec![name.to_string()]),
                 None => init(&config, false),
@@ -169,7 +169,7 @@ pub(crate) async fn data_node(context: &Context, command: RoleCommand<DataJoinAr
             line(&format!("formatted: {}", names.join(", ")))
         }
         RoleCommand::Run { exit_with_parent } => {
-            let config = Config::load(file)?;
+            let config = check_config::data_node(file)?;
             wmall_runtime::logging::init_node(
                 &config.raw.log,
                 &config.raw.traces,

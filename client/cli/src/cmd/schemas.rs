@@ -124,6 +124,7 @@ fn of_operators(all: &mut Outputs) {
     all.add::<Actor>(&["node revoke"]);
     all.add::<Vec<User>>(&["user ls"]);
     all.add::<Vec<AuditRecord>>(&["audit"]);
+    all.add::<super::migrate::Report>(&["migrate"]);
     all.add::<upgrade::Releases>(&["upgrade status"]);
     all.add::<Vec<upgrade::Check>>(&["upgrade preflight"]);
     all.add::<Vec<MemberStatus>>(&["meta member ls"]);

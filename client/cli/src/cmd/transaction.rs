@@ -4,7 +4,8 @@ use schemars::JsonSchema;
 use serde::Serialize;
 use wmall_chain_api::{Hex, KeyFile, Stage, TransactionState};
 use wmall_client::{Acknowledged, ChainClient, ChainError};
-use wmall_ledger::{Body, FinalReceipt, Transaction};
+use wmall_ledger::{Body, FinalReceipt, Transaction, Unsigned};
+use wmall_rbft::PublicKey;
 
 use super::Context;
 use crate::args::{SendArgs, Until};
@@ -26,6 +27,8 @@ pub(super) struct Done {
     code: u16,
     fee: u64,
     state: TransactionState,
+    /// The meaning of a nonzero code.
+    reason: Option<String>,
 }
 
 /// A transaction that is in no block.
@@ -46,6 +49,22 @@ fn stage(args: &SendArgs) -> Stage {
     if args.until == Until::Ordered { Stage::Ordered } else { Stage::Final }
 }
 
+/// Fails if validators predict that the transaction would fail. If they make no prediction, sending it reports
+/// the cause.
+async fn simulate(chain: &ChainClient, unsigned: &Unsigned, signers: &[PublicKey]) -> Result<(), Failure> {
+    let Some(reason) = chain.simulate(unsigned, signers).await.ok().and_then(|simulated| simulated.reason)
+    else {
+        return Ok(());
+    };
+    Err(Failure::check("no_effect", format!("{reason}; nothing was sent or charged"))
+        .hint("correct the transaction, or use --skip-simulation if it depends on one that is still pending"))
+}
+
+async fn is_known(chain: &ChainClient, id: Hex) -> bool {
+    use TransactionState::{Final, Ordered, Pending};
+    chain.transaction_status(id).await.is_ok_and(|status| matches!(status.state, Pending | Ordered | Final))
+}
+
 /// Signs and sends a new transaction.
 pub(super) async fn execute(
     context: &Context,
@@ -53,6 +72,10 @@ pub(super) async fn execute(
     (key, body): (&KeyFile, Body),
     args: &SendArgs,
 ) -> Result<(), Failure> {
+    if !args.skip_simulation {
+        let unsigned = Unsigned::new(&chain.genesis().id(), key.account(), 0, 0, body.clone());
+        simulate(chain, &unsigned, &[key.public()]).await?;
+    }
     let executed = chain.execute(key, body, stage(args)).await?;
     acknowledged(context, executed.id, &executed.acknowledged)
 }
@@ -65,9 +88,24 @@ pub(super) async fn submit(
     args: &SendArgs,
 ) -> Result<(), Failure> {
     let (id, expiry) = (transaction.unsigned.id().into(), transaction.unsigned.valid_until_ms);
+    if !args.skip_simulation {
+        let signers: Vec<_> = transaction.signatures.iter().map(|signed| signed.key).collect();
+        let simulated = simulate(chain, &transaction.unsigned, &signers).await;
+        // A transaction that is sent again may fail the simulation because it has already executed.
+        if simulated.is_err() && !is_known(chain, id).await {
+            return simulated;
+        }
+    }
     let sent = chain.send_until(transaction, stage(args)).await.map_err(|error| {
         let is_open = matches!(error, ChainError::Timeout { .. }) || error.is_unconfirmed();
-        Failure::from(error).in_doubt(is_open.then_some((id, expiry)))
+        let is_stale =
+            transaction.unsigned.sender == wmall_ledger::council() && error.to_string().contains("nonce");
+        let failure = Failure::from(error).in_doubt(is_open.then_some((id, expiry)));
+        if is_stale && !is_open {
+            failure.hint("another decision has used this draft's lane; draft it again")
+        } else {
+            failure
+        }
     })?;
     acknowledged(context, id, &sent)
 }
@@ -88,13 +126,13 @@ fn acknowledged(context: &Context, id: Hex, acknowledged: &Acknowledged) -> Resu
 fn done(context: &Context, proof: &FinalReceipt) -> Result<(), Failure> {
     let receipt = &proof.receipt;
     let (id, height) = (receipt.id.into(), proof.header.sequence.0);
-    let done = Done { id, height, code: receipt.code, fee: receipt.fee, state: TransactionState::Final };
+    let (code, fee) = (receipt.code, receipt.fee);
+    let reason = (code != 0).then(|| wmall_chain_runtime::explain(code));
+    let done = Done { id, height, code, fee, state: TransactionState::Final, reason };
     context.format.print(&done, |done| format!("{} is final in block {}", done.id, done.height))?;
-    match done.code {
-        0 => Ok(()),
-        code => Err(Failure::check("no_effect", format!("the transaction had no effect: code {code}"))
-            .hint("docs/formats.md lists the codes of receipts")),
-    }
+    let Some(reason) = done.reason else { return Ok(()) };
+    Err(Failure::check("no_effect", format!("the transaction failed: {reason}"))
+        .hint(format!("only its fee of {fee} was paid; correct it and send a new one")))
 }
 
 /// `chain tx`. Fails for a transaction that no validator is going to execute.

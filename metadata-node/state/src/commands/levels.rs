@@ -1,7 +1,7 @@
 //! The feature level: who runs at it, and its raise.
 
-use wmall_proto::release::{Release, VIEWERS};
-use wmall_proto::rpc::{Registration, Response};
+use wmall_proto::release::{IMPORTS, Release, VIEWERS};
+use wmall_proto::rpc::{NameCommand, Registration, Response};
 use wmall_proto::{ErrorCode, NodeName, Role, RpcError};
 
 use crate::context::{Context, Outcome};
@@ -79,11 +79,25 @@ impl State {
     /// Refuses a role that processes of earlier releases could not read. To be asked before a command that
     /// names the role is proposed: they read the log as well.
     pub fn check_role(&self, role: Role) -> Result<(), RpcError> {
+        if role == Role::Viewer { self.require_level(VIEWERS, "viewers") } else { Ok(()) }
+    }
+
+    /// Like [`Self::check_role`], for commands that earlier releases cannot decode.
+    pub fn check_name_command(&self, command: &NameCommand) -> Result<(), RpcError> {
+        match command {
+            NameCommand::Import { .. } | NameCommand::Purge { .. } => {
+                self.require_level(IMPORTS, "imports and purges of removed objects")
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn require_level(&self, needed: u32, features: &str) -> Result<(), RpcError> {
         let level = self.feature_level();
-        if role != Role::Viewer || level >= VIEWERS {
+        if level >= needed {
             return Ok(());
         }
-        let reason = format!("viewers come with feature level {VIEWERS}; the cluster is at level {level}");
+        let reason = format!("{features} come with feature level {needed}; the cluster is at level {level}");
         Err(RpcError::new(ErrorCode::Unsupported, reason)
             .hint("`wmall upgrade finalize`, once every process is of the new release"))
     }

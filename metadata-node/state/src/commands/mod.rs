@@ -5,6 +5,7 @@ pub(crate) mod buckets;
 pub(crate) mod commit;
 pub(crate) mod gc;
 pub(crate) mod identity;
+mod import;
 pub(crate) mod levels;
 pub(crate) mod moves;
 pub(crate) mod names;

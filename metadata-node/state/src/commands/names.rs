@@ -13,6 +13,9 @@ use crate::context::{Context, Outcome, Refusal};
 use crate::keys;
 use crate::lists::StoredFile;
 
+/// The most versions that one command may purge.
+const MAX_PURGE: usize = 1000;
+
 impl Context<'_> {
     pub(crate) fn change_name(&mut self, command: NameCommand) -> Outcome {
         match command {
@@ -22,6 +25,8 @@ impl Context<'_> {
             NameCommand::Restore { bucket, name, version } => self.restore_name(&bucket, &name, version),
             NameCommand::Unpin { file, purge } => self.unpin(&file, purge),
             NameCommand::Repin(file) => self.repin(&file),
+            NameCommand::Purge { bucket, versions } => self.purge(&bucket, &versions),
+            NameCommand::Import { file, reference } => self.import(file, reference),
         }
     }
 
@@ -114,14 +119,23 @@ impl Context<'_> {
         object: ObjectRecord,
     ) -> Result<(), Refusal> {
         let due_ms = self.now_ms.saturating_add(bucket.rules.undelete_ms);
-        let record = TrashRecord { object, removed_ms: self.now_ms, due_ms };
+        self.add_version(bucket, name, &TrashRecord { object, removed_ms: self.now_ms, due_ms })
+    }
+
+    /// Stores the newest removed version of a name. The caller accounts for its reference to the file.
+    pub(crate) fn add_version(
+        &mut self,
+        bucket: &mut Bucket,
+        name: &ObjectName,
+        record: &TrashRecord,
+    ) -> Result<(), Refusal> {
         // Several versions of one name may go in one entry; each needs a number of its own.
         let mut version = self.index << 16;
         while self.txn.get::<TrashRecord>(&keys::trash(&bucket.name, name, version))?.is_some() {
             version += 1;
         }
-        self.txn.put(keys::trash(&bucket.name, name, version), &record);
-        self.txn.put(keys::due(due_ms, &Due::Trash(bucket.name.clone(), name.clone(), version)), &());
+        self.txn.put(keys::trash(&bucket.name, name, version), record);
+        self.txn.put(keys::due(record.due_ms, &Due::Trash(bucket.name.clone(), name.clone(), version)), &());
         bucket.trash += 1;
         bucket.trash_bytes = bucket.trash_bytes.saturating_add(record.object.size);
         self.derived.counters.trash += 1;
@@ -158,6 +172,18 @@ impl Context<'_> {
         prefix.truncate(prefix.len() - 8);
         let newest = self.txn.last_under(&prefix)?;
         Ok(newest.and_then(|key| keys::parse_trash(&key)).map(|(_, _, version)| version))
+    }
+
+    fn purge(&mut self, bucket: &BucketName, versions: &[(ObjectName, u64)]) -> Outcome {
+        if versions.len() > MAX_PURGE {
+            let reason = format!("{} versions exceed the limit of {MAX_PURGE}", versions.len());
+            return Err(RpcError::new(ErrorCode::OutOfBounds, reason).into());
+        }
+        self.bucket(bucket)?;
+        for (name, version) in versions {
+            self.drop_version(bucket, name, *version)?;
+        }
+        Ok(Response::Done)
     }
 
     /// Lets a former version go, if it is there.

@@ -475,3 +475,42 @@ fn a_bucket_with_much_in_its_trash_is_gone_at_once_and_its_trash_step_by_step() 
     assert_eq!(trash(&m), Ok(0));
     m.recount();
 }
+
+#[test]
+fn imports_keep_their_times_and_cannot_undercut_retention() {
+    use wmall_proto::file::{ObjectRecord, Pin};
+    use wmall_proto::rpc::Reference;
+
+    let mut m = Machine::new();
+    m.run(named(&[1], "staged", Condition::None)).unwrap();
+    m.run(named(&[2], "other", Condition::None)).unwrap();
+    let import = |n, reference| Command::Name(NameCommand::Import { file: file_of(&[n]), reference });
+    let object = |name: &str| Reference::Object { bucket: b(), name: name.parse().unwrap(), modified_ms: 2 };
+    let name: ObjectName = "old".parse().unwrap();
+    for _ in 0..2 {
+        m.run(import(1, object("old"))).unwrap();
+    }
+    let stored = m.pairs().remove(&crate::keys::object(&b(), &name)).unwrap();
+    assert_eq!(crate::txn::decode::<ObjectRecord>(&stored).unwrap().modified_ms, 2);
+    assert_eq!(code(m.run(import(2, object("old")))), Err(ErrorCode::PreconditionFailed));
+    assert_eq!(code(m.run(import(3, object("absent")))), Err(ErrorCode::NotFound));
+
+    // A removed version and a pin each keep the file until their own deadline.
+    let removed = Reference::Removed { bucket: b(), name, modified_ms: 1, removed_ms: 2, due_ms: 1000 };
+    m.run(import(2, removed)).unwrap();
+    m.run(import(2, Reference::Pin(Pin::Until(2000)))).unwrap();
+    m.run(import(2, Reference::Pin(Pin::Until(1500)))).unwrap();
+    m.run(remove("other", true)).unwrap();
+    for (wait, exists) in [(0, true), (1600, true), (600, false)] {
+        m.wait(wait);
+        m.collect();
+        m.recount();
+        assert_eq!(m.exists(2), exists, "at {}", m.index);
+    }
+
+    let change = BucketChange { retention_ms: Some(1), ..BucketChange::default() };
+    m.run(Command::ChangeBucket { name: b(), change }).unwrap();
+    assert_eq!(code(m.run(import(1, object("backdated")))), Err(ErrorCode::Locked));
+    let purge = NameCommand::Purge { bucket: b(), versions: Vec::new() };
+    assert_eq!(m.state.check_name_command(&purge).map_err(|e| e.code), Err(ErrorCode::Unsupported));
+}

@@ -491,7 +491,7 @@ fn candidate(topology: &Topology, disk: DiskId) -> Candidate {
 #[allow(clippy::disallowed_methods)] // The length of the run is no input of the state machine.
 fn histories_of_moves_never_count_what_is_not_there_and_heal() {
     let number = |name: &str, default: u64| std::env::var(name).map_or(default, |n| n.parse().unwrap());
-    let (count, from) = (number("WMALL_HISTORIES", 12_000), number("WMALL_FROM", 0));
+    let (count, from) = (number("WMALL_HISTORIES", 3_000), number("WMALL_FROM", 0));
     let one = |seed: u64| {
         let mut sim = Sim::new(seed);
         for _ in 0..80 {

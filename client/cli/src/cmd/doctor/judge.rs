@@ -106,7 +106,12 @@ pub(super) fn judge(facts: &Facts) -> Vec<Check> {
         check(
             "processor",
             poor_if(!facts.has_avx2),
-            (if facts.has_avx2 { "has AVX2" } else { "has no AVX2: hashing is slow" }).into(),
+            (if facts.has_avx2 {
+                "has AVX2"
+            } else {
+                "has no AVX2: hashing and Reed-Solomon coding are slow"
+            })
+            .into(),
             "take another machine, or have the virtual machine pass its host's processor through",
         ),
         check(

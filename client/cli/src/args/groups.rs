@@ -1,0 +1,109 @@
+//! The top-level help, which lists the commands by who uses them.
+
+use clap::Command;
+
+struct Group {
+    title: &'static str,
+    commands: &'static [&'static str],
+    example: &'static str,
+}
+
+const GROUPS: &[Group] = &[
+    Group {
+        title: "For users of the store",
+        commands: &[
+            "put",
+            "get",
+            "ls",
+            "rm",
+            "undelete",
+            "bucket",
+            "verify",
+            "file",
+            "chunk",
+            "proof",
+            "verify-proof",
+        ],
+        example: "wmall put block.dat blocks/2026/",
+    },
+    Group {
+        title: "For users of the chain, and validators",
+        commands: &["chain", "validator"],
+        example: "wmall chain transfer --key alice.key $ACCOUNT 100",
+    },
+    Group {
+        title: "For ops teams",
+        commands: &["status", "health", "capacity", "top", "dashboard", "events", "job", "audit", "support"],
+        example: "wmall health",
+    },
+    Group {
+        title: "For node operators",
+        commands: &[
+            "cluster",
+            "metadata-node",
+            "data-node",
+            "doctor",
+            "config",
+            "node",
+            "disk",
+            "layout",
+            "pool",
+            "pg",
+            "user",
+            "meta",
+            "upgrade",
+            "migrate",
+        ],
+        example: "wmall node drain data-1 --wait",
+    },
+    Group {
+        title: "For developers",
+        commands: &["devnet", "schemas", "completions", "man"],
+        example: "wmall devnet up --dir net --validators 4 --detach",
+    },
+];
+
+/// Replaces the flat list of commands. clap has headings only for options.
+pub(super) fn with_grouped_help(root: Command) -> Command {
+    let heading = *root.get_styles().get_header();
+    let mut text = String::new();
+    for Group { title, commands, example } in GROUPS {
+        text += &format!("{heading}{title}:{heading:#}\n");
+        for name in *commands {
+            let about = root.find_subcommand(name).and_then(Command::get_about).map(ToString::to_string);
+            // The first clause fits on one line; the command's own help has the rest.
+            let summary =
+                about.as_deref().and_then(|about| about.split(['.', ';']).next()).unwrap_or_default();
+            let summary =
+                summary.split_once(": ").filter(|_| summary.len() > 62).map_or(summary, |(head, _)| head);
+            text += &format!("  {name:<15}{summary}\n");
+        }
+        text += &format!("  Example: {example}\n\n");
+    }
+    root.help_template(format!(
+        "{{about}}\n\n{{usage-heading}} {{usage}}\n\n{text}{heading}Global options:{heading:#}\n{{options}}\n\n\
+         `wmall help COMMAND` describes a command."
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_command_is_in_one_group() {
+        let mut root = crate::args::command();
+        let mut grouped: Vec<&str> = GROUPS.iter().flat_map(|group| group.commands).copied().collect();
+        let mut all: Vec<&str> = root.get_subcommands().map(Command::get_name).collect();
+        grouped.sort_unstable();
+        all.sort_unstable();
+        assert_eq!(grouped, all);
+        for Group { example, .. } in GROUPS {
+            root.clone()
+                .try_get_matches_from(example.replace("$ACCOUNT", &"0".repeat(64)).split(' '))
+                .unwrap();
+        }
+        let help = root.render_help().to_string();
+        assert!(help.split_once("Global options:").unwrap().1.contains("--config"), "{help}");
+    }
+}

@@ -1,0 +1,87 @@
+//! Copies one file into one pool of the new cluster, and verifies it there.
+
+use std::sync::Arc;
+
+use wmall_client::{Client, ClientError, PutOptions, Source};
+use wmall_proto::rpc::{Ack, Reference};
+use wmall_proto::{BucketName, ErrorCode, ObjectName, RpcError};
+
+use super::snapshot::OldFile;
+use super::source::{OldCluster, error_of};
+use crate::exit::Failure;
+
+pub(super) enum Copied {
+    /// This many bytes were transferred.
+    New(u64),
+    /// The pool had the file already.
+    Present,
+    /// The old cluster no longer has the file: its last removed version has expired.
+    Expired,
+    /// The old cluster cannot deliver the file, for this reason.
+    Unreadable(String),
+}
+
+/// Makes the staging bucket hold the file, under its CID.
+pub(super) async fn copy(
+    old: &OldCluster,
+    new: &Client,
+    file: &OldFile,
+    staging: BucketName,
+) -> Result<Copied, Failure> {
+    let name = ObjectName::new(file.id.to_string()).map_err(Failure::usage)?;
+    let reference = Reference::Object { bucket: staging.clone(), name: name.clone(), modified_ms: 0 };
+    let copied = match new.import(file.id, reference).await {
+        Ok(()) => Copied::Present,
+        Err(error) if error.code() == ErrorCode::NotFound => {
+            transfer(old, new, file, (staging.clone(), name.clone())).await?
+        }
+        Err(error) => return Err(error.into()),
+    };
+    if matches!(copied, Copied::New(_) | Copied::Present) {
+        let report = new.verify(&Source::Object(staging, name), false, None).await?;
+        if !report.is_good() {
+            let reason = format!("the copy of {} cannot be read back from the new cluster", file.id);
+            return Err(
+                Failure::check("verify_failed", reason).hint("see `wmall health`, then run this again")
+            );
+        }
+    }
+    Ok(copied)
+}
+
+async fn transfer(
+    old: &OldCluster,
+    new: &Client,
+    file: &OldFile,
+    object: (BucketName, ObjectName),
+) -> Result<Copied, Failure> {
+    let expected = file.id;
+    // A download that breaks off looks like the end of the file, so only the right CID may commit.
+    let same_cid = move |found, _| {
+        let other = || RpcError::new(ErrorCode::Changed, format!("its bytes have the CID {found}"));
+        if found == expected { Ok(()) } else { Err(ClientError::from(other())) }
+    };
+    let options = PutOptions {
+        chunk_size: Some(file.chunk_size),
+        ack: Ack::All,
+        object: Some(object),
+        before_commit: Some(Arc::new(same_cid)),
+        ..PutOptions::default()
+    };
+    let mut child = old.get(file.id)?;
+    let mut bytes =
+        child.stdout.take().ok_or_else(|| Failure::check("internal", "the download has no stdout"))?;
+    // The upload owns the pipe, so that its failure ends the download.
+    let upload = async move { new.put(&mut bytes, &options).await };
+    let (uploaded, output) = tokio::join!(upload, child.wait_with_output());
+    let output = output.map_err(|e| Failure::local("cannot run the old binary", &e))?;
+    match uploaded {
+        Ok(summary) => Ok(Copied::New(summary.size)),
+        Err(error) if error.code() != ErrorCode::Changed => Err(error.into()),
+        Err(error) if output.status.success() => Ok(Copied::Unreadable(error.to_string())),
+        Err(_) => Ok(match error_of(&output) {
+            why if why.starts_with("error[not_found]: there is no file") => Copied::Expired,
+            why => Copied::Unreadable(why),
+        }),
+    }
+}

@@ -1,0 +1,112 @@
+//! Imports the objects, removed versions and pins of the old cluster. Their files are in the new cluster by now.
+
+use std::io;
+
+use wmall_client::{Client, ClientError};
+use wmall_proto::file::{ObjectRecord, TrashRecord};
+use wmall_proto::rpc::Reference;
+use wmall_proto::{BucketName, ErrorCode, FileId, ObjectName};
+
+use super::report::Report;
+use super::snapshot::{Named, Snapshot, is_pinned};
+use super::source::unreadable;
+use super::tasks::for_each;
+use crate::exit::Failure;
+
+/// Concurrent imports. The leader commits those that arrive together in one log entry.
+const CONCURRENCY: usize = 32;
+const PAGE: u32 = 1000;
+
+/// Imports one reference. Returns `false` if its file was not copied.
+async fn import(new: &Client, file: FileId, reference: Reference) -> Result<bool, ClientError> {
+    match new.import(file, reference).await {
+        Err(error) if error.code() == ErrorCode::NotFound => Ok(false),
+        outcome => outcome.map(|()| true),
+    }
+}
+
+pub(super) async fn import_objects(
+    new: &Client,
+    snapshot: &Snapshot,
+    report: &mut Report,
+) -> Result<(), Failure> {
+    let start = |(bucket, name, ObjectRecord { file, modified_ms, .. }): Named<ObjectRecord>| {
+        let new = new.clone();
+        async move {
+            let reference = Reference::Object { bucket: bucket.clone(), name: name.clone(), modified_ms };
+            Ok((import(&new, file, reference).await, (bucket, name, file)))
+        }
+    };
+    let finish = |(outcome, (bucket, name, file)): (Result<bool, ClientError>, Named<FileId>)| match outcome {
+        Ok(true) => Ok(()),
+        Ok(false) => report.omit_object(bucket, &name, file),
+        Err(error) if error.code() == ErrorCode::PreconditionFailed => report.conflict(format!(
+            "{bucket}/{name} has other content in the new cluster; `wmall rm --purge` it there"
+        )),
+        Err(error) => Err(error.into()),
+    };
+    for_each(snapshot.objects().map_err(unreadable)?, CONCURRENCY, start, finish).await
+}
+
+pub(super) async fn import_pins(new: &Client, snapshot: &Snapshot, now_ms: u64) -> Result<(), Failure> {
+    let files = snapshot.files().map_err(unreadable)?;
+    let pinned = files.filter(|file| file.as_ref().map_or(true, |file| is_pinned(file.pin, now_ms)));
+    let start = |file: super::snapshot::OldFile| {
+        let new = new.clone();
+        async move { Ok(import(&new, file.id, Reference::Pin(file.pin)).await?) }
+    };
+    for_each(pinned, CONCURRENCY, start, |_| Ok(())).await
+}
+
+pub(super) async fn import_removed(new: &Client, snapshot: &Snapshot, now_ms: u64) -> Result<(), Failure> {
+    let mut records = snapshot.removed().map_err(unreadable)?.peekable();
+    // The versions of one name go in order, so that `undelete` finds the same one.
+    let by_name = std::iter::from_fn(|| -> Option<io::Result<Named<Vec<TrashRecord>>>> {
+        Some(records.next()?.map(|(bucket, name, first)| {
+            let is_same =
+                |next: &io::Result<Named<_>>| matches!(next, Ok((b, n, _)) if *b == bucket && *n == name);
+            let later = std::iter::from_fn(|| records.next_if(is_same)?.ok()).map(|(_, _, record)| record);
+            let versions =
+                std::iter::once(first).chain(later).filter(|record| record.due_ms > now_ms).collect();
+            (bucket, name, versions)
+        }))
+    });
+    let start = |versions| import_versions(new.clone(), versions);
+    for_each(by_name, CONCURRENCY, start, Ok).await
+}
+
+/// Imports the versions of one name that an earlier run has not imported.
+async fn import_versions(
+    new: Client,
+    (bucket, name, versions): Named<Vec<TrashRecord>>,
+) -> Result<(), Failure> {
+    let mut present = versions_of(&new, &bucket, &name).await?;
+    for record in versions {
+        if let Some(index) = present.iter().position(|known| *known == record) {
+            present.swap_remove(index);
+            continue;
+        }
+        let TrashRecord { object: ObjectRecord { file, modified_ms, .. }, removed_ms, due_ms } = record;
+        let (bucket, name) = (bucket.clone(), name.clone());
+        import(&new, file, Reference::Removed { bucket, name, modified_ms, removed_ms, due_ms }).await?;
+    }
+    Ok(())
+}
+
+async fn versions_of(
+    new: &Client,
+    bucket: &BucketName,
+    name: &ObjectName,
+) -> Result<Vec<TrashRecord>, ClientError> {
+    let (mut found, mut after) = (Vec::new(), None);
+    loop {
+        // A name sorts before all longer names that start with it.
+        let (page, more) = new.trash(bucket.clone(), name.to_string(), after, PAGE).await?;
+        after =
+            page.last().filter(|last| more && last.name == *name).map(|last| (name.clone(), last.version));
+        found.extend(page.into_iter().filter(|entry| entry.name == *name).map(|entry| entry.record));
+        if after.is_none() {
+            return Ok(found);
+        }
+    }
+}

@@ -1,0 +1,62 @@
+//! Reads the old cluster through its own binary. Nothing here writes to that cluster.
+
+use std::ffi::OsStr;
+use std::path::{Path, PathBuf};
+use std::process::{Output, Stdio};
+
+use tokio::process::{Child, Command};
+use wmall_proto::FileId;
+
+use super::snapshot::Snapshot;
+use crate::exit::Failure;
+
+/// The old cluster. Its binary bounds every wait with its own timeouts.
+pub(super) struct OldCluster {
+    pub(super) binary: PathBuf,
+    pub(super) config: PathBuf,
+}
+
+/// Returns the error that the old binary printed, on one line.
+pub(super) fn error_of(output: &Output) -> String {
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    let error = stderr.lines().find(|line| line.starts_with("error"));
+    error.map_or_else(|| format!("the old binary ended with {}", output.status), String::from)
+}
+
+impl OldCluster {
+    fn spawn(&self, args: &[&OsStr]) -> Result<Child, Failure> {
+        let mut command = Command::new(&self.binary);
+        command.arg("--config").arg(&self.config).arg("--quiet").args(args);
+        command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
+        command.spawn().map_err(|e| {
+            Failure::local(format!("cannot run {}", self.binary.display()), &e)
+                .hint("pass its path, such as ./wmall-old")
+        })
+    }
+
+    /// Starts a download. The file's bytes arrive on the child's stdout.
+    pub(super) fn get(&self, file: FileId) -> Result<Child, Failure> {
+        self.spawn(&["get", &file.to_string(), "-O", "-"].map(OsStr::new))
+    }
+
+    /// Saves the cluster's current metadata to `path`.
+    pub(super) async fn snapshot(&self, path: &Path) -> Result<Snapshot, Failure> {
+        let child = self.spawn(&["meta".as_ref(), "snapshot".as_ref(), "save".as_ref(), path.as_ref()])?;
+        let output =
+            child.wait_with_output().await.map_err(|e| Failure::local("cannot run the old binary", &e))?;
+        if !output.status.success() || !path.exists() {
+            let reason = format!("cannot read the old cluster's metadata: {}", error_of(&output));
+            return Err(Failure::check("source_failed", reason).hint(
+                "start the old cluster with its own binary, and pass that binary and an operator's client.toml",
+            ));
+        }
+        Snapshot::open(path).map_err(unreadable)?.ok_or_else(|| {
+            Failure::usage("--old-config names a cluster that is not of the first release (format 1)")
+                .hint("later releases are upgraded in place: `wmall upgrade preflight`")
+        })
+    }
+}
+
+pub(super) fn unreadable(error: std::io::Error) -> Failure {
+    Failure::local("cannot read the old cluster's snapshot", &error)
+}

@@ -1,0 +1,32 @@
+//! Processes a long list with bounded concurrency.
+
+use std::io;
+
+use tokio::task::JoinSet;
+
+use super::source::unreadable;
+use crate::exit::Failure;
+
+/// Runs `start` for every item, at most `limit` at a time, and passes each result to `finish`. The first error
+/// cancels the rest.
+pub(super) async fn for_each<
+    I,
+    T: Send + 'static,
+    F: Future<Output = Result<T, Failure>> + Send + 'static,
+>(
+    items: impl Iterator<Item = io::Result<I>>,
+    limit: usize,
+    start: impl Fn(I) -> F,
+    mut finish: impl FnMut(T) -> Result<(), Failure>,
+) -> Result<(), Failure> {
+    let (mut items, mut running) = (items.fuse(), JoinSet::new());
+    loop {
+        while running.len() < limit
+            && let Some(item) = items.next()
+        {
+            running.spawn(start(item.map_err(unreadable)?));
+        }
+        let Some(joined) = running.join_next().await else { return Ok(()) };
+        finish(joined.map_err(|error| Failure::local("a task of the migration failed", &error))??)?;
+    }
+}

@@ -1,0 +1,84 @@
+//! The SDK of the first release, on top of [`Client`].
+
+#![allow(deprecated)]
+
+use std::net::SocketAddr;
+use std::ops::Deref;
+use std::time::Duration;
+
+use tokio::io::{AsyncRead, AsyncSeek};
+use wmall_proto::identity::{Actor, Scope};
+use wmall_proto::job::Operation;
+use wmall_proto::join::JoinToken;
+use wmall_proto::{BucketName, NodeName, Role};
+
+use crate::config::ClientConfig;
+use crate::error::ClientError;
+use crate::put::{PutOptions, PutSummary};
+use crate::store::Client;
+
+/// The first release's client. It dereferences to [`Client`], and keeps the signatures that have changed there.
+#[deprecated(note = "use `Client`")]
+#[derive(Clone)]
+pub struct Store(Client);
+
+impl Deref for Store {
+    type Target = Client;
+
+    fn deref(&self) -> &Client {
+        &self.0
+    }
+}
+
+impl From<Client> for Store {
+    fn from(client: Client) -> Self {
+        Self(client)
+    }
+}
+
+impl Store {
+    /// See [`Client::connect`].
+    pub async fn connect(config: &ClientConfig) -> Result<Self, ClientError> {
+        Client::connect(config).await.map(Self)
+    }
+
+    /// See [`Client::put_seekable`].
+    pub async fn put_again<R: AsyncRead + AsyncSeek + Unpin>(
+        &self,
+        reader: &mut R,
+        options: &PutOptions,
+    ) -> Result<PutSummary, ClientError> {
+        self.0.put_seekable(reader, options).await
+    }
+
+    /// See [`Client::dry_run`].
+    pub async fn rehearse(&self, operation: Operation) -> Result<(), ClientError> {
+        self.0.dry_run(operation).await
+    }
+
+    /// Removes a bucket that has no objects and no removed versions.
+    pub async fn remove_bucket(&self, name: BucketName) -> Result<(), ClientError> {
+        self.0.remove_bucket(name, false).await
+    }
+
+    /// See [`Client::add_member`].
+    pub async fn add_member(&self, id: u64, name: NodeName, address: SocketAddr) -> Result<(), ClientError> {
+        self.0.add_member(id, name, address.into()).await
+    }
+
+    /// See [`Client::create_token`].
+    pub async fn create_token(
+        &self,
+        role: Role,
+        name: Option<NodeName>,
+        scopes: Vec<Scope>,
+        ttl: Duration,
+    ) -> Result<JoinToken, ClientError> {
+        self.0.create_token(role, name, scopes, ttl, false).await
+    }
+
+    /// See [`Client::revoke`].
+    pub async fn revoke(&self, actor: Actor) -> Result<(), ClientError> {
+        self.0.revoke(actor.name, Some(actor.role)).await.map(drop)
+    }
+}

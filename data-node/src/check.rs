@@ -1,0 +1,57 @@
+//! Finds what would keep a data node from starting, without changing anything.
+
+use std::fs::{self, File};
+use std::io::Read;
+use std::path::Path;
+
+use wmall_runtime::files::{check_limit, raise_limit};
+use wmall_runtime::listeners;
+
+use crate::config::Config;
+use crate::disk::{FormatError, KnownFolders, Superblock, open_files};
+use crate::node::load_identity;
+use crate::topology_file;
+
+/// Checks the files and addresses that the configuration names. Returns whether every disk is formatted.
+///
+/// The node may be running, so locks and ports that are in use are no error.
+pub fn check(config: &Config) -> Result<bool, Box<dyn std::error::Error>> {
+    let raw = &config.raw;
+    load_identity(config)?;
+    listeners::check([("listen", Some(raw.listen))])?;
+    listeners::check([("ops.listen", raw.ops.as_ref().map(|ops| ops.listen))])?;
+    raw.ops.iter().try_for_each(|ops| ops.check_files())?;
+    check_limit(raise_limit(), raw.disks.iter().map(open_files).sum())?;
+    let known = KnownFolders::load(&raw.identity_dir).ok();
+    let has_lost_all = known.as_ref().is_some_and(|known| !known.is_empty())
+        && raw.disks.iter().all(|disk| Superblock::load(&disk.path).is_err());
+    let mut is_formatted = true;
+    for disk in &raw.disks {
+        match (Superblock::load(&disk.path), known.as_ref().and_then(|known| known.of(disk))) {
+            (Err(FormatError::NotFormatted(_)), Some(before)) => {
+                return Err(FormatError::absent(disk, before).into());
+            }
+            // A node that has run before and now finds none of its disks has a wrong path, not a new disk.
+            (Err(error @ FormatError::NotFormatted(_)), None) if has_lost_all => return Err(error.into()),
+            (Err(FormatError::NotFormatted(_)), None) => is_formatted = false,
+            (loaded, _) => _ = loaded?,
+        }
+    }
+    Ok(is_formatted)
+}
+
+/// Whether the first release wrote this disk. Its segments decide, or its copy of the map if it has none.
+pub fn is_format_1(disk: &Path) -> bool {
+    let version = |entry: std::io::Result<fs::DirEntry>| {
+        let mut start = [0; 16];
+        File::open(entry.ok()?.path()).ok()?.read_exact(&mut start).ok()?;
+        wmall_journal::segment_version(&start)
+    };
+    let mut versions =
+        fs::read_dir(disk.join("segments")).into_iter().flatten().filter_map(version).peekable();
+    if versions.peek().is_none() {
+        return topology_file::is_format_1(disk);
+    }
+    // One damaged header must not make a current disk look old.
+    versions.all(|version| version == 1)
+}

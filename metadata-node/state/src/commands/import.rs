@@ -1,0 +1,78 @@
+//! Imports objects, removed versions and pins with the times that they had in another cluster.
+
+use wmall_proto::file::{FileRecord, ObjectRecord, Pin, TrashRecord};
+use wmall_proto::pool::Bucket;
+use wmall_proto::rpc::{Condition, Reference, Response};
+use wmall_proto::{BucketName, ErrorCode, FileId, RpcError};
+
+use super::buckets::over_quota;
+use crate::command::Due;
+use crate::context::{Context, Outcome, Refusal};
+use crate::keys;
+
+impl Context<'_> {
+    pub(crate) fn import(&mut self, file: FileId, reference: Reference) -> Outcome {
+        let (mut stored, file_key) = self.file(&file)?;
+        let size = stored.record.size;
+        match reference {
+            Reference::Object { bucket, name, modified_ms } => {
+                let rules = self.bucket_with(&bucket, &file, &stored.record)?.rules;
+                let key = keys::object(&bucket, &name);
+                if self.txn.get::<ObjectRecord>(&key)?.is_some_and(|object| object.file == file) {
+                    return Ok(Response::Done);
+                }
+                let place = (bucket, name);
+                self.check_point(&place, Condition::Absent, (&file, size), (0, 0))?;
+                if rules.retention_ms > 0 {
+                    let reason =
+                        format!("bucket {} has a retention, so it accepts no imported objects", place.0);
+                    return Err(RpcError::new(ErrorCode::Locked, reason).into());
+                }
+                self.point(&place, file, size)?;
+                self.txn.put(key, &ObjectRecord { file, size, modified_ms });
+            }
+            Reference::Removed { bucket, name, modified_ms, removed_ms, due_ms } => {
+                let mut record = self.bucket_with(&bucket, &file, &stored.record)?;
+                over_quota(&bucket, "objects", record.objects + record.trash + 1, record.rules.max_objects)?;
+                over_quota(
+                    &bucket,
+                    "bytes",
+                    record.all_bytes().saturating_add(size),
+                    record.rules.max_bytes,
+                )?;
+                self.change_references(&file, 1)?;
+                let object = ObjectRecord { file, size, modified_ms };
+                self.add_version(&mut record, &name, &TrashRecord { object, removed_ms, due_ms })?;
+                self.txn.put(keys::bucket(&bucket), &record);
+            }
+            Reference::Pin(pin) if lasts_until(pin) > lasts_until(stored.record.pin) => {
+                self.forget_due(&file, &stored.record);
+                if let Pin::Until(due_ms) = pin {
+                    self.txn.put(keys::due(due_ms, &Due::Pin(file)), &());
+                }
+                stored.record.pin = pin;
+                self.txn.put(file_key, &stored);
+            }
+            Reference::Pin(_) => {}
+        }
+        Ok(Response::Done)
+    }
+
+    /// Returns the bucket if its pool stores the file.
+    fn bucket_with(&self, name: &BucketName, id: &FileId, file: &FileRecord) -> Result<Bucket, Refusal> {
+        let bucket = self.bucket(name)?;
+        if !file.pools.contains(&bucket.pool) {
+            return Err(RpcError::not_found(format!("file {id} in the pool of bucket {name}")).into());
+        }
+        Ok(bucket)
+    }
+}
+
+/// Orders pins by how long they keep a file.
+fn lasts_until(pin: Pin) -> u128 {
+    match pin {
+        Pin::None => 0,
+        Pin::Until(due_ms) => due_ms.into(),
+        Pin::Held => u128::MAX,
+    }
+}
