@@ -48,6 +48,13 @@ fi
 service=$!
 podman build --quiet -t wmall-store "$work/image" >/dev/null
 
+# The build context leaves out a cluster's directory, whatever its name.
+mkdir -p "$work/context/proto" "$work/context/net/ca"
+cp "$source/.dockerignore" "$work/context/"
+touch "$work/context/proto/Cargo.toml" "$work/context/net/ca/secret"
+printf '%s\n' 'FROM debian:bookworm-slim' 'COPY . /source' 'RUN test -f /source/proto/Cargo.toml && ! test -e /source/net' \
+  | podman build --quiet -f - "$work/context" >/dev/null
+
 # The commands as they are written, but for `docker build`, and without a terminal. Nodes that have just been started
 # take a moment.
 sudo() { "$@"; }
@@ -76,6 +83,8 @@ sed -n 's/^#   //p' deploy/docker/compose.yaml >commands
 grep -q 'chain status' commands
 # shellcheck disable=SC1091 # The file is made above.
 source ./commands
+# Docker restarts containers with this policy after a reboot.
+test "$(compose ps -q | xargs podman inspect --format '{{.HostConfig.RestartPolicy.Name}}' | sort -u)" = unless-stopped
 compose --profile chain down --timeout 5 >/dev/null 2>&1
 
 # All nodes of an inventory on one machine: `local` in the place of SSH.
@@ -113,6 +122,9 @@ sha256sum package.deb >package.deb.hash
 record
 play ansible/upgrade.yml --limit meta-1.example,store-1.example,chain-1.example
 record
+# Reloading needs no program that the package does not depend on.
+rm -f /bin/kill
+systemctl reload wmall-metadata-node@metadata-1 wmall-data-node@data-1 wmall-validator@validator-1
 wmall health
 test "$(systemctl list-units --plain --no-legend --state=running 'wmall-*' | wc -l)" = 10
 END

@@ -51,3 +51,23 @@ for _ in $(seq 120); do
 done
 echo "$pods pods of $2"
 test "$pods" = "$2"
+
+# Without a kubelet, the test reports the pods as running itself.
+for pod in $(kubectl get pods -o name); do
+  kubectl patch "$pod" --subresource=status --type=merge \
+    -p '{"status": {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]}}' >/dev/null
+done
+healthy() { kubectl wait --timeout=60s --for=jsonpath='{.status.currentHealthy}'="$2" "pdb/wmall-$1-nodes" >/dev/null; }
+evict() {
+  echo '{"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": "'"$1"'"}}' \
+    | kubectl create --raw "/api/v1/namespaces/default/pods/$1/eviction?dryRun=All" -f - 2>&1
+}
+for role in metadata data; do
+  healthy $role 3
+  evict $role-2-0 >/dev/null
+  # A node that is scaled to zero uses up the budget.
+  kubectl scale statefulset $role-1 --replicas=0 >/dev/null
+  healthy $role 2
+  if refusal=$(evict $role-2-0); then echo "a second $role node was evicted" >&2; exit 1; fi
+  grep -q 'disruption budget' <<<"$refusal"
+done

@@ -39,13 +39,17 @@ says the chart for Kubernetes
 helm lint --quiet --strict deploy/helm
 chmod 755 "$work"
 mkdir "$work/bin" "$work/volume" "$work/secret"
-"$program" cluster init --dir "$work/net" --metadata metadata-1=127.0.0.1:27400 >/dev/null
+"$program" cluster init --dir "$work/net" --metadata metadata-1=127.0.0.1:27400 --data data-1=127.0.0.1:27402@a >/dev/null
 tar -C "$work/net/nodes/metadata-1" -cf "$work/secret/node.tar" .
 helm template wmall deploy/helm --set monitoring.serviceMonitor=true,monitoring.rules=true >"$work/chart.yaml"
 nodes=(--set 'validators[0].name=validator-1' --set 'validators[0].size=1Gi')
 helm template wmall deploy/helm "${nodes[@]}" >"$work/objects.yaml"
 ./deploy/kubernetes.sh "$work/objects.yaml" 7
 promtool check rules deploy/helm/files/wmall.rules.yml >/dev/null
+# A data node takes the size of its volume from the chart's variable.
+size=$(sed -n 's/.*WMALL__DISKS__0__MAX_BYTES, value: "\(.*\)".*/\1/p' "$work/chart.yaml" | sort -u)
+WMALL__DISKS__0__MAX_BYTES=$size "$program" --config "$work/net/nodes/data-1/data-node.toml" config show >"$work/shown"
+grep -q 'max_bytes = "100GiB"' "$work/shown"
 # The command by which the chart starts a metadata node starts one here.
 awk '/^ +- \|$/ { found = 1; next } found && /workingDir/ { exit } found' "$work/chart.yaml" \
   | sed -e "s,/secret/,$work/secret/," >"$work/start"

@@ -1,7 +1,11 @@
-# docker build -f deploy/docker/Dockerfile -t wmall-store .
+# docker build -f deploy/docker/Dockerfile --build-arg WMALL_COMMIT="$(git rev-parse --short HEAD)" -t wmall-store .
 FROM rust:1.95-bookworm AS build
 WORKDIR /source
 COPY . .
+# The commit that `wmall --version` shows; the build context has no .git directory.
+ARG WMALL_COMMIT
+# As in the Makefile.
+ENV AWS_LC_SYS_NO_JITTER_ENTROPY=1
 RUN cargo build --locked --profile dist -p wmall-cli
 
 FROM debian:bookworm-slim

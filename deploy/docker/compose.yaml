@@ -17,7 +17,7 @@
 #   docker compose --project-directory . -f deploy/docker/compose.yaml exec validator-1 wmall --config client.toml chain status
 x-node: &node
   image: wmall-store
-  restart: on-failure
+  restart: unless-stopped
   stop_grace_period: 60s
 
 x-metadata: &metadata

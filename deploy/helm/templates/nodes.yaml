@@ -67,6 +67,10 @@ spec:
           workingDir: /var/lib/wmall
           env:
             - { name: WMALL__OPS__LISTEN, value: "0.0.0.0:7401" }
+            {{- if eq $node.role "data-node" }}
+            # The node may fill its volume, whatever size its configuration file names.
+            - { name: WMALL__DISKS__0__MAX_BYTES, value: "{{ $node.size }}B" }
+            {{- end }}
           ports:
             - { name: calls, containerPort: {{ $node.port }}, protocol: UDP }
             - { name: ops, containerPort: 7401 }
