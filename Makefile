@@ -3,7 +3,10 @@
 SHELL := /bin/bash
 .SHELLFLAGS := -eu -o pipefail -c
 .DEFAULT_GOAL := help
-.PHONY: help demo test test-real test-deploy quick check fix audit bench bench-chain soak vectors fuzz dist tools test-tools deploy-tools peers
+.PHONY: help demo test test-all test-real test-deploy quick check fix audit bench bench-chain soak vectors fuzz dist tools test-tools deploy-tools peers
+
+# TLS seeds its random numbers from the operating system. The library's default, CPU jitter, costs every process 70 ms.
+export AWS_LC_SYS_NO_JITTER_ENTROPY := 1
 
 CARGO   ?= cargo
 PROFILE := --profile ci
@@ -22,16 +25,17 @@ PEERS   := $(filter peers,$(BENCH))
 TOOLS   := $(CURDIR)/target/tools
 # Any files of yours, to be stored for real.
 DATA    ?=
-# The release that this one has to run beside: the last tag. Before there is one, the first program whose bytes on
-# the wire stay (docs/adr/0042).
-OLD     ?= $(shell git describe --tags --abbrev=0 HEAD^ 2>/dev/null || echo 79c8778f1336)
-OLD_BIN  = $(CURDIR)/target/older/$(OLD)/wmall
+# Earlier releases for `make soak`: the one that this release runs beside, and the one that it migrates from.
+OLD     ?= 11ddd0a
+FIRST   := 2de30fd
+OLDER   := $(CURDIR)/target/older
+RUN      = CARGO=$(CARGO) WMALL_BIN=$(BIN) ./tests/run.sh
 # How long the long tests go on.
 ROUNDS  ?= 200
 CUTS    ?= 2000
 HISTORIES ?= 500000
 SEEDS   ?= 20000
-FROM    ?= 5000
+FROM    ?= 0
 
 help: ## This list
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 12
@@ -40,9 +44,12 @@ demo: tools ## See it work: files in, a node killed, files out, proven
 	$(CARGO) build --profile demo -p wmall-cli
 	$(CURDIR)/target/demo/wmall devnet demo $(FILES)
 
-test: test-tools check ## Everything that must hold
+test: tools check ## Lints, unit tests, a short simulation, the main cluster scenarios. Needs no root
 	$(CARGO) build $(PROFILE) $(ALL)
-	CARGO=$(CARGO) WMALL_BIN=$(BIN) ./tests/run.sh
+	$(RUN) test
+
+test-all: test-tools test ## `make test`, then the tests that need other programs or root
+	$(RUN) test-all
 
 test-real: tools ## The same round trip with files of yours: make test-real DATA=folder
 	@test -n "$(DATA)" || { echo "name a folder of files: make test-real DATA=folder" >&2; exit 2; }
@@ -102,28 +109,18 @@ vectors: ## The pinned bytes of docs/formats.md, by a second implementation
 	@test -d $(TOOLS)/vectors || python3 -m pip install -q --only-binary :all: --target $(TOOLS)/vectors -r tests/vectors/requirements.txt
 	for name in receipts consensus ledger; do PYTHONPATH=$(TOOLS)/vectors python3 -B tests/vectors/$$name.py; done
 
-soak: test-tools vectors ## The long versions of the tests; docs/soak.md keeps the figures
-	WMALL_HISTORIES=$(HISTORIES) $(CARGO) test $(PROFILE) -p wmall-state --lib histories
+soak: test-tools vectors ## Long runs, and variants of the cluster scenarios; docs/soak.md keeps the figures
 	$(CARGO) build $(PROFILE) $(ALL)
-	WMALL_BIN=$(BIN) WMALL_ROUNDS=$(ROUNDS) \
-	  $(CARGO) test $(PROFILE) --workspace --test soak -- --ignored --nocapture
-	WMALL_BIN=$(BIN) $(CARGO) test $(PROFILE) --workspace --test commands -- --ignored
-	test -x $(OLD_BIN) || ./tests/older.sh $(OLD) $(OLD_BIN)
-	WMALL_BIN=$(BIN) WMALL_OLD_BIN=$(OLD_BIN) $(CARGO) test $(PROFILE) --workspace --test upgrade -- --ignored
-	CARGO=$(CARGO) WMALL_BIN=$(BIN) WMALL_DEVNET_IP=::1 ./tests/run.sh
-	WMALL_BIN=$(BIN) $(CARGO) test $(PROFILE) --workspace --test second_death -- --ignored
-	WMALL_BIN=$(BIN) WMALL_CUTS=$(CUTS) $(CARGO) test $(PROFILE) --workspace --test power fifty -- --nocapture
-	WMALL_BIN=$(BIN) WMALL_RUNS=$(ROUNDS) $(CARGO) test $(PROFILE) --workspace --test linearizable -- --nocapture
-	WMALL_BIN=$(BIN) WMALL_KILLS=$(ROUNDS) $(CARGO) test $(PROFILE) --workspace --test chain acknowledged -- --nocapture
-	WMALL_ROUNDS=$(ROUNDS) $(CARGO) test $(PROFILE) --workspace --lib tests::crash::
-	$(CARGO) test $(PROFILE) --workspace --lib tests::golden::the_state -- --ignored --nocapture
-	WMALL_LEDGERS=35000 $(CARGO) test $(PROFILE) -p wmall-chain-runtime --lib naive
-	WMALL_BIN=$(BIN) WMALL_ROUNDS=$(ROUNDS) \
-	  $(CARGO) test $(PROFILE) --workspace --test archive -- --ignored --nocapture
-	rm -f target/soak.txt; \
-	WMALL_SEEDS=$(SEEDS) WMALL_FROM=$(FROM) WMALL_SUMMARY=$(CURDIR)/target/soak.txt \
-	  $(CARGO) test $(PROFILE) --workspace --test rbft no_seed -- --nocapture; \
-	  failed=$$?; cat target/soak.txt && exit $$failed
+	for commit in $(OLD) $(FIRST); do test -x $(OLDER)/$$commit/wmall || ./tests/older.sh $$commit $(OLDER)/$$commit/wmall; done
+	WMALL_OLD_BIN=$(OLDER)/$(OLD)/wmall WMALL_FIRST_BIN=$(OLDER)/$(FIRST)/wmall WMALL_ROUNDS=$(ROUNDS) $(RUN) soak
+	WMALL_DEVNET_IP=::1 $(RUN) test
+	WMALL_CUTS=$(CUTS) $(RUN) test-all '^power::fifty'
+	WMALL_RUNS=$(ROUNDS) WMALL_KILLS=$(ROUNDS) $(RUN) test '^linearizable|^chain::acknowledged'
+	WMALL_HISTORIES=$(HISTORIES) WMALL_ROUNDS=$(ROUNDS) WMALL_LEDGERS=35000 WMALL_MESSAGES=3000000 \
+	  $(RUN) test '^wmall_(state|chain|chain_runtime)$$|^rbft::any_message'
+	rm -f target/soak.txt
+	WMALL_SEEDS=$(SEEDS) WMALL_FROM=$(FROM) WMALL_SUMMARY=$(CURDIR)/target/soak.txt $(RUN) test '^rbft::no_seed'
+	cat target/soak.txt
 
 dist: tools ## Releases, in target/dist/out: an archive, a package for Debian, a list of their parts (SBOM), hashes
 	$(CARGO) build --locked --profile dist -p wmall-cli

@@ -6,6 +6,9 @@ source=$(mktemp -d)
 trap 'git worktree remove --force "$source"' EXIT
 git worktree add --quiet --detach "$source" "$1"
 export CARGO_TARGET_DIR=$PWD/target/older/build
-(cd "$source" && "${CARGO:-cargo}" build --profile demo -p wmall-cli)
-install -D "$CARGO_TARGET_DIR/demo/wmall" "$2"
+# The first release has no `demo` profile.
+profile=demo built=demo
+grep -q '^\[profile.demo]' "$source/Cargo.toml" || profile=dev built=debug
+(cd "$source" && "${CARGO:-cargo}" build --locked --profile $profile -p wmall-cli)
+install -D "$CARGO_TARGET_DIR/$built/wmall" "$2"
 rm -rf "$CARGO_TARGET_DIR"

@@ -19,6 +19,8 @@ pub struct Span {
     pub name: String,
     /// The process.
     pub process: String,
+    /// The name of its service.
+    pub service: String,
     /// How long it took, in nanoseconds.
     pub nanos: u64,
 }
@@ -86,14 +88,15 @@ fn read(body: &Value) -> Vec<Span> {
     let mut all = Vec::new();
     for resource in each(body, "resourceSpans") {
         let attributes = each(&resource["resource"], "attributes");
-        let process = attributes.iter().find(|a| a["key"] == "service.instance.id").unwrap();
-        let process = text(&process["value"]["stringValue"]);
+        let attribute =
+            |key: &str| text(&attributes.iter().find(|a| a["key"] == key).unwrap()["value"]["stringValue"]);
         for span in each(&resource, "scopeSpans").iter().flat_map(|scope| each(scope, "spans")) {
             let [trace, id, parent, name] =
                 ["traceId", "spanId", "parentSpanId", "name"].map(|field| text(&span[field]));
             let [begun, ended] = ["startTimeUnixNano", "endTimeUnixNano"].map(|field| number(&span[field]));
             let nanos = ended.saturating_sub(begun);
-            all.push(Span { trace, id, parent, name, process: process.clone(), nanos });
+            let (process, service) = (attribute("service.instance.id"), attribute("service.name"));
+            all.push(Span { trace, id, parent, name, process, service, nanos });
         }
     }
     all

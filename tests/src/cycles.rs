@@ -58,7 +58,9 @@ pub fn run(rounds: u64, seed: u64) -> Tally {
     cluster.run(&["bucket", "create", "b", "--undelete", "1s"]);
     let mut world: BTreeMap<u64, Possible> = (0..NAMES).map(|n| (n, vec![None])).collect();
     let (mut rng, mut tally) = (Rng(seed), Tally::default());
-    for round in 0..rounds {
+    // A busy machine writes less in a round, so it may need more rounds before there is something to compact.
+    let is_compacted = || cluster.nodes().iter().any(|node| has_compacted(&cluster, node));
+    for round in (0..3 * rounds).take_while(|round| *round < rounds || !is_compacted()) {
         let running = start_some(&cluster, &mut rng, round, &world);
         std::thread::sleep(Duration::from_millis(rng.roll(900)));
         cluster.nodes().iter().for_each(|node| cluster.devnet("kill", node, &[]));

@@ -9,6 +9,7 @@ pub mod chain;
 pub mod collector;
 pub mod cycles;
 pub mod faketime;
+pub mod fixture;
 pub mod flood;
 pub mod fuzz;
 pub mod history;
@@ -22,6 +23,7 @@ pub mod reader;
 pub mod schemas;
 pub mod segments;
 pub mod status;
+pub mod surface;
 
 use std::ops::Range;
 use std::path::{Path, PathBuf};
@@ -97,12 +99,17 @@ pub fn http_ask(address: &str, path: &str, lines: &str, limit: Duration) -> std:
     Ok(text)
 }
 
+/// Sleeps between two polls. A long wait polls less often, because each poll may start a process.
+fn pause(start: Instant) {
+    std::thread::sleep((start.elapsed() / 20).clamp(Duration::from_millis(50), Duration::from_millis(250)));
+}
+
 /// Waits for a condition, with a deadline.
 pub fn wait_until(what: &str, limit: Duration, mut condition: impl FnMut() -> bool) {
-    let deadline = Instant::now() + limit;
+    let start = Instant::now();
     while !condition() {
-        assert!(Instant::now() < deadline, "not within {limit:?}: {what}");
-        std::thread::sleep(Duration::from_millis(50));
+        assert!(start.elapsed() < limit, "not within {limit:?}: {what}");
+        pause(start);
     }
 }
 
@@ -475,14 +482,14 @@ impl Cluster {
         limit: Duration,
         condition: impl Fn(&Value) -> bool,
     ) {
-        let deadline = Instant::now() + limit;
+        let start = Instant::now();
         loop {
             let answer = self.json_any(args);
             if !answer.is_null() && condition(&answer) {
                 return;
             }
-            assert!(Instant::now() < deadline, "not within {limit:?}: {what}; the last answer: {answer}");
-            std::thread::sleep(Duration::from_millis(50));
+            assert!(start.elapsed() < limit, "not within {limit:?}: {what}; the last answer: {answer}");
+            pause(start);
         }
     }
 
@@ -539,6 +546,11 @@ pub fn bytes(seed: u64, length: usize) -> Vec<u8> {
     }
     out.truncate(length);
     out
+}
+
+/// The output of `seq LAST`.
+pub fn numbers(last: u32) -> Vec<u8> {
+    (1..=last).flat_map(|number| format!("{number}\n").into_bytes()).collect()
 }
 
 /// The root of the repository.

@@ -35,15 +35,20 @@ pub struct LoopDisk {
 impl LoopDisk {
     /// With so many MiB of room.
     pub fn new(mib: u64) -> Self {
-        Self::make(mib, None)
+        Self::make(mib, None, "extent")
     }
 
     /// With so many MiB of room, of which only a part is really there: writing back more than that fails.
     pub fn on_thin_ice(mib: u64, really: u64) -> Self {
-        Self::make(mib, Some(really))
+        Self::make(mib, Some(really), "extent")
     }
 
-    fn make(mib: u64, really: Option<u64>) -> Self {
+    /// Like [`Self::new`], but `fallocate` fails with "not supported".
+    pub fn without_fallocate(mib: u64) -> Self {
+        Self::make(mib, None, "^extent,^64bit")
+    }
+
+    fn make(mib: u64, really: Option<u64>, features: &str) -> Self {
         let disk = Self { folder: tempfile::tempdir().unwrap(), small: really.is_some() };
         for part in ["below", "mnt"] {
             std::fs::create_dir(disk.folder.path().join(part)).unwrap();
@@ -54,7 +59,10 @@ impl LoopDisk {
         }
         File::create(disk.image()).unwrap().set_len(mib << 20).unwrap();
         // Without lazy initialisation nothing is written behind our back.
-        run("mkfs.ext4", &["-q", "-E", "lazy_itable_init=0,lazy_journal_init=0,nodiscard", &disk.image()]);
+        run(
+            "mkfs.ext4",
+            &["-q", "-O", features, "-E", "lazy_itable_init=0,lazy_journal_init=0,nodiscard", &disk.image()],
+        );
         disk.mount();
         disk
     }

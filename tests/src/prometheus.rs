@@ -89,6 +89,15 @@ impl Prometheus {
         found.first()?["value"][1].as_str()?.parse().ok()
     }
 
+    /// The series of an expression over the last so many seconds, or now if that is 0.
+    pub fn series(&self, expression: &str, seconds: u64) -> Vec<Value> {
+        let encoded: String = expression.bytes().map(|byte| format!("%{byte:02x}")).collect();
+        let now = wmall_runtime::clock::now_ms() as f64 / 1e3;
+        let range = format!("start={}&end={now}&step=1", now - seconds as f64);
+        let found = self.get(&format!("/api/v1/query_range?query={encoded}&{range}"));
+        found["result"].as_array().unwrap_or_else(|| panic!("Prometheus rejects {expression}")).clone()
+    }
+
     /// The alerts that fire, and the codes of those that go by the findings of health.
     pub fn firing(&self) -> BTreeSet<String> {
         let alerts = self.get("/api/v1/alerts")["alerts"].clone();

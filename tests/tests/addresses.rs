@@ -228,6 +228,7 @@ fn leader(status: &Value) -> Option<String> {
 }
 
 #[test]
+#[ignore = "test-all: needs root"]
 fn names_lead_to_nodes_wherever_they_are_by_now() {
     let mut cluster = Named::up();
     cluster.works(1);
@@ -285,6 +286,7 @@ fn address_of(cluster: &Cluster, member: &str) -> String {
 /// IP addresses this time. The members have changed places, so what the log and the map know of each leads to
 /// another one, and the data nodes are nowhere that is known. The files are right.
 #[test]
+#[ignore = "test-all: needs root"]
 fn a_network_that_was_renumbered_while_it_was_off_comes_up_by_its_files() {
     let cluster = Cluster::up_with(&["--data", "3", "--pgs", "64"]);
     let files = cluster.put_files(1..3, 300_000, &[]);

@@ -148,6 +148,7 @@ impl Kept {
 }
 
 #[test]
+#[ignore = "test-all: needs libfaketime"]
 fn a_leader_whose_clock_is_far_ahead_for_a_while_lets_go_of_nothing() {
     if !is_there() {
         return;
@@ -191,6 +192,7 @@ fn a_leader_whose_clock_is_far_ahead_for_a_while_lets_go_of_nothing() {
 }
 
 #[test]
+#[ignore = "test-all: needs libfaketime"]
 fn data_nodes_whose_clocks_are_wrong_for_a_while_lose_nothing() {
     if !is_there() {
         return;
@@ -250,6 +252,7 @@ fn leads(status: &Value, who: impl Fn(&Value) -> bool) -> bool {
 }
 
 #[test]
+#[ignore = "test-all: needs libfaketime"]
 fn members_whose_clocks_are_wrong_for_a_while_shut_nobody_out_and_let_nobody_stay() {
     if !is_there() {
         return;

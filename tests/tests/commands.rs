@@ -89,7 +89,7 @@ fn a_get_that_is_ended_leaves_nothing(cluster: &Cluster) {
     // An error leaves nothing either, and keeps what was there.
     let before = std::fs::read(&out).unwrap();
     cluster.fails(&["get", "b/none", "-O", &out]).expect(1, "not_found");
-    cluster.fails(&["get", "b/one", "-O", &folder.path().display().to_string()]).expect(1, "local");
+    cluster.fails(&["get", "b/one", "-O", &format!("{out}/below")]).expect(1, "local");
     assert!(std::fs::read(&out).unwrap() == before);
     assert_eq!(hidden(folder.path()), [""; 0]);
 }
@@ -272,7 +272,7 @@ fn nodes_that_start_at_once_are_all_known(cluster: &Cluster) {
 
 /// As by the lid of a laptop, for longer than a chunk may take in all.
 #[test]
-#[ignore = "takes a minute; `make soak` runs it"]
+#[ignore = "soak: takes a minute"]
 fn a_put_whose_process_was_stopped_goes_on() {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3"]);
     let content = bytes(9, 200 << 20);

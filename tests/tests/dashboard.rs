@@ -19,6 +19,7 @@ fn links(cluster: &Cluster) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "test-all: needs script and curl"]
 fn every_member_shows_what_the_commands_say_to_those_who_may_see_it() {
     let cluster = Cluster::up_with(&["--data", "4", "--validators", "4"]);
     let height = ChainUsers::of(&cluster).act();
@@ -128,6 +129,7 @@ fn every_member_shows_what_the_commands_say_to_those_who_may_see_it() {
 
 /// Chromium, as a reader has it.
 #[test]
+#[ignore = "test-all: needs Chromium"]
 fn a_browser_shows_a_death_by_itself_and_has_nothing_to_object_to() {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3", "--validators", "4"]);
     wmall_tests::chain::ChainUsers::of(&cluster).act();

@@ -1,6 +1,8 @@
 //! Prometheus sees of a cluster the numbers that the commands show, each once, and alerts that fire and
 //! clear.
 
+#[path = "monitoring/panels.rs"]
+mod panels;
 #[path = "monitoring/traces.rs"]
 mod traces;
 
@@ -15,6 +17,7 @@ use rustix::process::Signal;
 use serde_json::Value;
 use wmall_tests::byzantine::ByzantineNode;
 use wmall_tests::faketime::{Clocks, RIGHT, is_there};
+use wmall_tests::fixture::files_below;
 use wmall_tests::prometheus::{Prometheus, rules};
 use wmall_tests::{Cluster, http_get, status, wait_until};
 
@@ -144,20 +147,6 @@ fn names_in_rules() -> BTreeSet<String> {
         .collect()
 }
 
-/// The expressions of all dashboards, for this cluster.
-fn expressions() -> Vec<String> {
-    let folder = std::fs::read_dir(rules().join("../grafana")).unwrap();
-    let read = |file: std::io::Result<std::fs::DirEntry>| -> Value {
-        serde_json::from_str(&std::fs::read_to_string(file.unwrap().path()).unwrap()).unwrap()
-    };
-    let all: Vec<Value> = folder.map(read).collect();
-    let panels = all.iter().flat_map(|dashboard| dashboard["panels"].as_array().unwrap());
-    let targets = panels.flat_map(|panel| panel["targets"].as_array().unwrap());
-    let expressions = targets.map(|target| target["expr"].as_str().unwrap());
-    let filled = expressions.map(|e| e.replace("$cluster", "test").replace("$instance", ".*"));
-    filled.map(|e| e.replace("$__rate_interval", "1m")).collect()
-}
-
 /// All metrics of our own, as docs/metrics.md has them.
 fn table_of_metrics(prometheus: &Prometheus) -> String {
     let all = prometheus.get("/api/v1/metadata?limit_per_metric=1");
@@ -170,6 +159,7 @@ fn table_of_metrics(prometheus: &Prometheus) -> String {
 }
 
 #[test]
+#[ignore = "test-all: needs Prometheus"]
 fn rules_fire_and_clear_and_are_explained() {
     for (program, arguments) in [
         ("promtool", &["test", "rules", "wmall.test.yml"][..]),
@@ -193,6 +183,7 @@ fn rules_fire_and_clear_and_are_explained() {
 
 /// The units without what only an installed program has. Each is verified, and exposes little of its machine.
 #[test]
+#[ignore = "test-all: needs systemd"]
 fn systemd_takes_the_units_and_hears_of_a_node() {
     let folder = tempfile::tempdir().unwrap();
     let units = Path::new(env!("CARGO_MANIFEST_DIR")).join("../deploy/systemd");
@@ -246,6 +237,7 @@ fn systemd_takes_the_units_and_hears_of_a_node() {
 }
 
 #[test]
+#[ignore = "test-all: needs Prometheus"]
 fn prometheus_sees_the_cluster_once_and_alerts_when_a_node_dies() {
     let cluster = Cluster::up_with(&["--data", "4", "--validators", "4"]);
     cluster.put(&cluster.write("file", &wmall_tests::bytes(1, 100_000)), &[]);
@@ -268,20 +260,21 @@ fn prometheus_sees_the_cluster_once_and_alerts_when_a_node_dies() {
     assert!(is_fine("cluster") && is_fine("certificate"), "{checks}");
 
     // All dashboards have something to show, and show all there is.
-    let expressions = expressions();
+    let expressions: Vec<String> = panels::panels().iter().flat_map(panels::expressions).collect();
     for expression in &expressions {
         let shown = || prometheus.value(&format!("count({expression})")).is_some();
         wait_until(&format!("{expression} has series"), LONG, shown);
     }
     let used = expressions.join(" ") + &std::fs::read_to_string(rules().join("wmall.rules.yml")).unwrap();
+    let table = table_of_metrics(&prometheus);
     let is_shown = |name: &&str| {
         let name = ["_count", "_sum"].iter().find_map(|end| name.strip_suffix(end)).unwrap_or(name);
-        used.contains(name)
+        used.contains(name) || table.contains(&format!("`{name}` | gauge | Deprecated"))
     };
     let unused: Vec<&&str> =
         known.iter().filter(|name| name.starts_with("wmall_")).filter(|name| !is_shown(name)).collect();
     assert!(unused.is_empty(), "no panel and no rule has {unused:?}");
-    let table = table_of_metrics(&prometheus);
+
     check_metrics(&cluster);
     let documented = std::fs::read_to_string(rules().join("../../docs/metrics.md")).unwrap();
     assert!(documented.ends_with(&table), "docs/metrics.md is to end with this table:\n\n{table}");
@@ -349,10 +342,4 @@ fn prometheus_sees_the_cluster_once_and_alerts_when_a_node_dies() {
     });
     faults_are_told_until_they_are_over(&cluster, &prometheus);
     slow_disks_and_flapping_nodes_are_told(&cluster, &prometheus);
-}
-
-/// The files below a folder.
-fn files_below(folder: &Path) -> Vec<PathBuf> {
-    let entries = std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
-    entries.flat_map(|path| if path.is_dir() { files_below(&path) } else { vec![path] }).collect()
 }

@@ -104,6 +104,7 @@ fn assert_follows(following: &mut Child) {
 /// The sentence of a node operator: a new disk joins, the old one goes into it, and the tool says when it is
 /// empty.
 #[test]
+#[ignore = "test-all: needs script"]
 fn a_disk_is_added_the_old_one_replaced_by_it_and_forgotten() {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "4", "--disk-bytes", "512M"]);
     let files = put_some(&cluster);

@@ -89,6 +89,7 @@ fn write_until_it_fails(journal: &Journal, first: u64, disk: &LoopDisk, after: D
 }
 
 #[test]
+#[ignore = "test-all: needs root"]
 fn fifty_power_cuts_take_nothing_that_was_acknowledged() {
     if !is_root() {
         return;
@@ -120,6 +121,7 @@ fn fifty_power_cuts_take_nothing_that_was_acknowledged() {
 /// All nodes of a cluster lie on one file system, and it loses its power under a load of puts: what was
 /// acknowledged is there, by the metadata and by the data nodes.
 #[test]
+#[ignore = "test-all: needs root"]
 fn a_cluster_that_loses_its_power_has_all_that_it_acknowledged() {
     if !is_root() {
         return;
@@ -187,6 +189,7 @@ fn a_cluster_that_loses_its_power_has_all_that_it_acknowledged() {
 /// A disk whose file system has less room than was configured: it refuses and does not fail, what it has can
 /// be read, and deleting makes room.
 #[test]
+#[ignore = "test-all: needs root"]
 fn a_full_file_system_refuses_reads_on_and_recovers_by_deleting() {
     if !is_root() {
         return;
@@ -232,6 +235,7 @@ fn a_full_file_system_refuses_reads_on_and_recovers_by_deleting() {
 /// A disk of two fails to write back what it took: it takes nothing more, the node and the cluster go on, and
 /// once it has room and has been looked through it counts again.
 #[test]
+#[ignore = "test-all: needs root"]
 fn an_fsync_error_fences_one_disk_and_it_counts_again_after_a_restart() {
     if !is_root() {
         return;
@@ -283,6 +287,7 @@ fn an_fsync_error_fences_one_disk_and_it_counts_again_after_a_restart() {
 /// The volume of a metadata node runs full: what makes the metadata grow is refused, reads and deletes go on,
 /// the member starts again, and once there is room it takes everything.
 #[test]
+#[ignore = "test-all: needs root"]
 fn a_metadata_node_on_a_full_volume_deletes_and_starts() {
     if !is_root() {
         return;
@@ -333,4 +338,28 @@ fn a_metadata_node_on_a_full_volume_deletes_and_starts() {
     put("b/fifth");
     assert_eq!(cluster.json(&["ls", "b"]).as_array().unwrap().len(), 4);
     cluster.devnet("kill", "metadata-1", &[]);
+}
+
+#[test]
+#[ignore = "test-all: needs root"]
+fn a_data_node_runs_on_a_file_system_without_fallocate() {
+    if !is_root() {
+        return;
+    }
+    let disk = LoopDisk::without_fallocate(600);
+    let probe = std::fs::File::create(disk.path().join("probe")).unwrap();
+    assert_eq!(
+        rustix::fs::fallocate(&probe, rustix::fs::FallocateFlags::empty(), 0, 1),
+        Err(rustix::io::Errno::OPNOTSUPP)
+    );
+    drop(probe);
+    let cluster =
+        Cluster::up_with(&["--metadata", "1", "--data", "1", "--scheme", "1x", "--disk-bytes", "256M"]);
+    cluster.add_disk("data-1", "disk-2", &disk.path().join("disk"), 256 << 20);
+    let files = cluster.put_files(0..20, 10_000, &[]);
+    cluster.devnet("kill", "data-1", &[]);
+    cluster.devnet("start", "data-1", &[]);
+    cluster.assert_deep(&files);
+    assert!(disk.path().join("disk/segments").read_dir().unwrap().count() > 0, "the disk holds pieces");
+    assert!(std::fs::metadata(disk.path().join("disk/ballast")).unwrap().len() > 0);
 }

@@ -53,6 +53,7 @@ fn follow(journey: &str, commands: &[(String, String)]) -> String {
 }
 
 #[test]
+#[ignore = "test-all: needs the programs that the guides use"]
 fn each_command_of_the_documents_works_behind_the_one_before() {
     let commands = commands();
     let typed = std::thread::scope(|scope| {

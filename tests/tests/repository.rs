@@ -211,8 +211,21 @@ fn files_that_are_named_exist() {
 }
 
 fn tracked_files() -> Vec<String> {
-    let output = Command::new("git").args(["ls-files"]).current_dir(repository()).output().unwrap();
-    String::from_utf8(output.stdout).unwrap().lines().map(str::to_string).collect()
+    let list = |program, args: &[&str]| {
+        let output = Command::new(program).args(args).current_dir(repository()).output().ok()?;
+        output.status.success().then(|| String::from_utf8(output.stdout).unwrap())
+    };
+    // Sources that were unpacked from an archive are in no repository.
+    let unpacked = || {
+        list(
+            "find",
+            &[
+                ".", "(", "-name", "target", "-o", "-name", ".git", ")", "-prune", "-o", "!", "-type", "d",
+                "-printf", "%P\n",
+            ],
+        )
+    };
+    list("git", &["ls-files"]).or_else(unpacked).unwrap().lines().map(str::to_string).collect()
 }
 
 #[test]

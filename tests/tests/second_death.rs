@@ -46,7 +46,7 @@ fn three_copies_when_a_tenth_has_been_made_anew() {
 }
 
 #[test]
-#[ignore = "`make soak` runs it"]
+#[ignore = "soak: a variant"]
 fn three_copies_when_half_has_been_made_anew() {
     a_second_dies(50, COPIES, "6");
 }
@@ -57,7 +57,7 @@ fn three_copies_when_nearly_all_has_been_made_anew() {
 }
 
 #[test]
-#[ignore = "`make soak` runs it"]
+#[ignore = "soak: a variant"]
 fn shards_when_a_tenth_has_been_made_anew() {
     a_second_dies(10, SHARDS, "8");
 }
@@ -68,7 +68,7 @@ fn shards_when_half_has_been_made_anew() {
 }
 
 #[test]
-#[ignore = "`make soak` runs it"]
+#[ignore = "soak: a variant"]
 fn shards_when_nearly_all_has_been_made_anew() {
     a_second_dies(90, SHARDS, "8");
 }

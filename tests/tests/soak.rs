@@ -7,7 +7,7 @@ fn rounds() -> u64 {
 }
 
 #[test]
-#[ignore = "long; `make soak` runs it"]
+#[ignore = "soak: long"]
 fn all_processes_killed_again_and_again_under_load() {
     let started = Instant::now();
     let tally = wmall_tests::cycles::run(rounds(), 7);

@@ -14,6 +14,7 @@ use wmall_tests::status::{self, is_at_rest};
 use wmall_tests::{Cluster, bytes, role_of, wait_until, wmall};
 
 const LONG: Duration = Duration::from_secs(120);
+const NEWEST: u64 = wmall_proto::release::LEVELS.len() as u64;
 
 /// A process of the earlier release in the place of a node.
 struct OlderNode(Child);
@@ -148,7 +149,7 @@ fn drop_units(path: &std::path::Path) {
 /// The real program of an earlier release takes each node's place, on the node's own folder, until it runs
 /// all of them. Then the cluster is upgraded as operators do it, put back, upgraded again and finalized.
 #[test]
-#[ignore = "`make soak` runs it"]
+#[ignore = "soak: builds the last release"]
 fn a_cluster_of_the_last_release_is_upgraded_under_load() {
     let program = std::env::var("WMALL_OLD_BIN").expect("WMALL_OLD_BIN names the earlier program");
     under_load(|cluster, goes_on| {
@@ -193,7 +194,7 @@ fn releases_run_side_by_side_until_the_upgrade_is_finalized() {
             }
             older.stop();
             cluster.devnet("start", node, &[]);
-            wait_for_level(cluster, node, 2);
+            wait_for_level(cluster, node, NEWEST);
         }
         let releases = || cluster.json(&["upgrade", "status"])["processes"].to_string();
         for validator in ["validator-1", "validator-2", "validator-3", "validator-4"] {
@@ -220,7 +221,7 @@ fn releases_run_side_by_side_until_the_upgrade_is_finalized() {
     cluster.run(&["upgrade", "finalize", "--dry-run"]);
     assert_eq!(cluster.json(&["upgrade", "status"])["feature_level"], 1);
     cluster.run(&["upgrade", "finalize"]);
-    assert_eq!(cluster.json(&["upgrade", "status"])["feature_level"], 2);
+    assert_eq!(cluster.json(&["upgrade", "status"])["feature_level"], NEWEST);
     assert!(!skew(cluster.json_any(&["health"])));
     // The level brings an operator who looks, and changes nothing.
     let (config, dir) = (cluster.user("viewer", "eve", &[]), cluster.path("eve"));
@@ -236,8 +237,11 @@ fn releases_run_side_by_side_until_the_upgrade_is_finalized() {
     for node in ["validator-1", "data-1", "metadata-1"] {
         cluster.devnet("stop", node, &[]);
         let why = OlderNode::spawn(&cluster, node).ended();
-        assert!(why.contains(&format!("{node} is of release")) && why.contains("at level 2"), "{why}");
+        assert!(
+            why.contains(&format!("{node} is of release")) && why.contains(&format!("at level {NEWEST}")),
+            "{why}"
+        );
         cluster.devnet("start", node, &[]);
     }
-    ["data-1", "metadata-1"].iter().for_each(|node| wait_for_level(&cluster, node, 2));
+    ["data-1", "metadata-1"].iter().for_each(|node| wait_for_level(&cluster, node, NEWEST));
 }

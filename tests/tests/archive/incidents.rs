@@ -271,7 +271,7 @@ fn fork_made_while_the_store_was_unreachable_stops_the_chain() {
 }
 
 #[test]
-#[ignore = "long; `make soak` runs it"]
+#[ignore = "soak: long"]
 fn final_blocks_survive_random_incidents() {
     let number = |name: &str, default| std::env::var(name).map_or(default, |n| n.parse().unwrap());
     let (rounds, mut random) = (number("WMALL_ROUNDS", 50), Rng::new(number("WMALL_SEED", 18)));

@@ -35,6 +35,7 @@ fn run_out_of_room(cluster: &Cluster, config: &Path, filler: &Path) {
 /// A disk that is nearly full costs its validator the transactions of its own users, and nobody else
 /// anything. One that is full stops it, with room for votes left.
 #[test]
+#[ignore = "test-all: needs root"]
 fn a_validator_votes_on_with_a_full_disk_and_then_stops_alone() {
     if !is_root() {
         return;

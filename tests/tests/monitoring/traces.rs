@@ -74,6 +74,7 @@ fn told(cluster: &Cluster, collector: &Collector) -> Vec<(String, String)> {
 }
 
 #[test]
+#[ignore = "test-all: needs curl"]
 fn a_trace_follows_a_put_down_to_the_disks_and_no_secret_is_told() {
     let collector = Collector::start();
     let variables = [

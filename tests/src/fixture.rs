@@ -1,0 +1,70 @@
+//! Data that earlier releases wrote. `tests/releases/README.md` describes it.
+
+use std::fs::{self, File};
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::Duration;
+
+use wmall_transport::{Identity, Issuer, create_authority};
+
+use crate::{Cluster, ClusterPermit, repository};
+
+/// A file in `tests/releases/`.
+pub fn release_file(name: &str) -> PathBuf {
+    repository().join("tests/releases").join(name)
+}
+
+/// Unpacks the stopped cluster of a release, such as `format_2`, into a directory.
+pub fn unpack(release: &str, into: &Path) {
+    let archive = release_file(release).join("cluster.tar.gz");
+    assert!(Command::new("tar").arg("-C").arg(into).arg("-xzf").arg(archive).status().unwrap().success());
+}
+
+/// All files below a directory, sorted.
+pub fn files_below(directory: &Path) -> Vec<PathBuf> {
+    let entries = fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path());
+    let mut files: Vec<_> =
+        entries.flat_map(|path| if path.is_dir() { files_below(&path) } else { vec![path] }).collect();
+    files.sort();
+    files
+}
+
+/// Replaces the authority and every certificate below `root`, so that their age does not matter. The old identities
+/// are parsed for their roles and names.
+fn reissue(root: &Path) {
+    let cluster = Identity::load(&root.join("net/identities/admin")).unwrap().cluster();
+    let authority = root.join("net/ca");
+    fs::remove_file(authority.join("ca.key")).unwrap();
+    let issuer = create_authority(&authority, cluster).unwrap();
+    for certificate in files_below(root).iter().filter(|path| path.ends_with("cert.pem")) {
+        let directory = certificate.parent().unwrap();
+        let old = Identity::load(directory).unwrap();
+        old.check_key().unwrap();
+        issuer.issue(directory, old.peer().role, &old.peer().node, Duration::from_secs(30 * 86_400)).unwrap();
+        if Issuer::exists(directory) {
+            let (certificate, key) = issuer.to_pem();
+            Issuer::save(directory, &certificate, &key).unwrap();
+        }
+    }
+}
+
+/// A running copy of a release's cluster.
+pub struct Restored {
+    /// The cluster.
+    pub cluster: Cluster,
+    /// Its ports are fixed, so one copy runs at a time on a machine.
+    _ports: File,
+}
+
+impl Restored {
+    /// Starts the stopped cluster of a release with the binary under test.
+    pub fn start(release: &str) -> Self {
+        let _ports = File::open(release_file(release)).unwrap();
+        _ports.lock().unwrap();
+        let cluster = Cluster { dir: tempfile::tempdir().unwrap(), _place: ClusterPermit::take() };
+        unpack(release, cluster.dir.path());
+        reissue(cluster.dir.path());
+        cluster.nodes().iter().for_each(|node| cluster.devnet("start", node, &[]));
+        Self { cluster, _ports }
+    }
+}

@@ -1,0 +1,79 @@
+//! Grafana's panels show an outage as a fault, and each figure of the cluster once.
+
+use super::*;
+
+fn panels_of(dashboard: &str) -> Vec<Value> {
+    let text = std::fs::read_to_string(rules().join(format!("../grafana/{dashboard}"))).unwrap();
+    serde_json::from_str::<Value>(&text).unwrap()["panels"].as_array().unwrap().clone()
+}
+
+/// The panels of all dashboards.
+pub(super) fn panels() -> Vec<Value> {
+    let files = files_below(&rules().join("../grafana"));
+    files.iter().flat_map(|file| panels_of(file.file_name().unwrap().to_str().unwrap())).collect()
+}
+
+/// The queries of a panel, for the test's cluster.
+pub(super) fn expressions(panel: &Value) -> Vec<String> {
+    let fill = |target: &Value| {
+        let expression = target["expr"].as_str().unwrap();
+        expression.replace("$cluster", "test").replace("$instance", ".*").replace("$__rate_interval", "1m")
+    };
+    panel["targets"].as_array().unwrap().iter().map(fill).collect()
+}
+
+#[test]
+fn stat_panels_show_the_present_and_treat_no_data_as_a_fault() {
+    for panel in panels().iter().filter(|panel| panel["type"] != "timeseries") {
+        let (title, defaults) = (&panel["title"], &panel["fieldConfig"]["defaults"]);
+        assert!(
+            panel["targets"].as_array().unwrap().iter().all(|target| target["instant"] == true),
+            "{title}"
+        );
+        if panel["type"] == "table" {
+            assert_eq!(panel["targets"][0]["format"], "table", "{title}");
+            continue;
+        }
+        assert!(defaults["thresholds"]["steps"].is_array(), "{title} has Grafana's default of red from 80");
+        let mapping = &defaults["mappings"][0]["options"];
+        assert_eq!([&mapping["match"], &mapping["result"]["color"]], ["null", "red"], "{title}");
+    }
+}
+
+#[test]
+#[ignore = "test-all: needs Prometheus"]
+fn panels_survive_a_leader_change_and_go_blank_in_an_outage() {
+    let cluster = Cluster::up_with(&["--data", "3", "--pgs", "16"]);
+    cluster.put_files(0..1, 1000, &[]);
+    let prometheus = Prometheus::run(&cluster);
+    let files = || prometheus.series("wmall_files", 3600).len();
+    wait_until("the leader is scraped", LONG, || files() == 1);
+    cluster.devnet("kill", &cluster.leader(), &[]);
+    wait_until("the next leader is scraped", LONG, || files() == 2);
+    let of_cluster = [panels_of("wmall-cluster.json"), panels_of("wmall-durability.json")].concat();
+    for panel in &of_cluster {
+        for (target, expression) in panel["targets"].as_array().unwrap().iter().zip(expressions(panel)) {
+            for series in prometheus.series(&expression, 3600) {
+                let labels = series["metric"].as_object().unwrap();
+                assert!(
+                    !labels.contains_key("instance"),
+                    "{} has a series per leader: {target}",
+                    panel["title"]
+                );
+            }
+        }
+    }
+    let table = expressions(of_cluster.iter().find(|panel| panel["type"] == "table").unwrap()).remove(0);
+    let findings = || -> Vec<Value> {
+        prometheus.series(&table, 0).iter().map(|row| row["metric"]["code"].clone()).collect()
+    };
+    wait_until("the table lists the silent member", LONG, || findings().contains(&"MEMBERS_SILENT".into()));
+
+    cluster.nodes().iter().for_each(|node| cluster.devnet("stop", node, &[]));
+    for expression in panels().iter().filter(|panel| panel["type"] == "stat").flat_map(expressions) {
+        wait_until(&format!("{expression} has no data"), LONG, || {
+            prometheus.series(&expression, 0).is_empty()
+        });
+    }
+    assert_eq!(findings(), ["NO_DATA"]);
+}
