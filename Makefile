@@ -113,9 +113,10 @@ soak: test-tools vectors ## Long runs, and variants of the cluster scenarios; do
 	$(CARGO) build $(PROFILE) $(ALL)
 	for commit in $(OLD) $(FIRST); do test -x $(OLDER)/$$commit/wmall || ./tests/older.sh $$commit $(OLDER)/$$commit/wmall; done
 	WMALL_OLD_BIN=$(OLDER)/$(OLD)/wmall WMALL_FIRST_BIN=$(OLDER)/$(FIRST)/wmall WMALL_ROUNDS=$(ROUNDS) $(RUN) soak
-	WMALL_DEVNET_IP=::1 $(RUN) test
+	for tier in test test-all; do WMALL_DEVNET_IP=::1 $(RUN) $$tier; done
 	WMALL_CUTS=$(CUTS) $(RUN) test-all '^power::fifty'
-	WMALL_RUNS=$(ROUNDS) WMALL_KILLS=$(ROUNDS) $(RUN) test '^linearizable|^chain::acknowledged'
+	WMALL_RUNS=$(ROUNDS) $(RUN) test-all '^linearizable'
+	WMALL_KILLS=$(ROUNDS) $(RUN) test '^chain::acknowledged'
 	WMALL_HISTORIES=$(HISTORIES) WMALL_ROUNDS=$(ROUNDS) WMALL_LEDGERS=35000 WMALL_MESSAGES=3000000 \
 	  $(RUN) test '^wmall_(state|chain|chain_runtime)$$|^rbft::any_message'
 	rm -f target/soak.txt

@@ -101,6 +101,7 @@ fn said(cluster: &Cluster, validator: &str, what: &str) -> usize {
 }
 
 #[test]
+#[ignore = "test-all: takes a minute or more"]
 fn every_block_is_in_the_store_once_and_proves_itself() {
     let cluster = up("1000", SNAPSHOT);
     let genesis = GenesisFiles::new(&cluster.folder().join("genesis")).load().unwrap();
@@ -309,6 +310,7 @@ fn export(cluster: &Cluster, at: u64) -> String {
 }
 
 #[test]
+#[ignore = "soak: takes a minute or more"]
 fn a_chain_waits_for_its_archive_and_goes_on_by_itself() {
     const BOUND: u64 = 40;
     let cluster = up(&BOUND.to_string(), SNAPSHOT / 3);

@@ -170,6 +170,7 @@ fn halt_behind_votes_of(cluster: &Cluster, validator: &str) {
 }
 
 #[test]
+#[ignore = "test-all: a longer incident"]
 fn a_validator_that_is_wiped_doubled_or_put_back_never_votes_twice() {
     let cluster = up();
     let load = Load::begin(&cluster, 2);
@@ -411,6 +412,7 @@ fn users_transfer_record_and_read_by_commands() {
 /// A validator that stands still under load comes back by a snapshot of another one, in the place of blocks
 /// that it never sees. Its users' transactions go on all the same.
 #[test]
+#[ignore = "soak: a variant"]
 fn a_validator_that_was_overtaken_serves_its_users_again() {
     let often = ["--segment-blocks", "20", "--snapshot-blocks", "20"];
     let cluster = Cluster::up_with(&[&VALIDATORS_ALONE[..], &often].concat());

@@ -1,6 +1,7 @@
 //! Everything dies at once, at random moments, again and again.
 
 #[test]
+#[ignore = "test-all: takes a minute or more"]
 fn nothing_acknowledged_is_lost_in_ten_kills_of_everything() {
     let tally = wmall_tests::cycles::run(10, 1);
     assert!(tally.acknowledged > 0, "{tally:?}");

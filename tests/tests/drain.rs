@@ -72,6 +72,7 @@ fn a_drain_that_cannot_end_is_refused_and_changes_nothing() {
 
 /// There is room on the fourth node, but that is in a zone which has its share already.
 #[test]
+#[ignore = "soak: a variant"]
 fn a_drain_that_would_break_the_zone_rule_is_refused_and_changes_nothing() {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "4", "--zones", "3"]);
     cluster.put(&cluster.write("in", &bytes(1, 1 << 20)), &["--chunk-size", "64K"]);
@@ -86,6 +87,7 @@ fn a_drain_that_would_break_the_zone_rule_is_refused_and_changes_nothing() {
 /// A piece that nobody can read stops nothing but itself: all else leaves, the job says what is left, and
 /// ends when that is given up.
 #[test]
+#[ignore = "soak: takes a minute or more"]
 fn what_cannot_be_read_is_set_aside_and_the_rest_moves() {
     let options = ["--metadata", "1", "--data", "4", "--condemned-grace", "1s", "--upload-grace", "15s"];
     let cluster = Cluster::up_with(&options);

@@ -42,6 +42,7 @@ fn a_node_that_is_gone_for_good_is_replaced_and_then_another_one() {
 }
 
 #[test]
+#[ignore = "soak: a variant"]
 fn a_node_that_is_back_within_the_grace_moves_nothing() {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "5", "--down-grace", "60s"]);
     put_files(&cluster);
@@ -64,6 +65,7 @@ fn a_node_that_is_back_within_the_grace_moves_nothing() {
 /// Any node may die while slots move: the leader, disks that are filled and those that they are filled from,
 /// and then everybody at once.
 #[test]
+#[ignore = "soak: a variant"]
 fn backfill_goes_on_after_every_crash() {
     let cluster = Cluster::up_with(&[
         "--data",
@@ -105,6 +107,7 @@ fn backfill_goes_on_after_every_crash() {
 
 /// More than a quarter of the disks, and two whole zones, are more likely a cut cable than dead disks.
 #[test]
+#[ignore = "soak: a variant"]
 fn what_vanishes_together_is_not_replaced_unless_an_operator_says_so() {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "6", "--down-grace", "4s"]);
     let files = put_files(&cluster);

@@ -234,6 +234,7 @@ fn stay_connected(config: String, stop: Arc<AtomicBool>) -> std::thread::JoinHan
 }
 
 #[test]
+#[ignore = "soak: takes a minute or more"]
 fn certificates_renew_themselves_and_no_request_is_dropped() {
     let life = "12s";
     let cluster = Cluster::up_with(&["--metadata", "3", "--data", "3", "--certificate-life", life]);

@@ -445,6 +445,7 @@ fn json(args: &[&str]) -> Value {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "test-all: needs root to cut the network"]
 async fn every_answer_is_one_that_a_single_register_could_have_given() {
     let runs = std::env::var("WMALL_RUNS").ok().and_then(|r| r.parse().ok()).unwrap_or(9u64);
     let mut subject = tokio::task::block_in_place(Subject::up);

@@ -35,6 +35,7 @@ fn wrong_bytes_of_copies_reach_no_reader_and_lead_to_quarantine() {
 }
 
 #[test]
+#[ignore = "soak: a variant"]
 fn wrong_bytes_of_shards_reach_no_reader_and_lead_to_quarantine() {
     wrong_bytes_are_found_out("7", "rs:4+2");
 }
@@ -77,6 +78,7 @@ fn who_withholds_copies_is_found_out() {
 }
 
 #[test]
+#[ignore = "soak: a variant"]
 fn who_withholds_shards_is_found_out() {
     withholding_is_found_out("7", "rs:4+2");
 }
@@ -124,11 +126,13 @@ fn false_promises_are_found_out(data: &str, scheme: &str) {
 }
 
 #[test]
+#[ignore = "soak: a variant"]
 fn copies_that_were_promised_and_never_stored_are_missed_without_being_read() {
     false_promises_are_found_out("3", "3x");
 }
 
 #[test]
+#[ignore = "soak: a variant"]
 fn shards_that_were_promised_and_never_stored_are_missed_without_being_read() {
     false_promises_are_found_out("6", "rs:4+2");
 }

@@ -182,6 +182,7 @@ fn wait_for_all_at(cluster: &Cluster, member: &str) {
 
 /// Two of three are lost for good. With the third one everything is there again, and two others join it.
 #[test]
+#[ignore = "soak: a variant"]
 fn a_majority_that_is_lost_for_good_is_recovered_from_the_member_that_is_left() {
     let cluster = Cluster::up_with(&["--data", "3"]);
     cluster.run(&["bucket", "create", "b"]);

@@ -16,6 +16,7 @@ fn put_some(cluster: &Cluster) -> Files {
 
 /// A drain is a job: it is seen, held, let go on, given up, and ends by itself, whoever leads.
 #[test]
+#[ignore = "soak: takes a minute or more"]
 fn a_job_is_paused_resumed_cancelled_and_outlives_its_leader() {
     let cluster = Cluster::up_with(&["--data", "5"]);
     // A few at a time, so that there is a middle to pause in.

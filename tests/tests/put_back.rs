@@ -128,6 +128,7 @@ fn assert_no_panic(cluster: &Cluster, nodes: &[&str]) {
 /// A put is acknowledged by two of three, and one of the two forgets it. With the third one, which never
 /// heard of it, it would be a majority.
 #[test]
+#[ignore = "soak: a variant"]
 fn a_member_whose_folder_was_made_anew_takes_no_part() {
     let cluster = Cluster::up_with(&["--data", "3"]);
     cluster.run(&["bucket", "create", "b"]);
@@ -169,6 +170,7 @@ fn a_member_whose_folder_was_made_anew_takes_no_part() {
 }
 
 #[test]
+#[ignore = "soak: a variant"]
 fn a_member_that_was_put_back_to_an_older_copy_stops_and_the_others_go_on() {
     let cluster = Cluster::up_with(&["--data", "3"]);
     cluster.run(&["bucket", "create", "b"]);
@@ -251,6 +253,7 @@ fn newest_snapshot(cluster: &Cluster, member: &str) -> u64 {
 /// The rest of its log begins in the middle of nowhere. With a snapshot of the leader's it goes on, and has
 /// all there is.
 #[test]
+#[ignore = "soak: a variant"]
 fn a_member_that_lost_its_snapshots_and_its_view_fetches_one_and_may_lead_again() {
     let cluster = Cluster::up_with(&["--data", "3"]);
     cluster.run(&["bucket", "create", "b"]);
@@ -426,6 +429,7 @@ fn wait_until_refused(cluster: &Cluster, node: &Node, at: &str, elsewhere: &str)
 /// Two processes with one name, one identity and the same disks: one of them is the node, and the other one
 /// is told so.
 #[test]
+#[ignore = "soak: a variant"]
 fn a_second_process_of_a_data_node_is_refused_and_named() {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3"]);
     let mut files = cluster.put_files(1..3, 2 << 20, &["--chunk-size", "256K"]);

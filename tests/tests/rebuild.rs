@@ -35,6 +35,7 @@ fn knows_of_all_commits(cluster: &Cluster, node: &str) -> bool {
 }
 
 #[test]
+#[ignore = "soak: takes a minute or more"]
 fn every_committed_file_comes_back_from_data_nodes_alone() {
     let cluster = Cluster::up_with(&["--metadata", "3", "--data", "4"]);
     cluster.run(&["bucket", "create", "b"]);

@@ -18,6 +18,7 @@ fn one_copy_in_a_hundred_rots_and_all_of_them_are_found_and_healed() {
 }
 
 #[test]
+#[ignore = "soak: a variant"]
 fn one_shard_in_a_hundred_rots_and_all_of_them_are_found_and_healed() {
     rot_is_found_and_healed(7, "rs:4+2");
 }
@@ -63,6 +64,7 @@ fn rot_is_found_and_healed(data: usize, scheme: &str) {
 
 /// A pass that is cut off goes on where it was: what was read before a restart is not read again.
 #[test]
+#[ignore = "soak: a variant"]
 fn a_scrub_goes_on_after_a_restart() {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3", "--scrub-pass", "1h"]);
     cluster.put_files(1..5, 4 << 20, &["--chunk-size", "64K"]);

@@ -41,6 +41,7 @@ const COPIES: &[&str] = &[];
 const SHARDS: &[&str] = &["--scheme", "rs:4+2"];
 
 #[test]
+#[ignore = "soak: a variant"]
 fn three_copies_when_a_tenth_has_been_made_anew() {
     a_second_dies(10, COPIES, "6");
 }
@@ -52,6 +53,7 @@ fn three_copies_when_half_has_been_made_anew() {
 }
 
 #[test]
+#[ignore = "soak: a variant"]
 fn three_copies_when_nearly_all_has_been_made_anew() {
     a_second_dies(90, COPIES, "6");
 }
@@ -63,6 +65,7 @@ fn shards_when_a_tenth_has_been_made_anew() {
 }
 
 #[test]
+#[ignore = "soak: a variant"]
 fn shards_when_half_has_been_made_anew() {
     a_second_dies(50, SHARDS, "8");
 }

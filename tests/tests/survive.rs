@@ -26,6 +26,7 @@ fn any_two_of_five_data_nodes_may_go_after_ack_all() {
 }
 
 #[test]
+#[ignore = "soak: takes a minute or more"]
 fn a_gibibyte_survives_the_leader_and_a_data_node_dying_under_it() {
     let cluster = Cluster::up();
     let path = cluster.path("big");

@@ -10,7 +10,7 @@ use wmall_rbft::Bug;
 use wmall_rbft_sim::{Count, Fault, Report, Run, SIZES, Stormed, run, run_with, shrink};
 
 /// Seeds of `make test`; `WMALL_SEEDS` and `WMALL_FROM` choose others.
-const SEEDS: u64 = 300;
+const SEEDS: u64 = 100;
 /// From this many seeds on, a run must also have met every kind of fault often enough.
 const FULL_RUN: u64 = 5_000;
 /// Runs that shortening a failure may take.

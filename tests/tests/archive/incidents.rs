@@ -216,6 +216,7 @@ fn segments_lost_by_a_metadata_restore_come_back_even_if_pruned() {
 }
 
 #[test]
+#[ignore = "test-all: takes a minute or more"]
 fn rolled_back_validators_adopt_the_archive_and_resume_from_its_last_block() {
     let mut net = Net::up(1, &["--data", "3"]);
     // The backups are of a later view than the first.
@@ -241,6 +242,7 @@ fn rolled_back_validators_adopt_the_archive_and_resume_from_its_last_block() {
 }
 
 #[test]
+#[ignore = "soak: takes a minute or more"]
 fn fork_made_while_the_store_was_unreachable_stops_the_chain() {
     let mut net = Net::up(1, &["--data", "1", "--scheme", "1x"]);
     net.grow_past(0);

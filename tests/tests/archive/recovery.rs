@@ -69,6 +69,7 @@ fn alias(cluster: &Cluster, bucket: &str, name: ArchiveName) {
 }
 
 #[test]
+#[ignore = "soak: takes a minute or more"]
 fn a_validator_comes_back_by_the_store_alone_however_often_it_ends() {
     let cluster = up("1000", SNAPSHOT);
     let id = GenesisFiles::new(&cluster.folder().join("genesis")).load().unwrap().id();
