@@ -180,6 +180,7 @@ fn unreachable_within_the_deadline() {
 }
 
 #[test]
+#[ignore = "soak: a variant"]
 fn a_member_that_is_behind_proves_no_pool_to_be_missing() {
     let cluster = Cluster::up_with(&["--data", "1", "--scheme", "1x"]);
     cluster.devnet("stop", "metadata-1", &[]);

@@ -79,6 +79,7 @@ fn shards_when_nearly_all_has_been_made_anew() {
 /// Two nodes are found down at the same moment, in zones of which others are left. Chunks with a copy on both
 /// go first.
 #[test]
+#[ignore = "soak: a variant"]
 fn what_is_in_danger_is_made_anew_before_what_is_not() {
     let options = ["--metadata", "1", "--data", "8", "--zones", "4", "--down-grace", "4s"];
     let cluster = Cluster::up_with(&options);

@@ -109,6 +109,7 @@ fn everything_killed_at_once_comes_up_with_all_that_was_acknowledged() {
 /// The view of a killed node is behind its log, and the log is what counts: a leader that comes back must
 /// not answer with the past while it catches up.
 #[test]
+#[ignore = "soak: a variant"]
 fn the_first_answer_after_a_kill_knows_all_that_was_acknowledged() {
     let cluster = Cluster::up_with(&["--data", "3"]);
     let members = ["metadata-1", "metadata-2", "metadata-3"];
