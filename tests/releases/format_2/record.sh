@@ -21,8 +21,8 @@ seq 500 | wmall put - coded/removed --ack all
 wmall rm coded/removed
 seq 600 | wmall put - --ack all | tail -1 >saved/pinned.cid
 wmall proof "$(cat saved/pinned.cid)" --chunk 0 >saved/proof.json
-wmall node token create --role client --name alice --scope kept:read | tail -1 >token
-wmall user init --join "$(cat token)" --dir saved/alice
+wmall node token create --role client --name alice --scope kept:read | tail -1 >alice.token
+wmall user init --join "$(cat alice.token)" --dir saved/alice
 
 wmall chain key new saved/payee.key | sed -n 's/^account *//p' >saved/payee.account
 echo fixture >saved/passphrase
