@@ -185,7 +185,10 @@ fn segments_lost_by_a_metadata_restore_come_back_even_if_pruned() {
     net.restore_metadata();
     net.wait_finding("ARCHIVE_GAP");
     assert!(!net.findings()["DELETION_HELD"]["advice"].as_str().unwrap().contains("allow-deletion"));
-    assert!(height(&net.cluster, "persisted_height") < 20);
+    // The missing snapshot may raise the finding before the scan of the segments has ended.
+    wait_until("no validator counts the lost segments as archived", LONG, || {
+        height(&net.cluster, "persisted_height") < 20
+    });
     net.cluster.fails(&["meta", "allow-deletion"]).expect(5, "unsafe");
     let mut config: toml::Table = std::fs::read_to_string(net.cluster.config()).unwrap().parse().unwrap();
     config.remove("chain");
