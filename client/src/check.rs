@@ -29,7 +29,7 @@ impl Client {
         let count = manifest.chunks().len();
         let mut sampled = BTreeSet::new();
         while sampled.len() < sample.min(count) {
-            sampled.insert(u64::from_le_bytes(wmall_runtime::random::bytes()) as usize % count);
+            sampled.insert(u64::from_le_bytes(wmall_base::random::bytes()) as usize % count);
         }
         let (mut waiting, mut running) = (all_chunks(&manifest).enumerate(), JoinSet::new());
         loop {

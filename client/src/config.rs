@@ -4,8 +4,8 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use wmall_base::config::{self, ConfigError};
 use wmall_proto::MetadataAddress;
-use wmall_runtime::config::{self, ConfigError};
 use wmall_transport::Identity;
 
 use crate::chain::ChainConfig;
@@ -25,7 +25,7 @@ pub struct ClientConfig {
     /// Metadata nodes to begin with; from them the client learns of all.
     pub metadata: Vec<MetadataAddress>,
     /// How long a call to them may take in all, retries included.
-    #[serde(rename = "timeout", with = "wmall_runtime::human::duration")]
+    #[serde(rename = "timeout", with = "wmall_base::human::duration")]
     pub timeout_ms: u64,
     /// The chain; none if there is none to be used.
     pub chain: Option<ChainConfig>,
@@ -45,7 +45,7 @@ struct ClientFile {
 }
 
 #[derive(Deserialize)]
-struct Timeout(#[serde(with = "wmall_runtime::human::duration")] u64);
+struct Timeout(#[serde(with = "wmall_base::human::duration")] u64);
 
 impl TryFrom<ClientFile> for ClientConfig {
     type Error = &'static str;
@@ -102,6 +102,6 @@ impl ClientConfig {
     /// Until the certificate ends by which a cluster knows this client, as it is on disk now: one that runs
     /// has it renewed.
     pub fn certificate_left(&self) -> Result<Duration, ClientError> {
-        Ok(Identity::load(&self.identity_dir)?.peer().remaining(wmall_runtime::clock::now_ms()))
+        Ok(Identity::load(&self.identity_dir)?.peer().remaining(wmall_base::clock::now_ms()))
     }
 }

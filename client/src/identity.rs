@@ -37,7 +37,7 @@ impl Client {
         let token = JoinToken {
             cluster: self.inner.endpoint.cluster(),
             ca: self.inner.endpoint.ca_fingerprint(),
-            secret: wmall_runtime::random::bytes(),
+            secret: wmall_base::random::bytes(),
             role,
             name: name.clone(),
             metadata,

@@ -53,7 +53,7 @@ impl TopologyCache {
     /// this machine's own before it was heard at all.
     pub(crate) fn now_ms(&self) -> u64 {
         let moved = |(ms, at): (u64, Instant)| ms.saturating_add(at.elapsed().as_millis() as u64);
-        self.lock().time.map_or_else(wmall_runtime::clock::now_ms, moved)
+        self.lock().time.map_or_else(wmall_base::clock::now_ms, moved)
     }
 
     /// Whether the cluster's clock was heard so lately.

@@ -99,7 +99,7 @@ impl Client {
         let endpoint = Endpoint::client(&identity)?;
         let members = Arc::new(Members::new(endpoint.clone(), &config.metadata));
         let renewal = Renewal { folder: config.identity_dir.clone(), by: RenewBy::Members(members.clone()) };
-        if identity.peer().is_due(wmall_runtime::clock::now_ms()) {
+        if identity.peer().is_due(wmall_base::clock::now_ms()) {
             let trying = renew(&renewal, &endpoint);
             if tokio::time::timeout(RENEWAL, trying).await.is_err() {
                 tracing::warn!("the certificate is due for renewal and was not renewed in time");
@@ -209,7 +209,7 @@ impl ClientInner {
             // Both share one timeout; without an answer to this one the command would have none either.
             self.refresh().await?;
         }
-        Ok(RequestId::new(self.map.now_ms(), wmall_runtime::random::bytes()))
+        Ok(RequestId::new(self.map.now_ms(), wmall_base::random::bytes()))
     }
 
     async fn command_once(&self, request: &Request) -> Result<Response, Refused> {

@@ -238,7 +238,7 @@ impl ClientInner {
         chunk: ChunkId,
         length: u32,
     ) -> Result<(), RpcError> {
-        let nonce = wmall_runtime::random::bytes();
+        let nonce = wmall_base::random::bytes();
         let request = AttestRequest { disk: slot.disk, slot: slot.slot, pool, chunk, nonce };
         let request = DataRequest::Attest(request).into();
         let signed = match self.endpoint.call(&slot.target, &request, ATTEST_TIMEOUT).await? {

@@ -22,7 +22,8 @@ const EDGES: &[(&str, &[&str])] = &[
     ("wmall-journal", &[]),
     ("wmall-traces", &[]),
     ("wmall-transport", &["wmall-proto", "wmall-traces"]),
-    ("wmall-runtime", &["wmall-proto", "wmall-kv", "wmall-journal", "wmall-traces"]),
+    ("wmall-base", &["wmall-proto"]),
+    ("wmall-runtime", &["wmall-base", "wmall-proto", "wmall-kv", "wmall-journal", "wmall-traces"]),
     (
         "wmall-metadata-node",
         &[
@@ -51,7 +52,7 @@ const EDGES: &[(&str, &[&str])] = &[
             "wmall-runtime",
         ],
     ),
-    ("wmall-chain-api", &["wmall-rbft", "wmall-ledger", "wmall-runtime"]),
+    ("wmall-chain-api", &["wmall-rbft", "wmall-ledger", "wmall-base"]),
     (
         "wmall-chain",
         &[
@@ -76,7 +77,7 @@ const EDGES: &[(&str, &[&str])] = &[
             "wmall-proto",
             "wmall-manifest",
             "wmall-transport",
-            "wmall-runtime",
+            "wmall-base",
             "wmall-rbft",
             "wmall-ledger",
             "wmall-archive",
@@ -173,6 +174,30 @@ fn pure_crates_see_nothing_impure() {
             }
         }
     }
+}
+
+/// `cargo metadata` unifies features across the workspace, so this test asks `cargo tree` about the SDK alone.
+#[test]
+fn the_sdk_builds_no_server_code() {
+    let output = Command::new(env!("CARGO"))
+        .args(["tree", "--locked", "--offline", "-p", "wmall-client", "-e", "normal", "--prefix", "none"])
+        .current_dir(repository())
+        .output()
+        .unwrap();
+    let tree = String::from_utf8(output.stdout).unwrap();
+    let crates: BTreeSet<&str> = tree.lines().filter_map(|line| line.split(' ').next()).collect();
+    assert!(crates.contains("quinn"), "{}", String::from_utf8_lossy(&output.stderr));
+    let servers = [
+        "wmall-runtime",
+        "wmall-journal",
+        "sled",
+        "lsm-tree",
+        "axum",
+        "hyper",
+        "jsonrpsee-server",
+        "prometheus",
+    ];
+    assert_eq!(servers.into_iter().find(|name| crates.contains(name)), None);
 }
 
 /// A reader who follows imports comes to an end.

@@ -31,7 +31,7 @@ impl FromStr for Hex {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let bytes = HEXLOWER_PERMISSIVE.decode(wmall_runtime::text::hex_digits(text).as_bytes()).ok();
+        let bytes = HEXLOWER_PERMISSIVE.decode(wmall_base::text::hex_digits(text).as_bytes()).ok();
         let bytes = bytes.and_then(|bytes| <[u8; 32]>::try_from(bytes).ok());
         bytes.map(Self).ok_or_else(|| format!("{text:?} is not 64 hexadecimal digits"))
     }

@@ -35,12 +35,12 @@ pub(crate) fn malformed(path: &Path, why: impl ToString) -> FileError {
 }
 
 pub(crate) fn read(path: &Path) -> Result<String, FileError> {
-    wmall_runtime::text::read(path).map_err(at(path))
+    wmall_base::text::read(path).map_err(at(path))
 }
 
 /// Reads a key, ignoring white space around its lines.
 pub(crate) fn read_key(path: &Path) -> Result<String, FileError> {
-    wmall_runtime::text::read_trimmed(path).map_err(at(path))
+    wmall_base::text::read_trimmed(path).map_err(at(path))
 }
 
 /// Writes a file that is not there yet, with this mode, and makes it durable.

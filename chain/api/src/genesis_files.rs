@@ -6,12 +6,12 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
+use wmall_base::human;
 use wmall_ledger::{
     AccountId, ArchiveRule, AssetId, BadGenesis, Council, FeeRule, FirstAsset, FirstValidator, Genesis,
     Parameters, Predecessor, encode,
 };
 use wmall_rbft::{Checker, Signer, Time, Zip215};
-use wmall_runtime::human;
 
 use crate::encoded::{Bytes, Hex};
 use crate::files::{FileError, at, malformed, read, write_new};

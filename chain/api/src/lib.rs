@@ -27,7 +27,9 @@ pub use genesis_files::{
 };
 pub use key_file::{KeyFile, parse_public_key};
 pub use openrpc::openrpc;
-pub use rpc::{ApiCode, ChainApiClient, ChainApiServer};
+#[cfg(feature = "server")]
+pub use rpc::ChainApiServer;
+pub use rpc::{ApiCode, ChainApiClient};
 pub use sealed_key::SealError;
 pub use token::Token;
 pub use views::{

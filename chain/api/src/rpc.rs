@@ -33,7 +33,8 @@ fn unsupported<P>(_parameters: P) -> ErrorObjectOwned {
 }
 
 /// The interface. Names are in hexadecimal, values in base64, times in milliseconds since the Unix epoch.
-#[rpc(client, server, namespace = "chain")]
+#[cfg_attr(feature = "server", rpc(client, server, namespace = "chain"))]
+#[cfg_attr(not(feature = "server"), rpc(client, namespace = "chain"))]
 pub trait ChainApi {
     /// The state of the validator.
     #[method(name = "status")]

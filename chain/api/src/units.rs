@@ -5,7 +5,7 @@
 
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
-use wmall_runtime::human;
+use wmall_base::human;
 
 use crate::views::{FeeView, ParametersView};
 

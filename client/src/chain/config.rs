@@ -3,8 +3,8 @@
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
+use wmall_base::config::beside;
 use wmall_proto::Address;
-use wmall_runtime::config::beside;
 
 /// The `[chain]` section of a client's configuration.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

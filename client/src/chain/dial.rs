@@ -11,10 +11,10 @@ use rustls::pki_types::{CertificateDer, ServerName};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
+use wmall_base::text;
 use wmall_chain_api::{ChainApiClient, Hex, StatusView, Token};
 use wmall_proto::Address;
 use wmall_proto::address::Host;
-use wmall_runtime::text;
 
 use super::config::{ChainAccess, ChainConfig};
 use super::error::{ChainError, failed};

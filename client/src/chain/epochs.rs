@@ -6,8 +6,8 @@
 use std::io::Write;
 use std::path::{Path, PathBuf};
 
+use wmall_base::OutFile;
 use wmall_ledger::{CertifiedCheckpoint, decode, encode};
-use wmall_runtime::OutFile;
 
 use super::error::ChainError;
 

@@ -7,12 +7,12 @@
 use std::time::{Duration, Instant};
 
 use jsonrpsee_ws_client::WsClient;
+use wmall_base::random;
 use wmall_chain_api::{ChainApiClient, Hex, KeyFile, Stage};
 use wmall_ledger::{
     Account, Body, CertifiedCheckpoint, FinalReceipt, Header, MAX_LANES, TransactionId, account_key, decode,
 };
 use wmall_rbft::Digest;
-use wmall_runtime::random;
 
 use super::ChainClient;
 use super::error::{ChainError, failed};

@@ -7,7 +7,7 @@ use wmall_chain_api::StatusView;
 use wmall_proto::Address;
 use wmall_proto::health::{CHAIN_HALTS, CODES, Finding, Severity};
 
-use wmall_runtime::human::{show_bytes, show_ms};
+use wmall_base::human::{show_bytes, show_ms};
 
 use super::ChainError;
 

@@ -8,12 +8,12 @@ use std::sync::LazyLock;
 use std::sync::atomic::{AtomicU16, Ordering};
 
 use jsonrpsee_ws_client::WsClient;
+use wmall_base::{clock, random};
 use wmall_chain_api::{Bytes, ChainApiClient, KeyFile};
 use wmall_ledger::{
     Account, Body, CertifiedCheckpoint, MAX_VALID_MS, Signed, Transaction, Unsigned, council, decode, encode,
 };
 use wmall_rbft::PublicKey;
-use wmall_runtime::{clock, random};
 
 use super::ChainClient;
 use super::error::{ChainError, failed};

@@ -33,7 +33,7 @@ impl Client {
     }
 
     fn new_upload(&self) -> UploadId {
-        UploadId::new(self.inner.map.now_ms(), wmall_runtime::random::bytes())
+        UploadId::new(self.inner.map.now_ms(), wmall_base::random::bytes())
     }
 
     /// Sends everything.

@@ -1,40 +1,35 @@
-//! The parts that all long-running processes share: configuration, logging, the operations' HTTP endpoint,
-//! the lock on the folder, and stopping; and the files that commands write.
+//! Server infrastructure that all long-running processes share: logging, metrics, the operations endpoint,
+//! the data directory lock, the key-value engines and shutdown.
+//!
+//! The modules of `wmall-base` are re-exported, so a server needs only this crate.
 
 #![warn(missing_docs)]
 
 pub mod ballast;
 pub mod boot;
 mod bounded;
-pub mod clock;
-pub mod config;
 pub mod control;
 pub mod files;
 pub mod folder;
-pub mod human;
 pub mod listeners;
 pub mod live;
 pub mod logging;
 pub mod memory;
 pub mod metrics;
 pub mod ops;
-pub mod out_file;
 pub mod ports;
-pub mod random;
 pub mod reload;
 pub mod report;
 pub mod shutdown;
 pub mod supervisor;
-pub mod text;
 mod timed_disk;
 pub mod tls;
 pub mod view;
 pub mod volume;
 
 pub use bounded::{Bounded, Caller};
-pub use config::ConfigError;
 pub use folder::{FolderError, FolderLock};
 pub use ops::{Ops, OpsConfig, Readiness};
-pub use out_file::{OutFile, ScratchFolder};
 pub use shutdown::{Running, Shutdown};
 pub use timed_disk::TimedDisk;
+pub use wmall_base::{ConfigError, OutFile, ScratchFolder, clock, config, human, out_file, random, text};

@@ -142,7 +142,7 @@ fn key_of(variable: &str) -> Option<String> {
 }
 
 /// All values with their keys, those of sections behind the section's name.
-pub(crate) fn flat(table: &Table) -> Vec<(String, String)> {
+pub fn flat(table: &Table) -> Vec<(String, String)> {
     let mut all = Vec::new();
     for (key, value) in table {
         match value {
@@ -256,7 +256,7 @@ fn overlay(table: &mut Table, name: &str, value: &str) -> Result<(), ConfigError
 }
 
 /// Takes text for a number, a truth value or a list where it reads as one.
-pub(crate) fn typed(text: &str) -> Value {
+pub fn typed(text: &str) -> Value {
     let read = format!("v = {text}").parse::<Table>().ok().and_then(|mut table| table.remove("v"));
     read.unwrap_or_else(|| Value::String(text.to_string()))
 }
