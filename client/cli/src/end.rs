@@ -10,7 +10,11 @@ use std::os::fd::AsFd;
 use rustix::event::{PollFd, PollFlags, poll};
 use tokio::signal::unix::{SignalKind, signal};
 
-use crate::args::{Command, DevnetCommand, MetaCommand, RoleCommand, SnapshotCommand, ValidatorCommand};
+use crate::args::Command;
+use crate::cmd::cluster::meta::{MetaCommand, SnapshotCommand};
+use crate::cmd::nodes::devnet::DevnetCommand;
+use crate::cmd::nodes::role::RoleCommand;
+use crate::cmd::nodes::validator::ValidatorCommand;
 use crate::exit::{STDOUT_CLOSED, by_signal};
 
 /// The ends that a command is watched for.

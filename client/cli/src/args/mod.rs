@@ -1,45 +1,41 @@
 //! The command line.
 
-mod buckets;
-mod chain;
-mod devnet;
 mod examples;
-mod files;
 mod groups;
-mod identity;
-mod meta;
-mod migrate;
-mod operate;
-mod parse;
-mod roles;
 
 use std::path::PathBuf;
 
 use clap::error::ErrorKind;
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand, ValueEnum};
-use parse::{parse_duration, parse_file, parse_source};
-use wmall_proto::FileId;
 
+use crate::cmd::chain::commands::ChainCommand;
+use crate::cmd::cluster::audit::AuditArgs;
+use crate::cmd::cluster::capacity::CapacityCommand;
+use crate::cmd::cluster::events::EventsArgs;
+use crate::cmd::cluster::health::HealthCommand;
+use crate::cmd::cluster::identity::UserCommand;
+use crate::cmd::cluster::job::JobCommand;
+use crate::cmd::cluster::layout::LayoutCommand;
+use crate::cmd::cluster::meta::MetaCommand;
+use crate::cmd::cluster::support::SupportCommand;
+use crate::cmd::cluster::topology::{DiskCommand, NodeCommand, PgCommand};
+use crate::cmd::cluster::upgrade::UpgradeCommand;
+use crate::cmd::nodes::cluster_init::ClusterCommand;
+use crate::cmd::nodes::devnet::DevnetCommand;
+use crate::cmd::nodes::doctor::DoctorArgs;
+use crate::cmd::nodes::join::{DataJoinArgs, MetadataJoinArgs};
+use crate::cmd::nodes::role::RoleCommand;
+use crate::cmd::nodes::show_config::ConfigCommand;
+use crate::cmd::nodes::validator::ValidatorCommand;
+use crate::cmd::objects::buckets::{BucketCommand, PoolCommand};
+use crate::cmd::objects::inspect::{ChunkCommand, FileCommand};
+use crate::cmd::objects::list::LsArgs;
+use crate::cmd::objects::migrate::MigrateArgs;
+use crate::cmd::objects::proof::{ProofArgs, VerifyProofArgs};
+use crate::cmd::objects::transfer::{GetArgs, PutArgs, RmArgs, UndeleteArgs, VerifyArgs};
+use crate::cmd::parse::parse_duration;
 use crate::exit::Failure;
 use crate::format::Format;
-pub(crate) use buckets::{BucketCommand, BucketRuleArgs, PoolCommand};
-pub(crate) use chain::{
-    AccountOf, ChainCommand, ChainInitArgs, CouncilCommand, GenesisCommand, HistoryArgs, KeyCommand,
-    PassphraseArgs, SendArgs, Until, ValidatorInitArgs,
-};
-pub(crate) use devnet::DevnetCommand;
-pub(crate) use files::{ChunkCommand, FileCommand, GetArgs, LsArgs, PutArgs};
-pub(crate) use identity::{
-    AuditArgs, AuditCommand, ClusterIssueArgs, DataJoinArgs, JoinArgs, MetadataJoinArgs, TokenCommand,
-    UserCommand,
-};
-pub(crate) use meta::{MemberCommand, MetaCommand, RecoverArgs, SnapshotCommand};
-pub(crate) use migrate::MigrateArgs;
-pub(crate) use operate::{
-    CapacityCommand, Consent, DiskCommand, DrainArgs, EventsArgs, HealthCommand, JobCommand, LayoutCommand,
-    NodeCommand, PgCommand, SupportCommand, UpgradeCommand,
-};
-pub(crate) use roles::{ClusterCommand, ConfigCommand, RoleCommand, ValidatorCommand};
 
 const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), " (", env!("WMALL_BUILD_COMMIT"), ")");
 const GLOBAL: &str = "Global options";
@@ -125,26 +121,9 @@ pub(crate) enum Command {
     /// List the objects of a bucket.
     Ls(LsArgs),
     /// Remove a name, or let go of a file that was put without one. It can be had back for a while.
-    Rm {
-        /// BUCKET/NAME, or a CID.
-        #[arg(value_parser = parse_source)]
-        source: Source,
-        /// For good: it can't be had back.
-        #[arg(long)]
-        purge: bool,
-        /// Only if the name points to this file.
-        #[arg(long, value_name = "CID", value_parser = parse_file)]
-        if_match: Option<FileId>,
-    },
+    Rm(RmArgs),
     /// Restore a removed object or file.
-    Undelete {
-        /// BUCKET/NAME, or a CID.
-        #[arg(value_parser = parse_source)]
-        source: Source,
-        /// The former version, as `ls --removed` shows it. [default: the newest]
-        #[arg(long, value_name = "VERSION")]
-        former: Option<u64>,
-    },
+    Undelete(UndeleteArgs),
     /// Show a file's chunks and redundancy.
     #[command(subcommand)]
     File(FileCommand),
@@ -152,34 +131,11 @@ pub(crate) enum Command {
     #[command(subcommand)]
     Chunk(ChunkCommand),
     /// Check a file: metadata, promises, one copy of every chunk.
-    Verify {
-        /// A CID, or BUCKET/NAME.
-        #[arg(value_parser = parse_source)]
-        source: Source,
-        /// Read every piece, not just one of each chunk.
-        #[arg(long)]
-        deep: bool,
-    },
+    Verify(VerifyArgs),
     /// Print a proof that a chunk is part of a file.
-    Proof {
-        /// The file.
-        #[arg(value_parser = parse_file)]
-        cid: FileId,
-        /// The chunk's number, from 0.
-        #[arg(long, value_name = "I")]
-        chunk: usize,
-    },
+    Proof(ProofArgs),
     /// Check a proof, without a cluster.
-    VerifyProof {
-        /// The proof.
-        proof: PathBuf,
-        /// The file that it should belong to.
-        #[arg(long, value_parser = parse_file)]
-        cid: FileId,
-        /// The chunk's bytes, to be checked as well.
-        #[arg(long, value_name = "CHUNKFILE")]
-        data: Option<PathBuf>,
-    },
+    VerifyProof(VerifyProofArgs),
     /// Is the cluster safe?
     Status,
     /// Findings that need attention, with codes: exit code 3 for warnings, 4 for errors.
@@ -205,14 +161,7 @@ pub(crate) enum Command {
     },
     /// Looks at this machine, its disk and its way to the cluster: exit code 3 for what makes a node slow, 4
     /// for what no node should run with.
-    Doctor {
-        /// The folder that a node keeps its data in, or would.
-        #[arg(long, default_value = ".", value_name = "DIR")]
-        dir: PathBuf,
-        /// The configuration of a node that is to start here: its ports have to be free.
-        #[arg(long, value_name = "FILE")]
-        node: Option<PathBuf>,
-    },
+    Doctor(DoctorArgs),
     /// List the cluster's own repairs and findings, with their reasons.
     Events(EventsArgs),
     /// List, add, drain and remove nodes.
@@ -284,8 +233,6 @@ pub(crate) enum Command {
         dir: PathBuf,
     },
 }
-
-pub(crate) use wmall_client::Source;
 
 #[cfg(test)]
 mod tests {

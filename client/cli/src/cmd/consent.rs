@@ -6,12 +6,22 @@ use std::io::{BufRead, IsTerminal, Write};
 use wmall_client::Client;
 use wmall_proto::job::Operation;
 
-use crate::args::Consent;
 use crate::exit::Failure;
+
+/// Whether to do it.
+#[derive(Debug, Clone, Copy, clap::Args)]
+pub(crate) struct Consent {
+    /// Say what would happen, or why it would be refused, and change nothing.
+    #[arg(long)]
+    pub(crate) dry_run: bool,
+    /// Do not ask first. Only who sits at a terminal is asked.
+    #[arg(long, short, conflicts_with = "dry_run")]
+    pub(crate) yes: bool,
+}
 
 /// Returns true if the operation is to begin. A dry run returns false, or the error that the operation would
 /// end with. At a terminal the user is asked, unless `--yes` was given. A script is not asked, and goes on.
-pub(super) async fn given(
+pub(crate) async fn given(
     consent: Consent,
     store: &Client,
     operation: &Operation,
@@ -32,7 +42,7 @@ pub(super) async fn given(
 
 /// Asks before a step that may lose acknowledged data. A script has to say `--yes`: without a terminal the
 /// step is refused, and the loss is told of.
-pub(super) async fn explicit(yes: bool, what: &str, hint: &str) -> Result<(), Failure> {
+pub(crate) async fn explicit(yes: bool, what: &str, hint: &str) -> Result<(), Failure> {
     if yes {
         return Ok(());
     }

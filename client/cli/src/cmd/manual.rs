@@ -7,14 +7,14 @@ use crate::exit::Failure;
 use crate::output::line;
 
 /// Prints the completions of a shell.
-pub(super) fn completions(shell: clap_complete::Shell) -> Result<(), Failure> {
+pub(crate) fn completions(shell: clap_complete::Shell) -> Result<(), Failure> {
     let mut text = Vec::new();
     clap_complete::generate(shell, &mut command(), "wmall", &mut text);
     line(String::from_utf8_lossy(&text).trim_end())
 }
 
 /// Writes a page for each command into a folder.
-pub(super) fn pages(dir: &Path) -> Result<(), Failure> {
+pub(crate) fn pages(dir: &Path) -> Result<(), Failure> {
     let written = std::fs::create_dir_all(dir).and_then(|()| clap_mangen::generate_to(command(), dir));
     written.map_err(|e| Failure::local(dir.display(), &e))
 }

@@ -4,12 +4,12 @@ use wmall_metadata_node::{Audit, SnapshotSummary};
 use wmall_proto::grade::{Grade, GradeCounts, GradesView};
 use wmall_proto::status::{ClusterStatus, DiskStatus, NodeStatus};
 
-use super::Context;
+use super::context::Context;
 use crate::exit::Failure;
 use crate::output::{bytes, table};
 
 /// Grades in a line.
-pub(super) fn grades(counts: &GradeCounts) -> String {
+pub(crate) fn grades(counts: &GradeCounts) -> String {
     let part = |grade: &Grade| match counts.get(*grade) {
         0 => None,
         n => Some(format!("{n} {}", grade.as_str())),
@@ -19,7 +19,7 @@ pub(super) fn grades(counts: &GradeCounts) -> String {
 }
 
 /// Grades now, and after the loss that matters.
-pub(super) fn now_and_without(view: &GradesView) -> String {
+pub(crate) fn now_and_without(view: &GradesView) -> String {
     let without = match &view.lost {
         Some(node) => format!("\nwithout {node}: {}", grades(&view.without)),
         None => String::new(),
@@ -27,7 +27,7 @@ pub(super) fn now_and_without(view: &GradesView) -> String {
     format!("chunks now: {}{without}", grades(&view.now))
 }
 
-pub(super) fn disks(nodes: &[NodeStatus]) -> String {
+pub(crate) fn disks(nodes: &[NodeStatus]) -> String {
     let state = |d: &DiskStatus| match d {
         d if d.quarantined => "quarantined",
         d if d.failed => "failed",
@@ -53,7 +53,7 @@ pub(super) fn disks(nodes: &[NodeStatus]) -> String {
     table(&columns, all.map(row))
 }
 
-pub(super) fn nodes(nodes: &[NodeStatus]) -> String {
+pub(crate) fn nodes(nodes: &[NodeStatus]) -> String {
     table(
         &["data node", "zone", "address", "state", "pieces", "used", "missing"],
         nodes.iter().map(|n| {
@@ -75,14 +75,14 @@ pub(super) fn nodes(nodes: &[NodeStatus]) -> String {
     )
 }
 
-pub(super) async fn fetch_status(context: &Context) -> Result<ClusterStatus, Failure> {
+pub(crate) async fn fetch_status(context: &Context) -> Result<ClusterStatus, Failure> {
     let store = context.connect().await?;
     let status = store.status().await?;
     store.close().await;
     Ok(status)
 }
 
-pub(super) fn describe(summary: &SnapshotSummary) -> String {
+pub(crate) fn describe(summary: &SnapshotSummary) -> String {
     let SnapshotSummary { cluster, index, audit } = summary;
     let Audit { files, objects, chunks, buckets, troubles } = audit;
     let mut text = format!(

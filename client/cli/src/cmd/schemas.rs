@@ -22,10 +22,10 @@ use wmall_proto::status::{ClusterStatus, DrainView, MemberStatus, NodeStatus, St
 use wmall_runtime::config::Setting;
 use wmall_runtime::logging::LogLine;
 
-use super::{
-    capacity, chain, chain_status, council, doctor, export, history, identity, key, place, show, transaction,
-    upgrade,
-};
+use super::chain::{commands, council, export, genesis, history, key, status, transaction};
+use super::cluster::{capacity, identity, topology, upgrade};
+use super::nodes::doctor;
+use super::objects::inspect;
 use crate::exit::Failure;
 
 /// Collects the outputs of commands, and the definitions that they share.
@@ -71,7 +71,7 @@ fn document() -> Value {
 }
 
 /// The document as text, with a line for each command and each definition: so a change shows as one.
-pub(super) fn text() -> String {
+pub(crate) fn text() -> String {
     let lines = |members: &Map<String, Value>| {
         let line = |(name, value): (&String, &Value)| format!("    {}: {value}", Value::from(name.as_str()));
         members.iter().map(line).collect::<Vec<_>>().join(",\n")
@@ -95,7 +95,7 @@ fn of_store(all: &mut Outputs) {
     all.add::<Vec<Pool>>(&["pool ls"]);
     all.add::<Vec<Bucket>>(&["bucket ls", "bucket show"]);
     all.add::<GradeCounts>(&["bucket grades"]);
-    all.add::<show::FileView>(&["file show"]);
+    all.add::<inspect::FileView>(&["file show"]);
     all.add::<Vec<ChunkView>>(&["chunk show"]);
     all.add::<Vec<NodeView>>(&["devnet status"]);
 }
@@ -111,11 +111,11 @@ fn of_operators(all: &mut Outputs) {
     all.add::<capacity::WithChain>(&["capacity forecast"]);
     all.add::<PlannedCapacity>(&["capacity plan"]);
     all.add::<Vec<NodeStatus>>(&["node ls", "disk ls"]);
-    all.add::<place::Graded<NodeStatus>>(&["node show", "disk show"]);
+    all.add::<topology::Graded<NodeStatus>>(&["node show", "disk show"]);
     all.add::<StopView>(&["node ok-to-stop"]);
     all.add::<DrainView>(&["node drain", "disk drain", "disk replace"]);
-    all.add::<place::Would>(&["node maintenance", "disk rm"]);
-    all.add::<Vec<place::Group>>(&["pg ls", "pg show"]);
+    all.add::<topology::Would>(&["node maintenance", "disk rm"]);
+    all.add::<Vec<topology::Group>>(&["pg ls", "pg show"]);
     all.add::<LayoutView>(&["layout show", "layout stage", "layout accept", "layout apply", "layout revert"]);
     all.add::<Vec<JobView>>(&["job ls"]);
     all.add::<JobView>(&["job show", "job watch", "job pause", "job resume", "job cancel"]);
@@ -140,12 +140,12 @@ fn of_operators(all: &mut Outputs) {
 
 fn of_chain(all: &mut Outputs) {
     let sent = ["chain transfer", "chain record", "chain submit", "chain tx"];
-    all.add::<chain_status::ChainStatus>(&["chain status"]);
+    all.add::<status::ChainStatus>(&["chain status"]);
     all.add::<transaction::Done>(&sent);
     all.add::<transaction::Ordered>(&sent);
     all.add::<transaction::Unexecuted>(&["chain tx"]);
-    all.add::<chain::Holdings>(&["chain account"]);
-    all.add::<chain::VerifiedGenesis>(&["chain genesis verify"]);
+    all.add::<commands::Holdings>(&["chain account"]);
+    all.add::<genesis::VerifiedGenesis>(&["chain genesis verify"]);
     all.add::<ValidatorsView>(&["chain seats"]);
     all.add::<BlockView>(&["chain block"]);
     all.add::<Vec<IngestedFile>>(&["chain ingest"]);

@@ -1,0 +1,148 @@
+//! Shows a council decision to those who are asked to sign it.
+
+use schemars::JsonSchema;
+use serde::Serialize;
+use wmall_chain_api::{Hex, ParametersView};
+use wmall_chain_runtime::council::Act;
+use wmall_client::ChainClient;
+use wmall_ledger::Transaction;
+
+use super::parameters::parameter_rows;
+use crate::cmd::context::Context;
+use crate::exit::Failure;
+use crate::output::{table, time};
+
+/// A council decision and its signatures.
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct Decision {
+    id: Hex,
+    /// The last block time at which it can execute, in milliseconds since the Unix epoch.
+    valid_until_ms: u64,
+    /// Its nonce lane. Of two open drafts in one lane, only one can execute.
+    lane: u8,
+    /// The number of signatures that it needs.
+    needed: u8,
+    /// The keys that have signed it.
+    signed_by: Vec<Hex>,
+    /// The council's keys; null if no validator responds.
+    council: Option<Vec<Hex>>,
+    /// Validators that it adds.
+    added: Vec<Hex>,
+    /// Current validators that it removes; null if no validator responds.
+    removed: Option<Vec<Hex>>,
+    #[serde(flatten)]
+    act: ShownAct,
+}
+
+#[derive(Serialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+enum ShownAct {
+    /// The validators, each with its address if it is new.
+    Validators(Vec<(Hex, Option<String>)>),
+    Parameters(ParametersView),
+}
+
+/// Prints a decision and compares it with the chain's current state. Offline, the comparison is left out.
+pub(super) async fn show(
+    context: &Context,
+    chain: &ChainClient,
+    decision: &Transaction,
+) -> Result<(), Failure> {
+    let unsigned = &decision.unsigned;
+    let act = Act::of(&unsigned.body)
+        .ok_or_else(|| Failure::usage("this transaction is not a council decision"))?;
+    let (council, seats, current) = tokio::join!(chain.council(), chain.validators(), chain.parameters());
+    let (act, added, removed) = match act {
+        Act::Membership { keys, joining } => {
+            let address =
+                |key| joining.iter().find(|ready| ready.key == key).map(|ready| ready.address.clone());
+            let now: Option<Vec<Hex>> =
+                seats.ok().map(|view| view.seats.iter().map(|seat| seat.key).collect());
+            let is_new =
+                |key: &Hex| now.as_ref().map_or_else(|| address(key.0).is_some(), |now| !now.contains(key));
+            let added = keys.iter().copied().map(Hex).filter(is_new).collect();
+            let removed = now.map(|now| now.into_iter().filter(|key| !keys.contains(&key.0)).collect());
+            (
+                ShownAct::Validators(keys.into_iter().map(|key| (Hex(key), address(key))).collect()),
+                added,
+                removed,
+            )
+        }
+        Act::Parameters(parameters) => {
+            (ShownAct::Parameters((&parameters).into()), Vec::new(), Some(Vec::new()))
+        }
+    };
+    let shown = Decision {
+        id: unsigned.id().into(),
+        valid_until_ms: unsigned.valid_until_ms,
+        lane: unsigned.lane,
+        needed: unsigned.signatures,
+        signed_by: decision.signatures.iter().map(|signed| Hex(signed.key)).collect(),
+        council: council.ok().map(|(keys, _)| keys.into_iter().map(Hex).collect()),
+        added,
+        removed,
+        act,
+    };
+    context.format.print(&shown, |shown| shown.describe(current.as_ref().ok()))
+}
+
+impl Decision {
+    fn describe(&self, current: Option<&ParametersView>) -> String {
+        let change = match &self.act {
+            ShownAct::Validators(seats) => self.describe_validators(seats),
+            ShownAct::Parameters(next) => describe_parameters(current, next),
+        };
+        let (signed, needed) = (self.signed_by.len(), self.needed);
+        let (expiry, next) = if self.valid_until_ms < wmall_runtime::clock::now_ms() {
+            ("expired", "draft it again")
+        } else if signed >= usize::from(needed) {
+            ("expires", "`chain submit` sends it")
+        } else {
+            ("expires", "`chain council sign` signs it")
+        };
+        format!(
+            "decision {}\n{expiry} {}, lane {}\n\n{change}\n\n{}\n\n{signed} of {needed} signatures; {next}",
+            self.id,
+            time(self.valid_until_ms),
+            self.lane,
+            self.describe_signers()
+        )
+    }
+
+    fn describe_validators(&self, seats: &[(Hex, Option<String>)]) -> String {
+        let kept = seats.iter().map(|(key, address)| {
+            let change = if self.added.contains(key) { "added" } else { "stays" };
+            vec![key.to_string(), change.into(), address.clone().unwrap_or_default()]
+        });
+        let removed =
+            self.removed.iter().flatten().map(|key| vec![key.to_string(), "removed".into(), String::new()]);
+        let offline =
+            "\nno validator responds, so removals are not shown: every validator not listed is removed";
+        table(&["validator", "change", "address"], kept.chain(removed))
+            + if self.removed.is_none() { offline } else { "" }
+    }
+
+    fn describe_signers(&self) -> String {
+        let members = self.council.iter().flatten();
+        let is_outsider = |key| self.council.as_ref().is_some_and(|council| !council.contains(key));
+        let signed = self
+            .signed_by
+            .iter()
+            .map(|key| (key, if is_outsider(key) { "yes, but not a member" } else { "yes" }));
+        let unsigned = members.filter(|key| !self.signed_by.contains(key)).map(|key| (key, "no"));
+        table(
+            &["council key", "signed"],
+            signed.chain(unsigned).map(|(key, state)| vec![key.to_string(), state.into()]),
+        )
+    }
+}
+
+fn describe_parameters(current: Option<&ParametersView>, next: &ParametersView) -> String {
+    let before = current.map(parameter_rows).unwrap_or_default();
+    let rows = parameter_rows(next).into_iter().enumerate().map(|(index, mut row)| {
+        let changed = before.get(index).filter(|old| **old != row).and_then(|old| old.last());
+        row.push(changed.map(|old| format!("was {old}")).unwrap_or_default());
+        row
+    });
+    table(&["parameter", "value", "change"], rows)
+}

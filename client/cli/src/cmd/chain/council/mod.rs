@@ -1,0 +1,277 @@
+//! `chain council`: decisions as files that pass from hand to hand until enough of the council have signed
+//! them.
+
+mod decision;
+mod parameters;
+
+use std::io::Write;
+use std::path::{Path, PathBuf};
+
+use clap::Subcommand;
+use wmall_chain_api::{Hex, KeyFile};
+use wmall_chain_runtime::Code;
+use wmall_chain_runtime::council::{Act, Ready};
+use wmall_client::{ChainClient, harm_of_membership};
+use wmall_ledger::{Body, MAX_LANES, Parameters, Transaction, decode, encode};
+use wmall_rbft::{Epoch, PublicKey, ValidatorSet};
+use wmall_runtime::OutFile;
+
+use super::account::{SignArgs, load, parse_key};
+use crate::cmd::context::Context;
+use crate::cmd::files::read;
+use crate::exit::Failure;
+use crate::output::line;
+use decision::show;
+use parameters::{change, parameter_rows, show_parameters};
+
+pub(crate) use self::decision::Decision;
+
+/// A decision is a file that passes from hand to hand until enough of the council have signed it; `chain
+/// submit` sends it.
+#[derive(Debug, Subcommand)]
+pub(crate) enum CouncilCommand {
+    /// Draft other validators: those of now, with some added and some removed.
+    Seats {
+        /// A file of `chain ready`. Repeatable.
+        #[arg(long, value_name = "FILE")]
+        add: Vec<PathBuf>,
+        /// The public key of a validator. Repeatable.
+        #[arg(long, value_name = "KEY", value_parser = parse_key)]
+        remove: Vec<Hex>,
+        /// Draft the change even if too few of the new validators are running.
+        #[arg(long)]
+        force: bool,
+        /// The file to write.
+        #[arg(long, value_name = "FILE")]
+        out: PathBuf,
+    },
+    /// Draft other parameters: those of now, with some changed. They are in force from the next epoch on.
+    Parameters {
+        /// For example `fees.base=10`. Repeatable; `chain council parameters` alone shows those of now.
+        #[arg(long = "set", value_name = "NAME=NUMBER")]
+        set: Vec<String>,
+        /// The file to write.
+        #[arg(long, value_name = "FILE", requires = "set")]
+        out: Option<PathBuf>,
+        /// The nonce lane of the draft, 1 to 15. Open drafts need different lanes. [default: the next in turn]
+        #[arg(long, value_name = "N", requires = "out", value_parser = clap::value_parser!(u8).range(1..=15))]
+        lane: Option<u8>,
+    },
+    /// Show a decision, and who has signed it.
+    Show {
+        /// The decision.
+        file: PathBuf,
+    },
+    /// Add a council member's signature to a decision.
+    Sign {
+        #[command(flatten)]
+        sign: SignArgs,
+        /// Sign offline with a key that joined the council after the genesis.
+        #[arg(long)]
+        force: bool,
+        /// The decision.
+        file: PathBuf,
+    },
+}
+
+/// Lanes for parameter drafts. Membership drafts all use lane 0: each lists the whole next set, so one that
+/// executes must invalidate the others.
+const PARAMETER_LANES: u8 = MAX_LANES as u8 - 1;
+
+pub(crate) async fn run(
+    context: &Context,
+    chain: &ChainClient,
+    command: CouncilCommand,
+) -> Result<(), Failure> {
+    match command {
+        CouncilCommand::Seats { add, remove, force, out } => {
+            let joining = add.iter().map(|file| read_ready(file)).collect::<Result<Vec<_>, _>>()?;
+            let seats = chain.validators().await?.seats;
+            let mut keys: Vec<PublicKey> = seats.iter().map(|seat| seat.key.0).collect();
+            if let Some(unknown) = remove.iter().find(|key| !keys.contains(&key.0)) {
+                return Err(Failure::usage(format!("{unknown} is no validator; `chain seats` lists them")));
+            }
+            keys.retain(|key| !remove.iter().any(|removed| removed.0 == *key));
+            keys.extend(joining.iter().map(|ready| ready.key));
+            // While another change is pending, the simulation does not get as far as this check.
+            ValidatorSet::new(Epoch(0), keys.clone())
+                .map_err(|why| invalid_draft(format!("this set of validators is invalid: {why}")))?;
+            let body = Act::Membership { keys, joining }.body();
+            let decision = draft(chain, body, 0).await?;
+            check_membership(chain, &decision.unsigned.body, force).await?;
+            save_draft(context, chain, &decision, &out).await
+        }
+        CouncilCommand::Parameters { set, out, lane } => {
+            let next = set.iter().try_fold(chain.parameters().await?, change)?;
+            let Some(out) = out else {
+                if !set.is_empty() {
+                    context.confirm("note: this is a preview; --out writes a draft");
+                }
+                return context.format.print(&next, show_parameters);
+            };
+            let lane = lane.map_or_else(|| next_lane(context, chain), Ok)?;
+            let decision = draft(chain, Act::Parameters(Parameters::from(&next)).body(), lane).await?;
+            context.confirm("note: a draft sets all parameters, so of two open drafts the one submitted last decides them all");
+            save_draft(context, chain, &decision, &out).await
+        }
+        CouncilCommand::Show { file } => show(context, chain, &read_decision(&file)?).await,
+        CouncilCommand::Sign { sign, force, file } => {
+            let (mut decision, key) = (read_decision(&file)?, load(&sign.key)?);
+            if decision.unsigned.chain != chain.genesis().id().0.0 {
+                return Err(Failure::usage(format!("{} is a decision for another chain", file.display())));
+            }
+            check_member(chain, &key, force).await?;
+            if decision.signatures.len() >= usize::from(decision.unsigned.signatures) {
+                return Err(Failure::usage("the decision has all signatures that it needs")
+                    .hint("`chain submit` sends it"));
+            }
+            key.add_to(&mut decision);
+            write(&file, &encode(&decision))?;
+            show(context, chain, &decision).await
+        }
+    }
+}
+
+/// Rejects a key that is not on the council. Offline, the council of the genesis decides, unless `force` is set.
+async fn check_member(chain: &ChainClient, key: &KeyFile, force: bool) -> Result<(), Failure> {
+    let (keys, hint) = match chain.council().await {
+        Ok((keys, _)) => {
+            (keys, "sign with a member's key; `wmall chain council show FILE` lists the members")
+        }
+        Err(_) if force => return Ok(()),
+        Err(_) => (
+            chain.genesis().council.keys.clone(),
+            "no validator responds, so only the genesis was checked; use --force if the key joined later",
+        ),
+    };
+    if keys.contains(&key.public()) {
+        return Ok(());
+    }
+    Err(Failure::check("not_on_council", format!("key {} is not on the council", Hex(key.public())))
+        .hint(hint))
+}
+
+/// Rejects a decision that lacks signatures.
+pub(crate) fn check_signed(transaction: &Transaction) -> Result<(), Failure> {
+    let (signed, needed) = (transaction.signatures.len(), usize::from(transaction.unsigned.signatures));
+    if signed >= needed || Act::of(&transaction.unsigned.body).is_none() {
+        return Ok(());
+    }
+    Err(Failure::check("refused", format!("the decision has {signed} of {needed} signatures"))
+        .hint("members add theirs with `wmall chain council sign`"))
+}
+
+/// Prints what a parameter decision changes as of now. That includes undoing a decision made since it was drafted.
+pub(crate) async fn announce_parameters(chain: &ChainClient, body: &Body) -> Result<(), Failure> {
+    let Some(Act::Parameters(next)) = Act::of(body) else { return Ok(()) };
+    let (before, after) = (parameter_rows(&chain.parameters().await?), parameter_rows(&(&next).into()));
+    for (old, new) in before.iter().zip(&after).filter(|(old, new)| old != new) {
+        eprintln!("this decision changes {} from {} to {}", old[0], old[1], new[1]);
+    }
+    eprintln!(
+        "it sets all parameters from the next epoch on, and replaces any change that is still waiting for that epoch"
+    );
+    Ok(())
+}
+
+/// Rejects a membership change that would leave too few running validators. With `force`, only warns.
+pub(crate) async fn check_membership(chain: &ChainClient, body: &Body, force: bool) -> Result<(), Failure> {
+    let Some(Act::Membership { keys, .. }) = Act::of(body) else { return Ok(()) };
+    match harm_of_membership(&chain.statuses().await, &chain.validators().await?.seats, &keys) {
+        Some(harm) if force => eprintln!("warning: {harm}"),
+        Some(harm) => {
+            let hint =
+                "start the new validators as followers first (docs/guides/validator.md), or use --force";
+            return Err(Failure::refused(format!("this change would halt the chain: {harm}")).hint(hint));
+        }
+        None => {}
+    }
+    Ok(())
+}
+
+/// A validator's word that it may be given a seat.
+pub(crate) async fn ready(
+    chain: &ChainClient,
+    key: &KeyFile,
+    address: &wmall_proto::Address,
+    out: &Path,
+) -> Result<(), Failure> {
+    let epoch = Epoch(chain.validators().await?.epoch);
+    let signer = (key.public(), &key.signer() as &dyn wmall_rbft::Signer);
+    check_replaceable::<Ready>(out)?;
+    write(out, &encode(&Ready::sign(&chain.genesis().id(), epoch, address.to_string(), signer)))?;
+    line(&format!("{}: the council gives it a seat with `chain council seats --add`", out.display()))
+}
+
+/// Returns the lane after the one that this client used last, or a random one if that is not known.
+fn next_lane(context: &Context, chain: &ChainClient) -> Result<u8, Failure> {
+    let file = context.chain_file(chain, "council-lane")?;
+    let last = std::fs::read_to_string(&file).ok().and_then(|text| text.trim().parse().ok());
+    let lane = last.unwrap_or_else(|| wmall_runtime::random::bytes::<1>()[0]) % PARAMETER_LANES + 1;
+    // The directory of the configuration may be read-only.
+    let _ = std::fs::write(&file, format!("{lane}\n"));
+    Ok(lane)
+}
+
+fn invalid_draft(reason: impl std::fmt::Display) -> Failure {
+    Failure::check("invalid_draft", format!("{reason}; no draft was written"))
+        .hint("`wmall chain seats` and `wmall chain council parameters` show the current values")
+}
+
+/// Drafts a decision, and rejects it if it could not execute.
+async fn draft(chain: &ChainClient, body: Body, lane: u8) -> Result<Transaction, Failure> {
+    let decision = chain.draft_in_lane(body, lane).await?;
+    let (mut members, needed) = chain.council().await?;
+    members.truncate(needed.into());
+    let simulated = chain.simulate(&decision.unsigned, &members).await?;
+    match simulated.reason {
+        Some(reason) if simulated.code == Code::ChangeDue as u16 => {
+            eprintln!("warning: {reason}; this draft starts from the current validators");
+        }
+        Some(reason) => return Err(invalid_draft(reason)),
+        None => {}
+    }
+    Ok(decision)
+}
+
+async fn save_draft(
+    context: &Context,
+    chain: &ChainClient,
+    decision: &Transaction,
+    out: &Path,
+) -> Result<(), Failure> {
+    check_replaceable::<Transaction>(out)?;
+    write(out, &encode(decision))?;
+    context.confirm(format!("created {}", out.display()));
+    show(context, chain, decision).await
+}
+
+/// Rejects an output path that holds something other than a `T`, such as a key.
+fn check_replaceable<T: bincode::Decode<()>>(out: &Path) -> Result<(), Failure> {
+    if !out.metadata().is_ok_and(|meta| meta.is_file() && meta.len() > 0) || decode::<T>(&read(out)?).is_ok()
+    {
+        return Ok(());
+    }
+    Err(Failure::usage(format!("{} holds another kind of file, and was not replaced", out.display()))
+        .hint("choose another --out"))
+}
+
+/// Replaces a file atomically, so that an interrupted command loses no signature.
+fn write(file: &Path, bytes: &[u8]) -> Result<(), Failure> {
+    let written = OutFile::create(file).and_then(|mut out| {
+        out.file().write_all(bytes)?;
+        out.publish()
+    });
+    written.map_err(|e| Failure::local(format!("cannot write {}", file.display()), &e))
+}
+
+fn read_decision(file: &Path) -> Result<Transaction, Failure> {
+    decode(&read(file)?).map_err(|e| Failure::usage(format!("{} is not a decision: {}", file.display(), e.0)))
+}
+
+fn read_ready(file: &Path) -> Result<Ready, Failure> {
+    let hint = "`chain ready` writes such a file";
+    decode(&read(file)?).map_err(|e| {
+        Failure::usage(format!("{} is not a readiness statement: {}", file.display(), e.0)).hint(hint)
+    })
+}

@@ -1,0 +1,165 @@
+//! `chain export` and `chain verify`: a block that proves itself without any validator. `chain audit`: all of
+//! them.
+//!
+//! `block-H.bin` has the block with the way to a signed checkpoint, `epochs.bin` the checkpoints that lead
+//! from the genesis to the validators who signed it.
+
+use std::path::{Path, PathBuf};
+
+use schemars::JsonSchema;
+use serde::Serialize;
+use wmall_archive::FinalBlock;
+use wmall_chain_api::{GenesisFiles, Hex};
+use wmall_client::ChainClient;
+use wmall_ledger::{CertifiedCheckpoint, LightClient, decode, encode};
+use wmall_rbft::{ChainId, Digest, Epoch, Zip215};
+
+use crate::cmd::context::Context;
+use crate::cmd::files::{make_folder, read};
+use crate::exit::Failure;
+use crate::output::line;
+use crate::progress::Shown;
+
+const EPOCHS: &str = "epochs.bin";
+
+/// The beginning of a check: the genesis, or a checkpoint of an earlier one.
+pub(crate) struct Trust {
+    pub(crate) genesis: Option<PathBuf>,
+    pub(crate) checkpoint: Option<PathBuf>,
+}
+
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct VerifiedBlock {
+    height: u64,
+    hash: Hex,
+    epoch: u64,
+    transactions: usize,
+    /// Of the transaction that was asked for.
+    code: Option<u16>,
+}
+
+fn name(height: u64) -> String {
+    format!("block-{height}.bin")
+}
+
+fn write(path: &Path, bytes: &[u8]) -> Result<(), Failure> {
+    std::fs::write(path, bytes).map_err(|e| Failure::local(format!("cannot write {}", path.display()), &e))
+}
+
+fn bad(why: impl ToString) -> Failure {
+    Failure::check("bad_proof", why.to_string())
+}
+
+pub(crate) async fn export(chain: &ChainClient, height: u64, dir: &Path) -> Result<(), Failure> {
+    let (block, epochs) = chain.export(height).await?;
+    make_folder(dir)?;
+    write(&dir.join(name(height)), &encode(&block))?;
+    write(&dir.join(EPOCHS), &encode(&epochs))?;
+    line(&format!(
+        "{}: `wmall chain verify --height {height} --from {}`",
+        dir.join(name(height)).display(),
+        dir.display()
+    ))
+}
+
+/// The client that knows the validators of an epoch, by the ends of those before. A later export into the
+/// same folder may have brought more.
+fn client(
+    context: &Context,
+    trust: &Trust,
+    (epochs, until): (&[CertifiedCheckpoint], Epoch),
+) -> Result<LightClient, Failure> {
+    let (mut client, from) = match &trust.checkpoint {
+        Some(file) => {
+            let (chain, known): (Digest, CertifiedCheckpoint) = decode(&read(file)?).map_err(bad)?;
+            let epoch = known.checkpoint.epoch;
+            (LightClient::trusting(ChainId(chain), &known.checkpoint).map_err(bad)?, epoch.0)
+        }
+        None => {
+            let folder = match &trust.genesis {
+                Some(folder) => folder.clone(),
+                None => {
+                    let chain = context.client_config()?.chain;
+                    let none =
+                        || Failure::usage("the configuration names no chain").hint("name its `--genesis`");
+                    chain.ok_or_else(none)?.genesis
+                }
+            };
+            let genesis = GenesisFiles::new(&folder).load();
+            let genesis = genesis.map_err(|e| Failure::local("the genesis can't be used", &e))?;
+            (LightClient::new(&genesis).map_err(bad)?, 0)
+        }
+    };
+    for end in epochs.iter().filter(|end| (from..until.0).contains(&end.checkpoint.epoch.0)) {
+        client.follow(end, &Zip215).map_err(bad)?;
+    }
+    Ok(client)
+}
+
+pub(crate) fn verify(
+    context: &Context,
+    (height, from): (u64, &Path),
+    tx: Option<Hex>,
+    trust: &Trust,
+    save: Option<&Path>,
+) -> Result<(), Failure> {
+    let found: FinalBlock = decode(&read(&from.join(name(height)))?).map_err(bad)?;
+    let epochs: Vec<CertifiedCheckpoint> = decode(&read(&from.join(EPOCHS))?).map_err(bad)?;
+    let client = client(context, trust, (&epochs, found.checkpoint.checkpoint.epoch))?;
+    found.check(&client, &Zip215).map_err(bad)?;
+    let header = &found.block.header;
+    if header.sequence.0 != height {
+        return Err(bad(format!("it is block {}", header.sequence)));
+    }
+    let receipts = &found.block.receipts;
+    let code = match tx {
+        Some(id) => {
+            let receipt = receipts.iter().find(|receipt| Hex::from(receipt.id) == id);
+            Some(receipt.ok_or_else(|| bad(format!("transaction {id} is not in the block")))?.code)
+        }
+        None => None,
+    };
+    if let Some(file) = save {
+        write(file, &encode(&(client.chain().0, &found.checkpoint)))?;
+    }
+    let verified = VerifiedBlock {
+        height,
+        hash: header.hash().into(),
+        epoch: header.epoch.0,
+        transactions: receipts.len(),
+        code,
+    };
+    context.format.print(&verified, |v| {
+        let of_it = v.code.map_or(String::new(), |code| format!("; the transaction has code {code}"));
+        format!("proven: block {} is {}, with {} transactions{of_it}", v.height, v.hash, v.transactions)
+    })
+}
+
+pub(crate) async fn audit(
+    context: &Context,
+    chain: &ChainClient,
+    (from, to): (u64, Option<u64>),
+    trust: Option<PathBuf>,
+) -> Result<(), Failure> {
+    let trusted = match trust {
+        Some(file) => Some(decode::<(Digest, CertifiedCheckpoint)>(&read(&file)?).map_err(bad)?.1.checkpoint),
+        None => None,
+    };
+    let to = match to {
+        Some(to) => to,
+        None => {
+            // Fails with the cause if no validator of this chain responds.
+            chain.any().await?;
+            let all = chain.statuses().await.into_iter().filter_map(|(_, status)| status.ok());
+            all.map(|status| status.final_height).max().unwrap_or(0)
+        }
+    };
+    if !(1..=to).contains(&from) {
+        return Err(Failure::usage(format!("there are no blocks from {from} to {to}")));
+    }
+    let shown = Shown::new("blocks", (to - from).saturating_add(1), false, context.quiet);
+    let audited = chain.audit(from..=to, trusted.as_ref(), &shown.callback(context.quiet)).await?;
+    context.format.print(&audited, |sum| {
+        format!("{} blocks with {} transactions, each proven", sum.blocks, sum.transactions)
+    })
+}

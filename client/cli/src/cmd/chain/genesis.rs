@@ -1,0 +1,148 @@
+//! `wmall chain genesis`.
+
+use std::path::PathBuf;
+
+use clap::Subcommand;
+use schemars::JsonSchema;
+use serde::Serialize;
+use wmall_chain_api::{
+    ArchiveEntry, ArchiveRuleEntry, AssetEntry, ChainFile, CouncilEntry, GenesisFiles, Hex, PredecessorEntry,
+};
+use wmall_ledger::Predecessor;
+use wmall_proto::BucketName;
+
+use super::account::{load, parse_key};
+use crate::cmd::context::Context;
+use crate::exit::Failure;
+use crate::output::line;
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum GenesisCommand {
+    /// Begin a folder that the members of a new chain pass around.
+    New {
+        /// The folder.
+        #[arg(long)]
+        dir: PathBuf,
+        /// A public key of the council, which decides on validators and parameters. Repeatable.
+        #[arg(long = "council", required = true, value_parser = parse_key, value_name = "KEY")]
+        council: Vec<Hex>,
+        /// Signatures that an act of the council needs. [default: more than half]
+        #[arg(long)]
+        threshold: Option<u8>,
+        /// An asset to begin with, as NAME:DECIMALS:ISSUER, the issuer being an account. Repeatable.
+        #[arg(long = "asset", value_name = "NAME:DECIMALS:ISSUER")]
+        assets: Vec<String>,
+        /// The genesis folder of a chain that has lost too many validators to go on. This one begins with its
+        /// last state: accounts, balances and assets stay.
+        #[arg(long, value_name = "FOLDER", requires = "snapshots")]
+        successor_of: Option<PathBuf>,
+        /// The folder `snapshots` in the data of one of the old chain's validators.
+        #[arg(long, value_name = "FOLDER", requires = "successor_of")]
+        snapshots: Option<PathBuf>,
+        /// Archive its blocks in a store; `chain.toml` then says how they are cut.
+        #[arg(long)]
+        archive: bool,
+    },
+    /// Add a validator, signed with its key.
+    Add {
+        /// The folder.
+        #[arg(long)]
+        dir: PathBuf,
+        /// The validator's key, as `validator init` made it.
+        #[arg(long, value_name = "FILE")]
+        key: PathBuf,
+        /// Where the others reach it.
+        #[arg(long, value_name = "HOST:PORT", value_parser = wmall_proto::Address::parse_dialled)]
+        address: wmall_proto::Address,
+    },
+    /// Check all files, and print the chain's id: every member must see the same one.
+    Verify {
+        /// The folder.
+        #[arg(long)]
+        dir: PathBuf,
+        /// The genesis folder of the chain that this one goes on from: its validators must have signed the
+        /// state that this one begins with.
+        #[arg(long, value_name = "FOLDER")]
+        successor_of: Option<PathBuf>,
+    },
+}
+
+/// A genesis whose files go together.
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct VerifiedGenesis {
+    chain: Hex,
+    validators: Vec<String>,
+    /// The block of the old chain whose state it begins with.
+    begins_behind: Option<u64>,
+    /// That its validators write to.
+    buckets: Vec<BucketName>,
+}
+
+pub(crate) fn genesis(context: &Context, command: GenesisCommand) -> Result<(), Failure> {
+    let failed = |e: &dyn std::error::Error| Failure::local("the genesis can't be used", e);
+    match command {
+        GenesisCommand::New { dir, council, threshold, assets, successor_of, snapshots, archive } => {
+            let succeed = |(old, snapshots): (PathBuf, PathBuf)| {
+                let old = GenesisFiles::new(&old).load().map_err(|e| failed(&e))?;
+                let Predecessor { chain, checkpoint } =
+                    wmall_chain::succeed(&old, &snapshots, &dir).map_err(|e| failed(&e))?;
+                Ok::<_, Failure>(PredecessorEntry { chain: Hex(chain), checkpoint: Hex(checkpoint) })
+            };
+            let predecessor = successor_of.zip(snapshots).map(succeed).transpose()?;
+            let council = match threshold {
+                Some(threshold) => CouncilEntry { threshold, keys: council },
+                None => CouncilEntry::by_majority(council),
+            };
+            let assets = assets.iter().map(|text| asset(text)).collect::<Result<_, _>>()?;
+            let archive =
+                if archive { ArchiveEntry::Store(ArchiveRuleEntry::default()) } else { ArchiveEntry::None };
+            let chain = ChainFile {
+                version: ChainFile::version_of(archive, predecessor),
+                predecessor,
+                assets,
+                ..ChainFile::new(wmall_runtime::clock::now_ms(), council, archive)
+            };
+            GenesisFiles::new(&dir).create(&chain).map_err(|e| failed(&e))?;
+            line(&format!(
+                "{}/chain.toml: every member adds its validator with `chain genesis add`",
+                dir.display()
+            ))
+        }
+        GenesisCommand::Add { dir, key, address } => {
+            let added = GenesisFiles::new(&dir).add(&load(&key)?, &address.to_string());
+            line(&added.map_err(|e| failed(&e))?.display().to_string())
+        }
+        GenesisCommand::Verify { dir, successor_of } => {
+            let genesis = GenesisFiles::new(&dir).load().map_err(|e| failed(&e))?;
+            let old = successor_of.map(|old| GenesisFiles::new(&old).load()).transpose();
+            let old = old.map_err(|e| failed(&e))?;
+            let begins_behind = wmall_chain::check_succession(&genesis, &dir, old.as_ref());
+            let begins_behind = begins_behind.map_err(|e| failed(&e))?.map(|block| block.0);
+            let validators = genesis.validators.iter().map(|v| v.address.clone()).collect();
+            let names = [wmall_archive::long_bucket, wmall_archive::short_bucket];
+            let buckets = names.iter().filter(|_| genesis.archive.is_some()).map(|name| name(&genesis.id()));
+            let buckets = buckets.collect::<Result<_, _>>().map_err(|e| failed(&e))?;
+            let verified =
+                VerifiedGenesis { chain: genesis.id().0.into(), validators, begins_behind, buckets };
+            context.format.print(&verified, |v| {
+                let buckets: String =
+                    v.buckets.iter().map(|name| format!("\narchived in bucket {name}")).collect();
+                let state = v.begins_behind.map(|block| {
+                    let signed = if old.is_some() { ", which its validators signed" } else { "" };
+                    format!("\nbegins with the state of block {block} of another chain{signed}")
+                });
+                let state = state.unwrap_or_default();
+                format!("chain {}, {} validators{state}{buckets}", v.chain, v.validators.len())
+            })
+        }
+    }
+}
+
+fn asset(text: &str) -> Result<AssetEntry, Failure> {
+    let malformed = || Failure::usage(format!("{text:?} is not NAME:DECIMALS:ISSUER"));
+    let mut parts = text.rsplitn(3, ':');
+    let issuer = parts.next().and_then(|issuer| issuer.parse().ok()).ok_or_else(malformed)?;
+    let decimals = parts.next().and_then(|decimals| decimals.parse().ok()).ok_or_else(malformed)?;
+    let name = parts.next().ok_or_else(malformed)?.to_string();
+    Ok(AssetEntry { name, decimals, issuer, balances: Vec::new() })
+}

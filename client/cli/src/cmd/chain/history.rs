@@ -1,0 +1,185 @@
+//! `wmall chain history` and `wmall chain statement`.
+
+use clap::Args;
+use schemars::JsonSchema;
+use serde::Serialize;
+use wmall_chain_api::{Bytes, EntryView, Hex, PlaceView, Subject};
+use wmall_chain_runtime::Change;
+use wmall_chain_runtime::records::Record;
+use wmall_client::ChainClient;
+use wmall_ledger::{AccountId, AssetId, Transaction, decode};
+
+use super::account::{AccountOf, id_of, parse_account};
+use crate::cmd::context::Context;
+use crate::exit::Failure;
+use crate::format::Format;
+use crate::output::{line, table, time};
+
+/// Whose transactions.
+#[derive(Debug, Args)]
+#[group(required = true, multiple = false)]
+pub(crate) struct SubjectArgs {
+    /// The account, or a key file of it.
+    #[arg(value_parser = parse_account)]
+    pub(crate) account: Option<AccountOf>,
+    /// A topic of records instead.
+    #[arg(long)]
+    pub(crate) topic: Option<String>,
+}
+
+/// `chain history`.
+#[derive(Debug, Args)]
+pub(crate) struct HistoryArgs {
+    #[command(flatten)]
+    pub(crate) subject: SubjectArgs,
+    /// Go on showing transactions as they become final.
+    #[arg(short, long, conflicts_with = "limit")]
+    pub(crate) follow: bool,
+    /// Begin with this block.
+    #[arg(long, value_name = "HEIGHT", default_value_t = 0)]
+    pub(crate) first: u64,
+    /// Show so many at most.
+    #[arg(long, default_value_t = 100, value_name = "N")]
+    pub(crate) limit: u32,
+}
+
+/// Transactions that a validator gives at once.
+const PAGE: u32 = 100;
+
+/// A transaction, for people.
+#[derive(Serialize, JsonSchema)]
+#[schemars(rename = "HistoryEntry")]
+pub(crate) struct Entry {
+    height: u64,
+    time_ms: u64,
+    id: Hex,
+    code: u16,
+    sender: Hex,
+    act: String,
+    /// Of a record.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    data: Option<Bytes>,
+}
+
+impl Entry {
+    fn new(entry: &EntryView) -> Result<Self, Failure> {
+        let read = decode(&entry.transaction.0);
+        let transaction: Transaction =
+            read.map_err(|e| Failure::local("a transaction makes no sense", &e))?;
+        Ok(Self {
+            height: entry.place.height,
+            time_ms: entry.time_ms,
+            id: entry.id,
+            code: entry.code,
+            sender: transaction.unsigned.sender.into(),
+            act: wmall_chain_runtime::describe(&transaction.unsigned.body),
+            data: Record::of(&transaction.unsigned.body).map(|record| Bytes(record.data)),
+        })
+    }
+
+    fn row(&self) -> Vec<String> {
+        let done = if self.code == 0 {
+            self.act.clone()
+        } else {
+            format!("{}: failed, {}", self.act, wmall_chain_runtime::explain(self.code))
+        };
+        vec![self.height.to_string(), time(self.time_ms), self.id.to_string(), self.sender.to_string(), done]
+    }
+}
+
+pub(crate) async fn history(
+    context: &Context,
+    chain: &ChainClient,
+    args: HistoryArgs,
+) -> Result<(), Failure> {
+    let subject = match (args.subject.account, args.subject.topic) {
+        (Some(account), _) => Subject::Account(id_of(account)?.into()),
+        (None, topic) => Subject::Topic(topic.unwrap_or_default()),
+    };
+    let from = PlaceView { height: args.first, index: 0 };
+    if args.follow {
+        return follow(context, chain, subject, from).await;
+    }
+    let (mut all, mut next, mut more) = (Vec::new(), from, true);
+    while more && all.len() < args.limit as usize {
+        let wanted = PAGE.min(args.limit - all.len() as u32);
+        let part = chain.history(subject.clone(), next, wanted).await?;
+        (more, next) = (part.entries.len() == wanted as usize, part.next);
+        for entry in &part.entries {
+            all.push(Entry::new(entry)?);
+        }
+    }
+    context.format.print(&all, |all| {
+        table(&["block", "time", "transaction", "sender", "act"], all.iter().map(Entry::row))
+    })?;
+    if more {
+        eprintln!("there may be more; --first {} goes on, --limit shows more", next.height);
+    }
+    Ok(())
+}
+
+/// Shows transactions as they become final, each in a line of its own.
+async fn follow(
+    context: &Context,
+    chain: &ChainClient,
+    subject: Subject,
+    from: PlaceView,
+) -> Result<(), Failure> {
+    let mut following = chain.follow(subject, from).await?;
+    while let Some(entry) = following.next().await {
+        let entry = Entry::new(&entry?)?;
+        match context.format {
+            Format::Table => line(&entry.row().join("  "))?,
+            format => format.print(&entry, |_| String::new())?,
+        }
+    }
+    let last = following.resume_at().height;
+    Err(Failure::check("cut_off", "the validator has closed the connection")
+        .hint(format!("--first {last} goes on with the last block that was shown")))
+}
+
+/// All changes of a balance, as of a block.
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct Statement {
+    account: Hex,
+    asset: u32,
+    height: u64,
+    changes: Vec<BalanceChange>,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct BalanceChange {
+    time_ms: u64,
+    id: Hex,
+    other: Hex,
+    units: i128,
+    balance: u64,
+}
+
+impl BalanceChange {
+    fn new(change: &Change) -> Self {
+        let units = i128::from(change.balance) - i128::from(change.before);
+        let Change { time, by, other, balance, .. } = *change;
+        Self { time_ms: time.0, id: by.into(), other: other.into(), units, balance }
+    }
+
+    fn row(&self) -> Vec<String> {
+        let Self { time_ms, id, other, units, balance } = self;
+        vec![time(*time_ms), id.to_string(), other.to_string(), format!("{units:+}"), balance.to_string()]
+    }
+}
+
+pub(crate) async fn statement(
+    context: &Context,
+    chain: &ChainClient,
+    (account, asset): (AccountId, AssetId),
+) -> Result<(), Failure> {
+    let (changes, height) = chain.statement(&account, asset).await?;
+    let changes = changes.iter().map(BalanceChange::new).collect();
+    let statement = Statement { account: account.into(), asset: asset.0, height, changes };
+    context.format.print(&statement, |statement| {
+        let head = format!("complete as of block {}\n\n", statement.height);
+        let heads = ["time", "transaction", "from or to", "units", "balance"];
+        head + &table(&heads, statement.changes.iter().map(BalanceChange::row))
+    })
+}

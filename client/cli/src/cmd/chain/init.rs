@@ -1,0 +1,170 @@
+//! `chain init`: a new chain that is archived in the store at hand, by one command on one machine. Members
+//! that keep their keys to themselves pass a genesis around in its place: `chain genesis`.
+//!
+//! The genesis gets its name once it is whole. From then on it never changes, and the command, given again
+//! after a failure of the store, goes on from there.
+
+use std::collections::BTreeSet;
+use std::error::Error;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use clap::Args;
+use wmall_chain::{RawConfig, RpcConfig};
+use wmall_chain_api::{ArchiveEntry, ArchiveRuleEntry, ChainFile, CouncilEntry, GenesisFiles, Hex, KeyFile};
+use wmall_client::{ChainConfig, Client, ClientConfig};
+use wmall_devnet::{make_buckets, write_validator};
+use wmall_proto::identity::Scope;
+use wmall_proto::{Address, MetadataAddress, NodeName, Role};
+use wmall_transport::Identity;
+
+use super::account::{load, parse_key};
+use crate::cmd::context::Context;
+use crate::cmd::files::make_folder;
+use crate::cmd::nodes::cluster_init::second_port;
+use crate::cmd::nodes::join;
+use crate::exit::Failure;
+use crate::output::line;
+
+/// `chain init`.
+#[derive(Debug, Args)]
+pub(crate) struct ChainInitArgs {
+    /// The folder; that of `cluster init` will do.
+    #[arg(long)]
+    pub(crate) dir: PathBuf,
+    /// A validator, as NAME=HOST:PORT, where the others reach it; 4 or more of them.
+    #[arg(long = "validator", required = true, value_name = "NAME=HOST:PORT")]
+    pub(crate) validators: Vec<MetadataAddress>,
+    /// A public key of the council, which decides on validators and parameters. Repeatable. [default: a new
+    /// key in the folder]
+    #[arg(long = "council", value_parser = parse_key, value_name = "KEY")]
+    pub(crate) council: Vec<Hex>,
+}
+
+/// Validators of a chain that bears the loss of one.
+const FEWEST: usize = 4;
+/// The tokens are used at once.
+const TOKEN_TTL: Duration = Duration::from_secs(600);
+
+fn failed(error: impl Error + 'static) -> Failure {
+    Failure::local("the chain can't be begun", &error)
+}
+
+pub(crate) async fn init(context: &Context, args: ChainInitArgs) -> Result<(), Failure> {
+    let ChainInitArgs { dir, validators, council } = args;
+    if validators.len() < FEWEST {
+        return Err(Failure::usage(format!("{} validators; a chain has {FEWEST} or more", validators.len())));
+    }
+    let names: BTreeSet<_> = validators.iter().map(|v| &v.name).collect();
+    let addresses: BTreeSet<_> = validators.iter().map(|v| &v.address).collect();
+    if names.len().min(addresses.len()) < validators.len() {
+        return Err(Failure::usage("two validators have one name, or one address"));
+    }
+    let config = context.client_config()?;
+    let store = context.connect().await?;
+    let files = GenesisFiles::new(&dir.join("genesis"));
+    if !files.exists() {
+        found(&dir, &validators, council)?;
+    }
+    let genesis = files.load().map_err(failed)?;
+    let is_named = |v: &MetadataAddress| {
+        let address = v.address.to_string();
+        folder_of(&dir, &v.name).exists() && genesis.validators.iter().any(|known| known.address == address)
+    };
+    if genesis.validators.len() != validators.len() || !validators.iter().all(is_named) {
+        let reason = format!("{} has the beginning of a chain with other validators", dir.display());
+        return Err(Failure::usage(reason).hint("name the same ones, or another folder"));
+    }
+    let scopes = make_buckets(&store, &genesis.id()).await?;
+    for MetadataAddress { name, address } in validators {
+        let folder = folder_of(&dir, &name);
+        let copy = folder.join("genesis");
+        if !GenesisFiles::new(&copy).exists() {
+            files.copy_to(&copy).map_err(failed)?;
+        }
+        enrol(&store, &folder, (&name, &scopes)).await?;
+        let validators = vec![answers_at(&address).into()];
+        let chain = Some(ChainConfig { validators, genesis: "genesis".into(), access: None });
+        let config = ClientConfig { chain, ..ClientConfig::new("identity".into(), config.metadata.clone()) };
+        join::write_config(&folder.join("client.toml"), config.to_text())?;
+    }
+    store.close().await;
+    let folder = dir.display();
+    line(&format!(
+        "{folder}/nodes/NAME     key, identity and configuration of each validator: copy to its machine, and start it there:\n\
+         {:width$}wmall --config validator.toml validator run\n\
+         {folder}/council.key    decides on validators and parameters, unless --council named others: keep it off the nodes\n\
+         {folder}/genesis        the chain's beginning, by which everybody can check its blocks",
+        "",
+        width = folder.to_string().len() + 16
+    ))
+}
+
+/// Where a validator answers the users of its machine.
+fn answers_at(address: &Address) -> SocketAddr {
+    (Ipv4Addr::LOCALHOST, second_port(address.port())).into()
+}
+
+fn folder_of(dir: &Path, validator: &NodeName) -> PathBuf {
+    dir.join("nodes").join(validator.as_str())
+}
+
+/// Makes the keys, the validators' folders, and at last the genesis.
+fn found(dir: &Path, validators: &[MetadataAddress], council: Vec<Hex>) -> Result<(), Failure> {
+    if let Some(there) = validators.iter().map(|v| folder_of(dir, &v.name)).find(|folder| folder.exists()) {
+        return Err(Failure::usage(format!("{} is there already", there.display()))
+            .hint("remove it if a `chain init` left it that could not end; else choose another name"));
+    }
+    let (whole, staged) = (dir.join("genesis"), dir.join("genesis.new"));
+    if staged.exists() {
+        std::fs::remove_dir_all(&staged).map_err(failed)?;
+    }
+    let files = GenesisFiles::new(&staged);
+    let archive = ArchiveEntry::Store(ArchiveRuleEntry::default());
+    let council = CouncilEntry::by_majority(council_keys(dir, council)?);
+    let chain = ChainFile::new(wmall_runtime::clock::now_ms(), council, archive);
+    files.create(&chain).map_err(failed)?;
+    validators.iter().try_for_each(|validator| write(dir, &files, validator))?;
+    files.load().map_err(failed)?;
+    std::fs::rename(staged, whole).map_err(failed)
+}
+
+/// The keys that were named, or one beside the genesis.
+fn council_keys(dir: &Path, named: Vec<Hex>) -> Result<Vec<Hex>, Failure> {
+    if !named.is_empty() {
+        return Ok(named);
+    }
+    make_folder(dir)?;
+    let path = dir.join("council.key");
+    if path.exists() {
+        return Ok(vec![Hex(load(&path)?.public())]);
+    }
+    let key = KeyFile::generate().map_err(failed)?;
+    key.save(&path).map_err(failed)?;
+    Ok(vec![Hex(key.public())])
+}
+
+fn write(dir: &Path, genesis: &GenesisFiles, validator: &MetadataAddress) -> Result<(), Failure> {
+    let MetadataAddress { name, address } = validator;
+    let folder = folder_of(dir, name);
+    make_folder(&folder)?;
+    let config = RawConfig {
+        archive: Some("client.toml".into()),
+        rpc: Some(RpcConfig { listen: answers_at(address), access: None, index_blocks: 0 }),
+        ..RawConfig::new(name.clone(), address.to_bind())
+    };
+    Ok(write_validator(&folder.join("validator.toml"), &config, (genesis, address))?)
+}
+
+/// Makes a validator a user of the store who may write to these buckets.
+async fn enrol(store: &Client, folder: &Path, (name, scopes): (&NodeName, &[Scope])) -> Result<(), Failure> {
+    let identity = folder.join("identity");
+    if Identity::exists(&identity) {
+        return Ok(());
+    }
+    let (role, name_of_token) = (Role::Validator, Some(name.clone()));
+    let token = store.create_token(role, name_of_token, scopes.to_vec(), TOKEN_TTL, false).await?;
+    wmall_transport::join(&identity, &token, name).await?;
+    Ok(())
+}

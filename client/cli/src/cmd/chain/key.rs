@@ -1,0 +1,121 @@
+//! `chain key`: keys of accounts, and their copies under a passphrase.
+
+use std::path::PathBuf;
+
+use clap::{Args, Subcommand};
+use schemars::JsonSchema;
+use serde::Serialize;
+use wmall_chain_api::{Hex, KeyFile, SealError};
+
+use super::account::load;
+use crate::cmd::context::Context;
+use crate::exit::Failure;
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum KeyCommand {
+    /// Draw a key and write it to a new file that only you can read.
+    New {
+        /// The file.
+        file: PathBuf,
+    },
+    /// Print the public key and the account of a key file.
+    Show {
+        /// The file.
+        file: PathBuf,
+    },
+    /// Write a copy of a key under a passphrase, to be kept elsewhere. `openssl pkey` reads it too.
+    Export {
+        /// The key file.
+        file: PathBuf,
+        /// The copy.
+        out: PathBuf,
+        #[command(flatten)]
+        passphrase: PassphraseArgs,
+    },
+    /// Make a key file of such a copy.
+    Import {
+        /// The copy.
+        file: PathBuf,
+        /// The key file.
+        out: PathBuf,
+        #[command(flatten)]
+        passphrase: PassphraseArgs,
+    },
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct PassphraseArgs {
+    /// The first line of this file is the passphrase. [default: ask]
+    #[arg(long, value_name = "FILE")]
+    pub(crate) passphrase_file: Option<PathBuf>,
+}
+
+/// A key's public part, and the account that it opens.
+#[derive(Serialize, JsonSchema)]
+#[schemars(rename = "Key")]
+pub(crate) struct Shown {
+    key: Hex,
+    account: Hex,
+}
+
+pub(crate) fn key(context: &Context, command: KeyCommand) -> Result<(), Failure> {
+    let key = match command {
+        KeyCommand::New { file } => {
+            let key = KeyFile::generate().map_err(|e| Failure::local("cannot draw a key", &e))?;
+            key.save(&file).map_err(|e| Failure::local("the key was not written", &e))?;
+            context.confirm(format!("created {}", file.display()));
+            key
+        }
+        KeyCommand::Show { file } => load(&file)?,
+        KeyCommand::Export { file, out, passphrase } => {
+            let key = load(&file)?;
+            key.seal(&out, &passphrase.read(true)?).map_err(sealed)?;
+            context.confirm(format!("created {}", out.display()));
+            key
+        }
+        KeyCommand::Import { file, out, passphrase } => {
+            let passphrase = passphrase.read(false)?;
+            // Earlier releases took a byte order mark in the passphrase file for a part of the passphrase.
+            let key = KeyFile::unseal(&file, &passphrase)
+                .or_else(|_| KeyFile::unseal(&file, &format!("\u{feff}{passphrase}")));
+            let key = key.map_err(sealed)?;
+            key.save(&out).map_err(|e| Failure::local("the key was not written", &e))?;
+            context.confirm(format!("created {}", out.display()));
+            key
+        }
+    };
+    let shown = Shown { key: Hex(key.public()), account: key.account().into() };
+    context.format.print(&shown, |shown| format!("key      {}\naccount  {}", shown.key, shown.account))
+}
+
+fn sealed(error: SealError) -> Failure {
+    match error {
+        SealError::Passphrase(_) => Failure::check("denied", error.to_string()),
+        SealError::File(error) => Failure::local("the copy can't be used", &error),
+    }
+}
+
+impl PassphraseArgs {
+    /// The passphrase, which is asked for twice if it is a new one.
+    fn read(&self, is_new: bool) -> Result<String, Failure> {
+        let found = match &self.passphrase_file {
+            Some(file) => {
+                let text = wmall_runtime::text::read(file)
+                    .map_err(|e| Failure::local(format!("cannot read {}", file.display()), &e))?;
+                text.lines().next().unwrap_or_default().to_string()
+            }
+            None => {
+                let ask = |what: &str| {
+                    rpassword::prompt_password(what)
+                        .map_err(|e| Failure::local("no passphrase; --passphrase-file names one", &e))
+                };
+                let first = ask("Passphrase: ")?;
+                if is_new && ask("Once more: ")? != first {
+                    return Err(Failure::usage("these were two different ones"));
+                }
+                first
+            }
+        };
+        if found.is_empty() { Err(Failure::usage("an empty passphrase protects nothing")) } else { Ok(found) }
+    }
+}

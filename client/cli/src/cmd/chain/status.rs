@@ -1,0 +1,105 @@
+//! `chain status`: the state of the chain and of each validator.
+
+use schemars::JsonSchema;
+use serde::Serialize;
+use wmall_chain_api::StatusView;
+use wmall_client::{ChainClient, chain_health, halt_of};
+
+use crate::cmd::context::Context;
+use crate::exit::Failure;
+use crate::output::table;
+
+/// The chain, as all validators that answer tell of it.
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct ChainStatus {
+    height: u64,
+    final_height: u64,
+    persisted_height: u64,
+    view: u64,
+    epoch: u64,
+    /// Why the chain produces no blocks; null while it runs.
+    halted: Option<String>,
+    /// What needs attention, in words.
+    problems: Vec<String>,
+    validators: Vec<ValidatorStatus>,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct ValidatorStatus {
+    address: String,
+    #[serde(flatten)]
+    status: Option<StatusView>,
+    error: Option<String>,
+    #[serde(skip)]
+    is_other_chain: bool,
+}
+
+/// The state of a validator, with how far it has come back.
+fn doing(status: &StatusView) -> String {
+    let Some(step) = &status.progress else {
+        let why = status.archive_error.as_ref().filter(|_| status.state == "waiting");
+        return why.map_or_else(|| status.state.clone(), |why| format!("waiting for the archive: {why}"));
+    };
+    let left = step.seconds_left.map_or_else(String::new, |seconds| format!(", {seconds} s left"));
+    format!("{}: {}, {} of {}{left}", status.state, step.step, step.done, step.of)
+}
+
+pub(crate) async fn status(context: &Context, chain: &ChainClient) -> Result<(), Failure> {
+    let all = chain.statuses().await;
+    let answers: Vec<&StatusView> = all.iter().filter_map(|(_, status)| status.as_ref().ok()).collect();
+    if answers.is_empty() {
+        let (_, last) =
+            all.into_iter().next_back().ok_or_else(|| Failure::usage("`[chain]` names no validator"))?;
+        return Err(last.map_or_else(Failure::from, |_| Failure::usage("no validator answers")));
+    }
+    let most = |value: fn(&StatusView) -> u64| answers.iter().map(|status| value(status)).max().unwrap_or(0);
+    // One validator that has found a gap outweighs those that have not scanned yet.
+    let with_gap = answers.iter().filter(|s| s.archive.as_ref().is_some_and(|archive| archive.gap.is_some()));
+    let status = ChainStatus {
+        halted: halt_of(&all),
+        problems: chain_health(&all)
+            .iter()
+            .map(|finding| format!("{}: {}", finding.code, finding.what))
+            .collect(),
+        height: most(|s| s.height),
+        final_height: most(|s| s.final_height),
+        persisted_height: with_gap.map(|s| s.persisted_height).min().unwrap_or(most(|s| s.persisted_height)),
+        view: most(|s| s.view),
+        epoch: most(|s| s.epoch),
+        validators: all
+            .into_iter()
+            .map(|(address, status)| {
+                let is_other_chain = status.as_ref().is_err_and(wmall_client::ChainError::is_other_chain);
+                let (status, error) = match status {
+                    Ok(status) => (Some(status), None),
+                    Err(error) => (None, Some(error.to_string())),
+                };
+                ValidatorStatus { address: address.to_string(), status, error, is_other_chain }
+            })
+            .collect(),
+    };
+    context.format.print(&status, |status| {
+        let row = |v: &ValidatorStatus| match &v.status {
+            Some(s) => vec![
+                s.name.clone(),
+                s.seat.map_or("-".into(), |seat| seat.to_string()),
+                doing(s),
+                s.height.to_string(),
+                s.final_height.to_string(),
+                s.first_block.to_string(),
+                format!("{} of {}", s.connected, s.validators),
+            ],
+            None if v.is_other_chain => vec![v.address.clone(), "-".into(), "runs another chain".into()],
+            None => vec![v.address.clone(), "-".into(), "does not answer".into()],
+        };
+        let head = format!(
+            "block {}, final up to {}, archived up to {}; epoch {}, view {}\n\n",
+            status.height, status.final_height, status.persisted_height, status.epoch, status.view
+        );
+        let columns = &["validator", "seat", "state", "height", "final", "keeps from", "connected"];
+        let problems = status.problems.iter().fold(String::new(), |all, problem| all + "\n" + problem);
+        let gap = if problems.is_empty() { "" } else { "\n" };
+        head + &table(columns, status.validators.iter().map(row)) + gap + &problems
+    })?;
+    status.halted.map_or(Ok(()), |why| Err(Failure::halted(&why)))
+}

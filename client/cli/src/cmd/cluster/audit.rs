@@ -1,0 +1,138 @@
+//! `wmall audit`.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use clap::Subcommand;
+use wmall_client::Client;
+use wmall_proto::identity::AuditRecord;
+
+use crate::cmd::context::Context;
+use crate::exit::Failure;
+use crate::format::Format;
+use crate::output::{table, time};
+
+/// Between looks for more lines of the audit log.
+const LOOK: Duration = Duration::from_secs(1);
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct AuditArgs {
+    /// Number of the first line wanted.
+    #[arg(long, default_value_t = 1, value_name = "N")]
+    pub(crate) first: u64,
+    /// Show at most so many.
+    #[arg(long, default_value_t = 1000)]
+    pub(crate) limit: u32,
+    /// Go on showing lines as they come.
+    #[arg(short, long, conflicts_with = "limit")]
+    pub(crate) follow: bool,
+    #[command(subcommand)]
+    pub(crate) command: Option<AuditCommand>,
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum AuditCommand {
+    /// Check lines that were saved with `-o jsonl`, without a cluster: each must follow from the one before.
+    Verify {
+        /// The file.
+        file: PathBuf,
+    },
+}
+
+/// Lists the audit log from a line on. The line before it is read too, so that the first one shown is held
+/// against it.
+pub(crate) async fn audit(context: &Context, args: &AuditArgs) -> Result<(), Failure> {
+    if let Some(AuditCommand::Verify { file }) = &args.command {
+        return verify(file);
+    }
+    let first = args.first.max(1);
+    let store = context.connect().await?;
+    if args.follow {
+        return follow(context, &store, first).await;
+    }
+    let (mut lines, mut next, mut more) = (Vec::new(), first.saturating_sub(1).max(1), true);
+    while more && (lines.len() as u64) < u64::from(args.limit) + 1 {
+        let (page, goes_on) = store.audit_log(next, 1000).await?;
+        next += page.len() as u64;
+        more = goes_on && !page.is_empty();
+        lines.extend(page);
+    }
+    store.close().await;
+    check(&lines)?;
+    lines.retain(|l| l.number >= first);
+    if lines.len() > args.limit as usize {
+        lines.truncate(args.limit as usize);
+        more = true;
+    }
+    if more {
+        let next = lines.last().map_or(first, |l| l.number + 1);
+        eprintln!("there are more; --first {next} goes on behind the last, --limit shows more");
+    }
+    context
+        .format
+        .print(&lines, |all| table(&["no", "time", "who", "refused", "what"], all.iter().map(audit_row)))
+}
+
+/// Shows all lines from this one on, and those that come, as long as somebody reads them.
+async fn follow(context: &Context, store: &Client, first: u64) -> Result<(), Failure> {
+    let mut next = first.saturating_sub(1).max(1);
+    let (mut last, mut shown) = (None::<AuditRecord>, first.saturating_sub(1));
+    loop {
+        let (page, more) = store.audit_log(next, 1000).await?;
+        next += page.len() as u64;
+        let lines: Vec<AuditRecord> = last.take().into_iter().chain(page).collect();
+        check(&lines)?;
+        for line in lines.iter().filter(|line| line.number > shown) {
+            match context.format {
+                Format::Table => crate::output::line(&audit_row(line).join("  "))?,
+                format => format.print(line, |_| String::new())?,
+            }
+        }
+        last = lines.into_iter().next_back();
+        shown = last.as_ref().map_or(shown, |line| shown.max(line.number));
+        if !more {
+            tokio::time::sleep(LOOK).await;
+        }
+    }
+}
+
+fn audit_row(line: &AuditRecord) -> Vec<String> {
+    vec![
+        line.number.to_string(),
+        time(line.at_ms),
+        line.by.as_ref().map_or_else(|| "-".into(), ToString::to_string),
+        line.refused.map_or_else(|| "-".into(), |code| code.to_string()),
+        line.act.clone(),
+    ]
+}
+
+/// Checks a file of lines.
+fn verify(file: &Path) -> Result<(), Failure> {
+    let failed = |why: &dyn std::error::Error| Failure::local(file.display(), why);
+    let text = wmall_runtime::text::read(file).map_err(|e| failed(&e))?;
+    let lines: Result<Vec<AuditRecord>, _> = text.lines().map(serde_json::from_str).collect();
+    let lines = lines.map_err(|e| failed(&e))?;
+    check(&lines)?;
+    match (lines.first(), lines.last()) {
+        (Some(first), Some(last)) => {
+            crate::output::line(&format!("lines {} to {} follow from each other", first.number, last.number))
+        }
+        _ => Err(Failure::check("not_found", format!("{} has no lines", file.display()))),
+    }
+}
+
+/// Each line must carry the hash of the one before.
+fn check(lines: &[AuditRecord]) -> Result<(), Failure> {
+    let follows =
+        |pair: &[AuditRecord]| pair[1].number == pair[0].number + 1 && pair[1].before == pair[0].hash();
+    let begins = |line: &AuditRecord| line.number != 1 || line.before == [0; 32];
+    let broken = lines.windows(2).find(|pair| !follows(pair)).map(|pair| pair[1].number);
+    match broken.or_else(|| lines.first().filter(|l| !begins(l)).map(|l| l.number)) {
+        Some(number) => {
+            let reason = format!("line {number} of the audit log does not follow from the one before it");
+            Err(Failure::check("corrupt", reason)
+                .hint("hold it against a backup: `wmall meta snapshot verify`"))
+        }
+        None => Ok(()),
+    }
+}

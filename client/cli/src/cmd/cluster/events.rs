@@ -1,0 +1,119 @@
+//! `wmall events`.
+
+use std::time::Duration;
+
+use wmall_client::{Client, ClientError};
+use wmall_proto::event::Event;
+
+use crate::cmd::context::Context;
+use crate::exit::Failure;
+use crate::format::Format;
+use crate::output::{line, table, time};
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct EventsArgs {
+    /// Go on showing lines as they come.
+    #[arg(short, long)]
+    pub(crate) follow: bool,
+    /// Begin with this line, instead of the last ones.
+    #[arg(long, value_name = "N")]
+    pub(crate) first: Option<u64>,
+    /// Show so many at most.
+    #[arg(long, default_value_t = 100, value_name = "N")]
+    pub(crate) limit: u32,
+}
+
+/// Lines that are asked for at once: what the metadata nodes give at most.
+const PAGE: u32 = 1000;
+/// Between looks for more.
+const LOOK: Duration = Duration::from_secs(1);
+
+/// The last lines, and with `--follow` those that come.
+pub(crate) async fn events(context: &Context, args: &EventsArgs) -> Result<(), Failure> {
+    let (store, limit) = (context.connect().await?, args.limit as usize);
+    let Some(first) = args.first else {
+        let Latest { lines, earlier, next } = latest(&store, limit).await?;
+        if args.follow {
+            show(context, &lines)?;
+            return follow(context, &store, next).await;
+        }
+        store.close().await;
+        list(context, &lines)?;
+        if earlier {
+            eprintln!("there are earlier lines; --limit shows more, --first 1 begins with the first");
+        }
+        return Ok(());
+    };
+    if args.follow {
+        return follow(context, &store, first).await;
+    }
+    let (mut lines, mut next, mut more) = (Vec::new(), first, true);
+    while more && lines.len() < limit {
+        let page;
+        (page, more) = store.events(next, PAGE).await?;
+        next = page.last().map_or(next, |e| e.number + 1);
+        lines.extend(page);
+    }
+    store.close().await;
+    more |= lines.len() > limit;
+    lines.truncate(limit);
+    list(context, &lines)?;
+    if let Some(last) = lines.last().filter(|_| more) {
+        let next = last.number + 1;
+        eprintln!("there are more; --first {next} goes on behind the last, --limit shows more");
+    }
+    Ok(())
+}
+
+/// The last lines that there are.
+pub(crate) struct Latest {
+    pub(crate) lines: Vec<Event>,
+    /// There are earlier ones.
+    earlier: bool,
+    /// The number behind the last.
+    next: u64,
+}
+
+/// Reads the lines from the oldest on, and keeps the last of them, at most so many.
+pub(crate) async fn latest(store: &Client, most: usize) -> Result<Latest, ClientError> {
+    let mut latest = Latest { lines: Vec::new(), earlier: false, next: 1 };
+    loop {
+        let (page, more) = store.events(latest.next, PAGE).await?;
+        latest.next = page.last().map_or(latest.next, |e| e.number + 1);
+        latest.lines.extend(page);
+        let surplus = latest.lines.len().saturating_sub(most);
+        latest.earlier |= surplus > 0;
+        latest.lines.drain(..surplus);
+        if !more {
+            return Ok(latest);
+        }
+    }
+}
+
+/// Shows lines from this number on, as long as somebody reads them.
+async fn follow(context: &Context, store: &Client, mut next: u64) -> Result<(), Failure> {
+    loop {
+        let (lines, more) = store.events(next, PAGE).await?;
+        show(context, &lines)?;
+        next = lines.last().map_or(next, |e| e.number + 1);
+        if !more {
+            tokio::time::sleep(LOOK).await;
+        }
+    }
+}
+
+fn list(context: &Context, lines: &[Event]) -> Result<(), Failure> {
+    let rows = |all: &&[Event]| table(&["no", "time", "kind", "what"], all.iter().map(|e| row(e).to_vec()));
+    context.format.print(&lines, rows)
+}
+
+fn show(context: &Context, lines: &[Event]) -> Result<(), Failure> {
+    lines.iter().try_for_each(|event| match context.format {
+        Format::Table => line(&row(event).join("  ")),
+        format => format.print(event, |_| String::new()),
+    })
+}
+
+fn row(event: &Event) -> [String; 4] {
+    [event.number.to_string(), time(event.at_ms), event.what.as_str().to_string(), event.what.to_string()]
+}

@@ -1,0 +1,146 @@
+//! The growth of a chain's archive: exact, since its blocks say when they were made.
+
+use schemars::JsonSchema;
+use serde::Serialize;
+use wmall_archive::{ArchiveName, Kind, long_bucket};
+use wmall_client::{ChainClient, Client};
+use wmall_proto::capacity::{CapacityLevel, CapacityReport};
+use wmall_proto::status::ClusterStatus;
+use wmall_rbft::Sequence;
+
+use crate::cmd::context::Context;
+use crate::exit::Failure;
+use crate::output::{bytes, date, ratio, table};
+
+/// Segments that are looked at, from the newest on.
+const SEGMENTS: u64 = 100;
+const PAGE: u32 = 1000;
+/// Milliseconds of a day.
+const DAY: u128 = 86_400_000;
+/// The furthest that a date looks, in days.
+const HORIZON: u128 = 100 * 365;
+
+/// The growth.
+#[derive(Debug, Serialize, JsonSchema)]
+pub(crate) struct ChainGrowth {
+    /// Blocks that it is taken from: all of the last segments.
+    blocks: u64,
+    /// Their bytes, divided by their number.
+    bytes_per_block: u64,
+    /// Bytes of blocks in a day, at the rate at which these were made.
+    bytes_per_day: u64,
+    /// Bytes on disks in a day, with the redundancy of the archive's pool.
+    stored_per_day: u64,
+    /// When 0.70, 0.85 and 1.00 are reached if nothing but the chain grows.
+    alone: Vec<ChainCrossing>,
+}
+
+/// When the chain by itself brings the cluster to a completeness ratio.
+#[derive(Debug, PartialEq, Eq, Serialize, JsonSchema)]
+struct ChainCrossing {
+    /// The ratio, in millionths.
+    ratio_ppm: u64,
+    /// Whether it is reached already.
+    reached: bool,
+    /// The time, in milliseconds since the Unix epoch; none if it is more than a hundred years away.
+    at_ms: Option<u64>,
+}
+
+impl ChainCrossing {
+    /// The ratio grows with what is needed.
+    fn of(ratio_ppm: u64, capacity: &CapacityReport, per_day: u64, now_ms: u64) -> Self {
+        let (needed, present) = (u128::from(capacity.needed_bytes), u128::from(capacity.ratio_ppm.max(1)));
+        let left = (needed * u128::from(ratio_ppm) / present).saturating_sub(needed);
+        let ms = (left * DAY).checked_div(u128::from(per_day));
+        let reached = capacity.ratio_ppm >= ratio_ppm;
+        let in_sight = ms.filter(|ms| !reached && *ms < HORIZON * DAY);
+        Self { ratio_ppm, reached, at_ms: in_sight.map(|ms| now_ms + ms as u64) }
+    }
+}
+
+impl ChainGrowth {
+    /// Of the configuration's chain. None if it has none, or no sealed segments yet.
+    pub(crate) async fn read(
+        context: &Context,
+        store: &Client,
+        status: &ClusterStatus,
+    ) -> Result<Option<Self>, Failure> {
+        let Some(config) = context.client_config()?.chain else { return Ok(None) };
+        let chain = ChainClient::new(&config, context.chain_timeout())?;
+        let Some(rule) = chain.genesis().archive else { return Ok(None) };
+        let name = long_bucket(&chain.genesis().id()).map_err(Failure::usage)?;
+        let height = chain.block(None).await?.height;
+        let from = Sequence(height.saturating_sub(SEGMENTS.saturating_mul(rule.blocks)));
+        let after = ArchiveName::before(Kind::Segment, from).map_err(Failure::usage)?;
+        let prefix = Kind::Segment.prefix().to_string();
+        let (entries, _) = store.list(name.clone(), prefix, Some(after), PAGE).await?;
+        let size = |entry: &wmall_proto::file::ObjectEntry| {
+            let name: ArchiveName = entry.name.as_str().parse().ok()?;
+            (name.file == entry.record.file).then_some((name, entry.record.size))
+        };
+        // Names beyond the chain's end are none of the chain's.
+        let known = |(name, _): &(ArchiveName, u64)| name.last.0 <= height;
+        let all: Vec<(ArchiveName, u64)> = entries.iter().rev().filter_map(size).filter(known).collect();
+        let segments = (0..all.len()).map(|at| run(&all[at..])).max_by_key(Vec::len).unwrap_or_default();
+        let Some(((last, _), (first, _))) = segments.first().zip(segments.last()) else { return Ok(None) };
+        let (first, last) = (first.first.0, last.last.0);
+        let times = [chain.block(Some(first)).await?.time_ms, chain.block(Some(last)).await?.time_ms];
+        let (blocks, total) = (last - first + 1, segments.iter().map(|(_, size)| size).sum::<u64>());
+        let day = |bytes: u64| {
+            let span = u128::from(times[1].saturating_sub(times[0]).max(1));
+            (u128::from(bytes) * DAY / span) as u64
+        };
+        let pool = store.bucket(name).await?.pool;
+        let scheme = store.current_topology().await?.pools.get(&pool).map(|table| table.pool.scheme);
+        let bytes_per_day = day(total);
+        let stored_per_day = scheme.map_or(bytes_per_day, |scheme| scheme.stored_bytes(bytes_per_day));
+        let alone = [CapacityLevel::WARNING_PPM, CapacityLevel::DANGER_PPM, 1_000_000]
+            .map(|ratio| ChainCrossing::of(ratio, &status.capacity, stored_per_day, status.now_ms));
+        let bytes_per_block = total / blocks;
+        Ok(Some(Self { blocks, bytes_per_block, bytes_per_day, stored_per_day, alone: alone.into() }))
+    }
+
+    /// As lines below the forecast.
+    pub(crate) fn describe(&self, now_ms: u64) -> String {
+        let rows = self.alone.iter().map(|crossing| {
+            let at = if crossing.reached { "reached".into() } else { date(crossing.at_ms, now_ms) };
+            vec![ratio(crossing.ratio_ppm), at]
+        });
+        format!(
+            "\n\nthe chain  {} a day on disks: {} of blocks, {} each, by the last {} of them\n\n{}",
+            bytes(self.stored_per_day),
+            bytes(self.bytes_per_day),
+            bytes(self.bytes_per_block),
+            self.blocks,
+            table(&["ratio", "if only the chain grows"], rows)
+        )
+    }
+}
+
+/// Segments that follow from each other, from the first of these back to earlier ones. A validator may have
+/// put any other names between them.
+fn run(all: &[(ArchiveName, u64)]) -> Vec<(ArchiveName, u64)> {
+    let mut run: Vec<(ArchiveName, u64)> = Vec::new();
+    for (name, size) in all {
+        if run.last().is_none_or(|(next, _)| name.last.next() == next.first) {
+            run.push((*name, *size));
+        }
+    }
+    run
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_chain_alone_fills_the_cluster_by_its_own_rate() {
+        let capacity =
+            CapacityReport { ratio_ppm: 750_000, needed_bytes: 750_000, ..CapacityReport::default() };
+        let day = DAY as u64;
+        let at = |ratio, per_day| ChainCrossing::of(ratio, &capacity, per_day, 7).at_ms;
+        assert_eq!(at(850_000, 10_000), Some(7 + 10 * day));
+        assert_eq!(at(700_000, 10_000), None, "reached");
+        assert_eq!([at(1_000_000, 0), at(1_000_000, 1)], [None; 2], "never, and in centuries");
+    }
+}

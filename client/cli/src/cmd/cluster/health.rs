@@ -1,0 +1,115 @@
+//! `wmall health`: exit code 0 if nothing needs attention, 3 for warnings, 4 for errors. Muted findings are
+//! shown, and do not count. Findings about the chain come where the configuration has one.
+
+use clap::Subcommand;
+use wmall_chain_api::StatusView;
+use wmall_client::{ChainClient, ChainError, Client, chain_health, harm_of_deletion};
+use wmall_proto::Address;
+use wmall_proto::health::{Finding, Severity, health_with, keep_deletion_held, worst};
+use wmall_proto::job::Operation;
+
+use crate::cmd::context::Context;
+use crate::cmd::parse::parse_duration;
+use crate::exit::Failure;
+use crate::output::table;
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum HealthCommand {
+    /// Leave a finding out of the exit code for a while.
+    Mute {
+        /// Its code.
+        code: String,
+        /// For so long.
+        #[arg(long, value_parser = parse_duration, value_name = "TIME", default_value = "1day")]
+        ttl: std::time::Duration,
+    },
+    /// Count it again.
+    Unmute {
+        /// Its code.
+        code: String,
+    },
+}
+
+pub(crate) async fn run(context: &Context, command: Option<HealthCommand>) -> Result<(), Failure> {
+    if command.is_none() && context.client_config()?.metadata.is_empty() {
+        context.confirm("note: the configuration names no metadata nodes, so only the chain is checked");
+        return report(context, &chain_health(&validator_statuses(context).await?));
+    }
+    let store = context.connect().await?;
+    let mute = match command {
+        None => None,
+        Some(HealthCommand::Mute { code, ttl }) => {
+            Some(Operation::Mute { code, for_ms: Some(ttl.as_millis() as u64) })
+        }
+        Some(HealthCommand::Unmute { code }) => Some(Operation::Mute { code, for_ms: None }),
+    };
+    if let Some(mute) = mute {
+        store.operate(mute).await?;
+        store.close().await;
+        return Ok(());
+    }
+    let (status, answers) = (store.status().await?, validator_statuses(context).await?);
+    let mut findings = health_with(&status, &chain_health(&answers));
+    // Only validators can tell when the risk is over. Without them, the default advice names the check.
+    if status.deletion_held && harm_of_deletion(&answers, store.topology().version).is_some() {
+        keep_deletion_held(&mut findings);
+    }
+    store.close().await;
+    report(context, &findings)
+}
+
+fn report(context: &Context, findings: &[Finding]) -> Result<(), Failure> {
+    context.format.print(&findings, |all| describe(all))?;
+    match worst(findings) {
+        None => Ok(()),
+        Some(worst) => {
+            let count = findings.iter().filter(|f| !f.muted).count();
+            Err(Failure::unhealthy(worst == Severity::Error, count))
+        }
+    }
+}
+
+/// The status of each configured validator. Empty if the configuration names no chain.
+pub(crate) async fn validator_statuses(
+    context: &Context,
+) -> Result<Vec<(Address, Result<StatusView, ChainError>)>, Failure> {
+    let Some(chain) = context.client_config()?.chain else { return Ok(Vec::new()) };
+    Ok(match ChainClient::new(&chain, context.chain_timeout()) {
+        Ok(client) => client.statuses().await,
+        // The store's findings are to be seen whatever is wrong with the chain's files.
+        Err(error) => {
+            chain.validators.into_iter().next().map(|address| (address, Err(error))).into_iter().collect()
+        }
+    })
+}
+
+/// Explains why allowing deletion could lose blocks of a chain that is archived in this store, if it could.
+pub(crate) async fn archive_at_risk(
+    store: &Client,
+    answers: &[(Address, Result<StatusView, ChainError>)],
+) -> Result<Option<String>, Failure> {
+    if !answers.is_empty() {
+        return Ok(harm_of_deletion(answers, store.topology().version));
+    }
+    let archive =
+        store.buckets().await?.into_iter().find(|bucket| wmall_archive::is_long_bucket(&bucket.name));
+    Ok(archive.map(|bucket| {
+        format!(
+            "bucket {} holds a chain's archive, and the configuration has no `[chain]` to check it with",
+            bucket.name
+        )
+    }))
+}
+
+fn describe(findings: &[Finding]) -> String {
+    if findings.is_empty() {
+        return "healthy: nothing needs attention".into();
+    }
+    let severity = |f: &Finding| match f.severity {
+        _ if f.muted => "muted",
+        Severity::Error => "error",
+        Severity::Warning => "warning",
+    };
+    let row = |f: &Finding| vec![severity(f).into(), f.code.into(), f.what.clone(), f.advice.into()];
+    table(&["", "code", "what", "try"], findings.iter().map(row))
+}

@@ -1,0 +1,290 @@
+//! `meta`: members, snapshots, restores.
+
+use std::path::{Path, PathBuf};
+
+use clap::Subcommand;
+use wmall_metadata_node::{InitError, RestoreError, SnapshotError, restore, verify_snapshot};
+use wmall_proto::{Incarnation, MetadataAddress, NodeName};
+use wmall_runtime::{OutFile, ScratchFolder};
+
+use super::health::{archive_at_risk, validator_statuses};
+use super::recover::RecoverArgs;
+use crate::cmd::context::Context;
+use crate::cmd::nodes::node_config;
+use crate::cmd::render::describe;
+use crate::exit::Failure;
+use crate::output::{bytes, line, table, time};
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum MetaCommand {
+    /// Snapshot files of all metadata.
+    #[command(subcommand)]
+    Snapshot(SnapshotCommand),
+    /// The metadata nodes.
+    #[command(subcommand)]
+    Member(MemberCommand),
+    /// Make a snapshot file from what data nodes hold, when every metadata node and every backup is lost.
+    /// Files come back by their CIDs; names do not.
+    Rebuild {
+        /// The file to write.
+        file: PathBuf,
+        /// A data node; those that it knows are asked too. Repeatable.
+        #[arg(long = "data", required = true, value_name = "NAME=HOST:PORT")]
+        data: Vec<MetadataAddress>,
+        /// Go by the map of this data node, and not by the newest one that two of them have alike.
+        #[arg(long, value_name = "NODE")]
+        map_of: Option<NodeName>,
+        /// Go on without data nodes that do not answer, and without the files that only they can name.
+        #[arg(long)]
+        without_silent: bool,
+    },
+    /// Begin a new life of the metadata with the one member that is left, when a majority is lost for good.
+    /// Its entries are kept; those that only the lost members had acknowledged are not.
+    Recover(RecoverArgs),
+    /// Let data be deleted again, after a restore that one has looked at.
+    AllowDeletion {
+        /// Allow it even if chunks are unreadable or the chain's archive has a gap. Their pieces may be deleted.
+        #[arg(long)]
+        force: bool,
+        /// Skip the check of the chain's archive, after you have seen no ARCHIVE_GAP on the validators' machines.
+        #[arg(long)]
+        archive_checked: bool,
+    },
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum SnapshotCommand {
+    /// Write all metadata, as of now, to a file.
+    Save {
+        /// The file.
+        file: PathBuf,
+        /// One member's own, when none leads: of the stopped metadata node whose configuration --config
+        /// names, with all of its log; or of one that runs, with --from.
+        #[arg(long)]
+        local: bool,
+        /// The metadata node that is asked, by its name in the client's configuration.
+        #[arg(long, value_name = "NAME", requires = "local")]
+        from: Option<NodeName>,
+    },
+    /// Check a file, without a cluster.
+    Verify {
+        /// The file.
+        file: PathBuf,
+    },
+    /// Make an empty metadata node, whose configuration --config names, begin with a file. To be done on
+    /// every member, with the same file, before any is started.
+    Restore {
+        /// The file.
+        file: PathBuf,
+        /// The life that the restore on the first member has printed; for all others.
+        #[arg(long, value_name = "HEX")]
+        life: Option<Incarnation>,
+    },
+    /// The snapshots and backups that the metadata nodes keep.
+    Ls,
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum MemberCommand {
+    /// All metadata nodes.
+    Ls,
+    /// Take a metadata node in that runs, empty, with `join = true` in its configuration.
+    Add {
+        /// Its name and where the others reach it.
+        #[arg(value_name = "NAME=HOST:PORT")]
+        member: MetadataAddress,
+        /// Its Raft id, as in its configuration: one that no member ever had.
+        #[arg(long)]
+        id: u64,
+    },
+    /// Say where the others reach a metadata node from now on. At its next start it says that itself.
+    SetAddress {
+        /// Its name and the new address.
+        #[arg(value_name = "NAME=HOST:PORT")]
+        member: MetadataAddress,
+    },
+    /// Let a metadata node go; its id is never used again.
+    Rm {
+        /// Its Raft id.
+        id: u64,
+    },
+}
+
+pub(crate) async fn run(context: &Context, command: MetaCommand) -> Result<(), Failure> {
+    match command {
+        MetaCommand::Snapshot(command) => snapshot(context, command).await,
+        MetaCommand::Member(command) => member(context, command).await,
+        MetaCommand::Rebuild { file, data, map_of, without_silent } => {
+            rebuild(context, &file, &data, (map_of.as_ref(), without_silent)).await
+        }
+        MetaCommand::Recover(args) => super::recover::recover(context, &args).await,
+        MetaCommand::AllowDeletion { force, archive_checked } => {
+            let store = context.connect().await?;
+            if !force && !archive_checked && store.status().await?.deletion_held {
+                let answers = validator_statuses(context).await?;
+                if let Some(harm) = archive_at_risk(&store, &answers).await? {
+                    let hint = "keep the validators running and try again; if they are out of this client's reach, check \
+                    `wmall chain status` on their machines and add --archive-checked";
+                    return Err(Failure::refused(harm).hint(hint));
+                }
+            }
+            store.allow_deletion(force).await?;
+            store.close().await;
+            Ok(())
+        }
+    }
+}
+
+fn old_snapshot(file: &Path) -> Failure {
+    Failure::old_format(file)
+        .hint(format!("restore it with the old binary, {}", wmall_proto::release::MIGRATE_HINT))
+}
+
+async fn snapshot(context: &Context, command: SnapshotCommand) -> Result<(), Failure> {
+    match command {
+        SnapshotCommand::Save { file, local: true, from: None } => super::recover::save(context, &file).await,
+        SnapshotCommand::Save { file, from, .. } => save(context, &file, from.as_ref()).await,
+        SnapshotCommand::Verify { file } => {
+            let failed = |e| match e {
+                SnapshotError::Format1 { .. } => old_snapshot(&file),
+                e => Failure::local(format!("{} is no good snapshot", file.display()), &e),
+            };
+            let summary = verify_snapshot(&file).map_err(failed)?;
+            context.format.print(&summary, describe)?;
+            match summary.audit.troubles.len() {
+                0 => Ok(()),
+                n => Err(Failure::check("inconsistent", format!("a recount finds {n} differences"))),
+            }
+        }
+        SnapshotCommand::Restore { file, life } => {
+            let config = node_config::metadata_node(context.role_config()?)?;
+            let failed = |e: RestoreError| match &e {
+                RestoreError::Snapshot(SnapshotError::Format1 { .. }) => old_snapshot(&file),
+                RestoreError::Init(living @ InitError::Living { .. }) => Failure::metadata_init(living),
+                _ => Failure::local(format!("{} was not restored", file.display()), &e),
+            };
+            let (summary, life) = restore(&config, &file, life).await.map_err(failed)?;
+            context.format.print(&summary, describe)?;
+            if config.raw.members.len() > 1 {
+                let file = file.display();
+                line(&format!("on the other members: wmall meta snapshot restore {file} --life {life}"))?;
+            }
+            line(&format!(
+                "{} is ready; when every member is, start them and check your data; deletion stays held, and \
+                 `wmall health` says what to check before you end that",
+                config.raw.name
+            ))
+        }
+        SnapshotCommand::Ls => {
+            let store = context.connect().await?;
+            let all = store.list_snapshots().await?;
+            store.close().await;
+            context.format.print(&all, |all| {
+                let row = |s: &wmall_proto::rpc::SnapshotInfo| {
+                    let kind = if s.backup { "backup" } else { "raft" };
+                    vec![s.member.clone(), kind.into(), bytes(s.bytes), time(s.written_ms), s.name.clone()]
+                };
+                table(&["member", "kind", "size", "written", "file"], all.iter().map(row))
+            })
+        }
+    }
+}
+
+/// Saves the leader's, or that of one member. The file has its name once it is whole, checked, and on disk.
+async fn save(context: &Context, file: &Path, from: Option<&wmall_proto::NodeName>) -> Result<(), Failure> {
+    let failed = |e| Failure::local(format!("cannot write {}", file.display()), &e);
+    let store = context.connect().await?;
+    let (scratch, out) =
+        (ScratchFolder::beside(file).map_err(failed)?, OutFile::create(file).map_err(failed)?);
+    let staged = out.staged(&scratch);
+    let mut writer = tokio::fs::File::create(&staged).await.map_err(failed)?;
+    match from {
+        Some(member) => store.save_local_snapshot(member, &mut writer).await?,
+        None => store.save_snapshot(&mut writer).await?,
+    };
+    store.close().await;
+    let bad = |e| Failure::local("the snapshot that came is no good", &e);
+    let summary = verify_snapshot(&staged).map_err(bad)?;
+    out.publish_staged(&scratch).map_err(failed)?;
+    context.format.print(&summary, describe)
+}
+
+/// No metadata node is asked for anything: the client's configuration says who one is, and that is all.
+async fn rebuild(
+    context: &Context,
+    file: &Path,
+    data: &[MetadataAddress],
+    (map_of, without_silent): (Option<&NodeName>, bool),
+) -> Result<(), Failure> {
+    let config = context.client_config()?;
+    let failed = |e| Failure::local("nothing was rebuilt", &e);
+    let rebuilding = wmall_metadata_node::rebuild(&config.identity_dir, data, map_of, without_silent, file);
+    let rebuilt = rebuilding.await;
+    let rebuilt = rebuilt.map_err(failed)?;
+    if !context.quiet {
+        eprintln!(
+            "{} is a snapshot now, {} lists its files: `wmall meta snapshot restore {}` on every metadata node",
+            file.display(),
+            file.with_extension("files").display(),
+            file.display()
+        );
+    }
+    context.format.print(&rebuilt, |r| {
+        let names = |names: &[wmall_proto::NodeName]| {
+            let names: Vec<&str> = names.iter().map(wmall_proto::NodeName::as_str).collect();
+            if names.is_empty() { "-".to_string() } else { names.join(", ") }
+        };
+        let others = r.other_maps.iter().map(|m| format!("{} (version {})", m.node, m.version));
+        let others: Vec<String> = others.collect();
+        let rows = [
+            ("map", format!("version {}, of {}", r.map_version, names(&r.map_of))),
+            ("other maps", if others.is_empty() { "-".into() } else { others.join(", ") }),
+            ("told", names(&r.nodes)),
+            ("silent", names(&r.silent)),
+            ("pieces", format!("{}, {} of pools that nobody knows", r.pieces, r.unknown_pool)),
+            ("files", format!("{} with a manifest, {} of one chunk", r.files_by_manifest, r.files_by_chunk)),
+            ("uncertain", format!("{} of these may never have been committed", r.uncertain)),
+            (
+                "derived",
+                format!("{} chunks of files may have been files too, and are held by those alone", r.derived),
+            ),
+            ("missing", format!("{} chunks without a piece", r.chunks_without_piece)),
+            ("incomplete", format!("{} manifests that are not whole", r.incomplete.len())),
+        ];
+        rows.map(|(what, text)| format!("{what:<12}{text}")).join("\n")
+    })
+}
+
+async fn member(context: &Context, command: MemberCommand) -> Result<(), Failure> {
+    let store = context.connect().await?;
+    match command {
+        MemberCommand::Ls => {
+            let members = store.status().await?.members;
+            store.close().await;
+            return context.format.print(&members, |all| {
+                let row = |m: &wmall_proto::status::MemberStatus| {
+                    let role = if m.leader { "leader" } else { "follower" };
+                    let matched = m.matched.map_or_else(|| "-".into(), |i| i.to_string());
+                    vec![m.id.to_string(), m.name.clone(), m.address.clone(), role.into(), matched]
+                };
+                table(&["id", "name", "address", "role", "log"], all.iter().map(row))
+            });
+        }
+        MemberCommand::Add { member, id } => {
+            store.add_member(id, member.name.clone(), member.address).await?;
+            context.confirm(format!("added {} as member {id}", member.name));
+        }
+        MemberCommand::SetAddress { member } => {
+            let name = member.name.clone();
+            store.set_member_address(member).await?;
+            if !context.quiet {
+                eprintln!(
+                    "write the new address into the configuration of {name} as well: it counts at its next start"
+                );
+            }
+        }
+        MemberCommand::Rm { id } => store.remove_member(id).await?,
+    }
+    store.close().await;
+    Ok(())
+}

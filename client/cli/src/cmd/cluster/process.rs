@@ -1,0 +1,99 @@
+//! Commands about running processes of any role: `wmall node set` and `wmall node ok-to-stop`.
+//!
+//! The cluster's map has metadata and data nodes. Any other name is looked for among the validators of the
+//! client's configuration.
+
+use std::time::Duration;
+
+use wmall_chain_api::StatusView;
+use wmall_client::{ChainClient, ChainError, Client, harm_of_stop};
+use wmall_proto::{Address, NodeName, RpcError};
+
+use crate::cmd::context::Context;
+use crate::cmd::render::grades;
+use crate::exit::Failure;
+
+/// How long the leader is asked for a name that the map does not have.
+const LEADER_LIMIT: Duration = Duration::from_secs(2);
+
+/// The validators of the configuration, as they have answered.
+struct Validators {
+    client: ChainClient,
+    answers: Vec<(Address, Result<StatusView, ChainError>)>,
+}
+
+impl Validators {
+    /// Asks all of them, for the sake of a name that the map does not have.
+    async fn ask(context: &Context, name: &NodeName) -> Result<Self, Failure> {
+        let chain = context.client_config()?.chain.ok_or_else(|| unknown(name))?;
+        let client = ChainClient::new(&chain, context.chain_timeout())?;
+        Ok(Self { answers: client.statuses().await, client })
+    }
+
+    fn address_of(&self, name: &NodeName) -> Result<&Address, RpcError> {
+        let found =
+            self.answers.iter().find(|(_, status)| status.as_ref().is_ok_and(|s| s.name == name.as_str()));
+        found.map(|(address, _)| address).ok_or_else(|| unknown(name))
+    }
+}
+
+fn unknown(name: &NodeName) -> RpcError {
+    RpcError::not_found(format!("node or running validator named {name}"))
+        .hint("`wmall status` and `wmall chain status` name them")
+}
+
+fn is_in_map(store: &Client, name: &NodeName) -> bool {
+    let map = store.topology();
+    map.nodes.contains_key(name) || map.members.iter().any(|member| member.name == *name)
+}
+
+pub(crate) async fn set(
+    context: &Context,
+    name: NodeName,
+    settings: Vec<(String, String)>,
+) -> Result<(), Failure> {
+    let store = context.connect().await?;
+    if !is_in_map(&store, &name) {
+        // The node may have just joined. Settings of a validator must not depend on a leader.
+        let _ = tokio::time::timeout(LEADER_LIMIT, store.current_topology()).await;
+    }
+    let validators =
+        if is_in_map(&store, &name) { None } else { Some(Validators::ask(context, &name).await?) };
+    for (key, value) in &settings {
+        let key = if key == "log" { "log.filter" } else { key };
+        match &validators {
+            Some(all) => all.client.change_setting(all.address_of(&name)?, key, value).await?,
+            None => store.change_setting(&name, key, value).await?,
+        }
+    }
+    store.close().await;
+    Ok(())
+}
+
+pub(crate) async fn ok_to_stop(context: &Context, names: Vec<NodeName>) -> Result<(), Failure> {
+    let store = context.connect().await?;
+    // A member that is behind would not know a node that has just joined.
+    store.current_topology().await?;
+    let (nodes, others): (Vec<_>, Vec<_>) = names.into_iter().partition(|name| is_in_map(&store, name));
+    let view = store.stop_view(nodes).await;
+    store.close().await;
+    let view = view?;
+    check_quorum_without(context, &others).await?;
+    context.format.print(&view, |view| {
+        let (now, without) = (grades(&view.now), grades(&view.without));
+        let chain = if others.is_empty() { "" } else { "\nthe chain does not depend on these validators" };
+        format!("chunks now:       {now}\nduring the stop:  {without}{chain}")
+    })?;
+    let hint = "wait until repairs have ended (`wmall status`), or stop fewer at a time";
+    view.harm().map_or(Ok(()), |harm| Err(Failure::refused(harm).hint(hint)))
+}
+
+/// Refuses a stop of validators that the chain needs.
+async fn check_quorum_without(context: &Context, names: &[NodeName]) -> Result<(), Failure> {
+    let Some(first) = names.first() else { return Ok(()) };
+    let validators = Validators::ask(context, first).await?;
+    names.iter().try_for_each(|name| validators.address_of(name).map(drop))?;
+    let names: Vec<&str> = names.iter().map(NodeName::as_str).collect();
+    let hint = "wait until the others are active (`wmall chain status`), or stop fewer at a time";
+    harm_of_stop(&validators.answers, &names).map_or(Ok(()), |harm| Err(Failure::refused(harm).hint(hint)))
+}

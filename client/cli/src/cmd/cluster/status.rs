@@ -1,0 +1,83 @@
+//! `status`, `file`, `chunk`.
+
+use wmall_client::Client;
+use wmall_proto::health::heard;
+use wmall_proto::status::ClusterStatus;
+use wmall_runtime::live::BY_HAND;
+
+use crate::cmd::context::Context;
+use crate::cmd::render::nodes;
+use crate::exit::Failure;
+use crate::format::Format;
+use crate::output::{bytes, table};
+
+pub(crate) async fn status(context: &Context) -> Result<(), Failure> {
+    let store = context.connect().await?;
+    let status = store.status().await?;
+    let changed =
+        if context.format == Format::Table { changed_settings(&store, &status).await } else { String::new() };
+    store.close().await;
+    context.format.print(&status, |status| describe(status) + &changed)
+}
+
+/// A table of the settings that differ from their nodes' files; empty if there are none.
+async fn changed_settings(store: &Client, status: &ClusterStatus) -> String {
+    // The status must not wait for a node that is silent.
+    let changed: Vec<&str> =
+        heard(status).filter_map(|(name, _, facts)| (facts.changed_settings > 0).then_some(name)).collect();
+    if changed.is_empty() {
+        return String::new();
+    }
+    let rows = store.reports(|name| changed.contains(&name)).await.into_iter().map(|(name, report)| {
+        let settings = report.map(|report| {
+            report
+                .settings
+                .lines()
+                .filter_map(|line| line.strip_suffix(BY_HAND))
+                .collect::<Vec<_>>()
+                .join(", ")
+        });
+        vec![name, settings.unwrap_or_else(|error| format!("some; {}", error.reason))]
+    });
+    format!("\n\n{}", table(&["node", "settings that differ from its file"], rows))
+}
+
+fn describe(status: &ClusterStatus) -> String {
+    let c = &status.chunks;
+    let members = status.members.iter().map(|m| {
+        let role = if m.leader { "leader" } else { "follower" };
+        let matched = m.matched.map_or_else(|| "-".into(), |i| i.to_string());
+        let heard = if m.leader { "-".into() } else { format!("{} s ago", m.silent_ms / 1000) };
+        vec![m.name.clone(), m.address.clone(), role.into(), matched, heard]
+    });
+    format!(
+        "{}\n\n\
+         chunks    {} stable, {} warning, {} danger, {} unavailable, {} lost\n\
+         data      {} files, {} objects, {} ({} at full redundancy), {} tickets\n\
+         repair    {} slots on their way, {} waiting, {} without a place{}\n\
+         trash     {} removed objects, {} chunks ({}) to be deleted{}\n\
+         cluster   {}\n\n{}\n\n{}",
+        status.summary,
+        c.stable,
+        c.warning,
+        c.danger,
+        c.unavailable,
+        c.lost,
+        status.files,
+        status.objects,
+        bytes(status.chunk_bytes),
+        bytes(status.redundant_bytes),
+        status.tickets,
+        status.repair.moving,
+        status.repair.waiting,
+        status.repair.stuck,
+        status.repair.halted.as_ref().map_or_else(String::new, |why| format!("; halted: {why}")),
+        status.trash,
+        status.condemned_chunks,
+        bytes(status.condemned_bytes),
+        if status.deletion_held { "; deletion is held back" } else { "" },
+        status.cluster,
+        table(&["metadata node", "address", "role", "log", "heard"], members),
+        nodes(&status.nodes)
+    )
+}

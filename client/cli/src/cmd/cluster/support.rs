@@ -1,0 +1,127 @@
+//! `wmall support`: everything that somebody who helps from afar wants to see, in one file.
+
+use std::path::Path;
+
+use clap::Subcommand;
+use serde::Serialize;
+use serde_json::json;
+use wmall_client::ChainClient;
+use wmall_proto::Address;
+use wmall_proto::health::health;
+use wmall_runtime::OutFile;
+
+use super::events::latest;
+use crate::cmd::context::Context;
+use crate::exit::Failure;
+use crate::output::line;
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum SupportCommand {
+    /// Write the status, and the settings, metrics and last log lines of all metadata and data nodes, to one
+    /// file, with the state of each validator. It has no keys and no files of users; look through it before
+    /// you send it.
+    Bundle {
+        /// The file, a tar archive.
+        file: std::path::PathBuf,
+    },
+}
+
+/// Lines of events in the file.
+const EVENTS: usize = 1000;
+
+/// An archive that is put together.
+struct Bundle {
+    tar: tar::Builder<Vec<u8>>,
+    /// Parts that could not be had, each with the reason.
+    missing: Vec<String>,
+}
+
+impl Bundle {
+    fn add(&mut self, name: &str, bytes: &[u8]) -> Result<(), Failure> {
+        let mut header = tar::Header::new_gnu();
+        header.set_size(bytes.len() as u64);
+        header.set_mode(0o600);
+        header.set_mtime(wmall_runtime::clock::now_ms() / 1000);
+        let added = self.tar.append_data(&mut header, format!("wmall-support/{name}"), bytes);
+        added.map_err(|e| Failure::local("cannot put the bundle together", &e))
+    }
+
+    /// Adds settings, metrics and log of a process, or notes that there are none.
+    fn report<E: std::fmt::Display>(
+        &mut self,
+        process: &str,
+        parts: Result<[String; 3], E>,
+    ) -> Result<(), Failure> {
+        match parts {
+            Ok(parts) => {
+                let names = ["settings.toml", "metrics.txt", "log.txt"].into_iter();
+                let mut all = names.zip(&parts);
+                all.try_for_each(|(name, text)| self.add(&format!("{process}/{name}"), text.as_bytes()))
+            }
+            Err(error) => {
+                self.missing.push(format!("{process}: {error}"));
+                Ok(())
+            }
+        }
+    }
+
+    /// Adds an answer, or notes that there is none.
+    fn answer<T: Serialize, E: std::fmt::Display>(
+        &mut self,
+        name: &str,
+        answer: Result<T, E>,
+    ) -> Result<(), Failure> {
+        match answer {
+            Ok(value) => {
+                let text = serde_json::to_vec_pretty(&value);
+                self.add(name, &text.map_err(|e| Failure::local(name, &e))?)
+            }
+            Err(error) => {
+                self.missing.push(format!("{name}: {error}"));
+                Ok(())
+            }
+        }
+    }
+}
+
+/// Writes the file. Parts that can't be had are listed in `about.json`, and are no failure.
+pub(crate) async fn bundle(context: &Context, path: &Path) -> Result<(), Failure> {
+    // It is wanted most when the cluster does not answer.
+    let store = context.open().await?;
+    let mut bundle = Bundle { tar: tar::Builder::new(Vec::new()), missing: Vec::new() };
+    let (status, events, jobs, layout) =
+        tokio::join!(store.status(), latest(&store, EVENTS), store.jobs(), store.layout());
+    bundle.answer("health.json", status.as_ref().map(health))?;
+    bundle.answer("status.json", status)?;
+    bundle.answer("events.json", events.map(|latest| latest.lines))?;
+    bundle.answer("jobs.json", jobs)?;
+    bundle.answer("layout.json", layout)?;
+    for (node, report) in store.reports(|_| true).await {
+        bundle.report(&node, report.map(|report| [report.settings, report.metrics, report.log]))?;
+    }
+    store.close().await;
+    if let Some(chain) = context.client_config()?.chain {
+        let chain = ChainClient::new(&chain, context.chain_timeout())?;
+        let (statuses, reports) = tokio::join!(chain.statuses(), chain.reports());
+        let named = |validator: &Address| format!("validators/{}", validator.to_string().replace(':', "-"));
+        for (validator, status) in statuses {
+            bundle.answer(&format!("{}.json", named(&validator)), status)?;
+        }
+        for (validator, report) in reports {
+            let parts = report.map(|report| [report.settings, report.metrics, report.log]);
+            bundle.report(&named(&validator), parts)?;
+        }
+    }
+    let missing = std::mem::take(&mut bundle.missing);
+    let about = json!({ "client": env!("CARGO_PKG_VERSION"), "missing": missing });
+    bundle.add("about.json", about.to_string().as_bytes())?;
+    let failed = |e: std::io::Error| Failure::local(path.display(), &e);
+    let bytes = bundle.tar.into_inner().map_err(failed)?;
+    let written = OutFile::create(path).and_then(|mut out| {
+        std::io::Write::write_all(out.file(), &bytes)?;
+        out.publish()
+    });
+    written.map_err(failed)?;
+    missing.iter().for_each(|what| eprintln!("missing: {what}"));
+    line(&path.display().to_string())
+}

@@ -1,0 +1,278 @@
+//! `wmall upgrade`: the releases that run, whether an upgrade may begin, and its end.
+
+use clap::Subcommand;
+use schemars::JsonSchema;
+use serde::Serialize;
+use wmall_chain_api::{ReleaseView, StatusView};
+use wmall_client::{ChainClient, Client};
+use wmall_proto::health::{MEMBER_BEHIND, MEMBER_SILENT_MS};
+use wmall_proto::job::Operation;
+use wmall_proto::release::LEVELS;
+use wmall_proto::status::{ClusterStatus, NodeState};
+use wmall_proto::{Address, NodeName, Release};
+
+use crate::cmd::consent::{self, Consent};
+use crate::cmd::context::Context;
+use crate::exit::Failure;
+use crate::output::{line, table};
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum UpgradeCommand {
+    /// The release of each process, and the feature level of the cluster.
+    Status,
+    /// Whether processes may be replaced now, one after the other: exit code 5 if something is in the way.
+    Preflight,
+    /// Finish the upgrade: enable the features of the new release. The earlier release can't be put back
+    /// afterwards.
+    Finalize {
+        #[command(flatten)]
+        consent: Consent,
+    },
+}
+
+pub(crate) async fn run(context: &Context, command: UpgradeCommand) -> Result<(), Failure> {
+    let store = context.connect().await?;
+    let outcome = match command {
+        UpgradeCommand::Status => status(context, &store).await,
+        UpgradeCommand::Preflight => preflight(context, &store).await,
+        UpgradeCommand::Finalize { consent } => finalize(context, &store, consent).await,
+    };
+    store.close().await;
+    outcome
+}
+
+const VALIDATOR: &str = "validator";
+
+/// A process of the cluster.
+#[derive(Serialize, JsonSchema)]
+struct Process {
+    name: String,
+    role: &'static str,
+    /// None as long as it is not known.
+    release: Option<Release>,
+}
+
+/// The releases of all processes.
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct Releases {
+    feature_level: u32,
+    /// The newest level that all metadata and data nodes know; none while the release of one is not known.
+    known_by_all: Option<u32>,
+    processes: Vec<Process>,
+}
+
+/// The validators of the chain that the configuration names.
+async fn validators(context: &Context) -> Result<Vec<Process>, Failure> {
+    let Some(chain) = context.client_config()?.chain else { return Ok(Vec::new()) };
+    let statuses = ChainClient::new(&chain, context.chain_timeout())?.statuses().await;
+    let process = |(address, status): (Address, Result<StatusView, _>)| {
+        let status = status.ok();
+        let name = status.as_ref().map_or_else(|| address.to_string(), |status| status.name.clone());
+        let release = status.and_then(|status| status.release).map(|release| {
+            let ReleaseView { version, oldest_level, newest_level } = release;
+            Release { version, oldest_level, newest_level }
+        });
+        Process { name, role: VALIDATOR, release }
+    };
+    Ok(statuses.into_iter().map(process).collect())
+}
+
+impl Releases {
+    fn of(status: &ClusterStatus, validators: Vec<Process>) -> Self {
+        let members = status.members.iter().map(|member| Process {
+            name: member.name.clone(),
+            role: "metadata node",
+            release: member.release.clone(),
+        });
+        let nodes = status.nodes.iter().map(|node| Process {
+            name: node.name.to_string(),
+            role: "data node",
+            release: node.release.clone(),
+        });
+        let mut processes: Vec<Process> = members.chain(nodes).collect();
+        // The level is that of the store. Validators only have to know it.
+        let levels = processes.iter().map(|process| process.release.as_ref().map(|r| r.newest_level));
+        let known_by_all = levels.collect::<Option<Vec<u32>>>().and_then(|all| all.into_iter().min());
+        processes.extend(validators);
+        Self { feature_level: status.feature_level, known_by_all, processes }
+    }
+
+    /// Validators that do not say that they know a level.
+    fn validators_without(&self, level: u32) -> Vec<String> {
+        let lacks = |process: &&Process| {
+            let knows = process.release.as_ref().is_some_and(|release| release.newest_level >= level);
+            process.role == VALIDATOR && !knows
+        };
+        self.processes.iter().filter(lacks).map(|process| process.name.clone()).collect()
+    }
+
+    fn describe(&self) -> String {
+        let row = |process: &Process| {
+            let (release, levels) = match &process.release {
+                Some(r) => (r.version.clone(), format!("{} to {}", r.oldest_level, r.newest_level)),
+                None => ("unknown".into(), String::new()),
+            };
+            vec![process.name.clone(), process.role.into(), release, levels]
+        };
+        let all = table(&["process", "", "release", "feature levels"], self.processes.iter().map(row));
+        let level = self.feature_level;
+        let next = match self.known_by_all {
+            None => "a process has not said its release yet".into(),
+            Some(known) if known > level => {
+                let brings: Vec<_> = LEVELS
+                    .iter()
+                    .filter(|(l, _)| (level + 1..=known).contains(l))
+                    .map(|(_, what)| *what)
+                    .collect();
+                format!(
+                    "every process knows level {known}: `wmall upgrade finalize` brings {}",
+                    brings.join("; ")
+                )
+            }
+            Some(_) => "nothing waits for `wmall upgrade finalize`".into(),
+        };
+        format!("the cluster is at feature level {level}; {next}\n\n{all}")
+    }
+}
+
+async fn status(context: &Context, store: &Client) -> Result<(), Failure> {
+    let releases = Releases::of(&store.status().await?, validators(context).await?);
+    context.format.print(&releases, Releases::describe)
+}
+
+/// A condition for taking the processes down one by one.
+#[derive(Serialize, JsonSchema)]
+#[schemars(rename = "Condition")]
+pub(crate) struct Check {
+    what: &'static str,
+    /// None if it holds.
+    problem: Option<String>,
+    /// False if it is the operator's to judge.
+    is_needed: bool,
+}
+
+async fn preflight(context: &Context, store: &Client) -> Result<(), Failure> {
+    let status = store.status().await?;
+    let mut checks = judge(&status, validators(context).await?);
+    let mut needed = Vec::new();
+    for node in status.nodes.iter().filter(|node| node.state == NodeState::Up) {
+        let harm = store.stop_view(vec![NodeName::clone(&node.name)]).await?.harm();
+        needed.extend(harm.map(|harm| format!("without {} {harm}", node.name)));
+    }
+    let problem = (!needed.is_empty()).then(|| needed.join("; "));
+    checks.push(Check { what: "each data node may be stopped alone", problem, is_needed: true });
+    context.format.print(&checks, |checks| {
+        let row = |check: &Check| {
+            let verdict = match check {
+                Check { problem: None, .. } => "ok",
+                Check { is_needed: true, .. } => "no",
+                _ => "note",
+            };
+            vec![verdict.into(), check.what.into(), check.problem.clone().unwrap_or_default()]
+        };
+        table(&["", "condition", "problem"], checks.iter().map(row))
+    })?;
+    match checks.iter().filter(|check| check.is_needed && check.problem.is_some()).count() {
+        0 => Ok(()),
+        count => Err(Failure::refused(format!(
+            "the cluster is not ready for an upgrade: {count} of {} conditions failed",
+            checks.len()
+        ))
+        .hint("mend them first: while a process is replaced, nothing else may fail")),
+    }
+}
+
+/// The conditions that the status tells of.
+fn judge(status: &ClusterStatus, validators: Vec<Process>) -> Vec<Check> {
+    let named = |names: Vec<String>| (!names.is_empty()).then(|| names.join(", "));
+    let away = status.members.iter().filter(|m| m.silent_ms > MEMBER_SILENT_MS);
+    let behind = status.members.iter().filter(|m| m.behind.is_none_or(|entries| entries > MEMBER_BEHIND));
+    let down = status.nodes.iter().filter(|node| node.state != NodeState::Up);
+    let chunks = &status.chunks;
+    let incomplete = chunks.warning + chunks.danger + chunks.unavailable + chunks.lost;
+    let repair = &status.repair;
+    let moving = repair.moving + repair.waiting + repair.stuck;
+    let backups: Vec<_> = status.members.iter().filter_map(|member| member.backup.as_ref()).collect();
+    let has_backups = !backups.is_empty();
+    let is_young = backups.iter().any(|backup| backup.age_ms <= backup.every_ms && backup.failed.is_none());
+    let releases = Releases::of(status, validators);
+    let lagging = releases.validators_without(status.feature_level);
+    let unfinished = releases.known_by_all.is_some_and(|known| known > status.feature_level);
+    let check = |what, problem| Check { what, problem, is_needed: true };
+    vec![
+        check("every metadata node answers", named(away.map(|m| m.name.clone()).collect())),
+        check("every metadata node has the log", named(behind.map(|m| m.name.clone()).collect())),
+        check("every data node answers", named(down.map(|n| n.name.to_string()).collect())),
+        check("every validator answers, and knows the feature level", named(lagging)),
+        check("every chunk has all its pieces", (incomplete > 0).then(|| format!("{incomplete} do not"))),
+        check("nothing moves", (moving > 0).then(|| format!("{moving} slots are on their way, or wait"))),
+        Check {
+            is_needed: has_backups,
+            ..check(
+                "there is a recent backup of the metadata",
+                (!is_young).then(|| "`wmall meta snapshot save FILE` writes one now".into()),
+            )
+        },
+        check(
+            "the last upgrade has been finalized",
+            unfinished
+                .then(|| "`wmall upgrade finalize`, or the next release may not run beside this one".into()),
+        ),
+    ]
+}
+
+async fn finalize(context: &Context, store: &Client, consent: Consent) -> Result<(), Failure> {
+    let releases = Releases::of(&store.status().await?, validators(context).await?);
+    let present = releases.feature_level;
+    let level = match releases.known_by_all {
+        Some(level) if level > present => level,
+        // The refusal names who is in the way.
+        None => present + 1,
+        Some(_) if LEVELS.iter().any(|(level, _)| *level > present) => present + 1,
+        Some(_) => return line(&format!("the cluster is at feature level {present}, the newest there is")),
+    };
+    // The metadata nodes refuse it for their own sake and that of data nodes. They do not know validators.
+    let old = releases.validators_without(level);
+    if !old.is_empty() {
+        let reason =
+            format!("these validators do not say that they know feature level {level}: {}", old.join(", "));
+        return Err(
+            Failure::refused(reason).hint("upgrade them first, or start them: `wmall upgrade status`")
+        );
+    }
+    let unseen = match releases.processes.iter().any(|process| process.role == VALIDATOR) {
+        true => "Clients",
+        false => "Clients, and validators of a chain that the configuration does not name,",
+    };
+    let what = format!(
+        "the feature level is raised to {level}: from then on no earlier release can be put back. {unseen} can't \
+         be seen from here; they should be of the new release too"
+    );
+    let operation = Operation::RaiseFeatureLevel(level);
+    if consent::given(consent, store, &operation, &what).await? {
+        store.operate(operation).await?;
+        line(&format!("the cluster is at feature level {level}"))?;
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_status_says_what_finalize_brings_and_which_release_is_unknown() {
+        let process = |level: Option<u32>| Process {
+            name: "p".into(),
+            role: "data node",
+            release: level.map(|newest_level| Release { version: "1".into(), oldest_level: 1, newest_level }),
+        };
+        let known = |levels: &[Option<u32>]| {
+            let processes: Vec<_> = levels.iter().map(|level| process(*level)).collect();
+            Releases { feature_level: 1, known_by_all: None, processes }
+        };
+        let text = Releases { known_by_all: Some(2), ..known(&[Some(2)]) }.describe();
+        assert!(text.contains("every process knows level 2") && text.contains("viewer"), "{text}");
+        assert!(known(&[None]).describe().contains("has not said its release"));
+    }
+}

@@ -1,0 +1,81 @@
+//! Global options, and the connections that commands open with them.
+
+use std::path::{Path, PathBuf};
+
+use wmall_chain_api::Hex;
+use wmall_client::{ChainClient, Client, ClientConfig};
+
+use crate::exit::Failure;
+use crate::format::Format;
+
+/// Options of the command line that any command may need.
+pub(crate) struct Context {
+    pub(crate) config: Option<PathBuf>,
+    pub(crate) timeout: Option<std::time::Duration>,
+    pub(crate) format: Format,
+    pub(crate) quiet: bool,
+}
+
+impl Context {
+    /// A role's own configuration, which has no default.
+    pub(crate) fn role_config(&self) -> Result<&Path, Failure> {
+        self.config
+            .as_deref()
+            .ok_or_else(|| Failure::usage("name the node's configuration with --config FILE"))
+    }
+
+    /// Confirms on stderr what a command has done, unless `--quiet` is set.
+    pub(crate) fn confirm(&self, done: impl std::fmt::Display) {
+        if !self.quiet {
+            eprintln!("{done}");
+        }
+    }
+
+    /// How long a transaction may take to become final.
+    pub(crate) fn chain_timeout(&self) -> std::time::Duration {
+        const USUAL: std::time::Duration = std::time::Duration::from_secs(30);
+        self.timeout.unwrap_or(USUAL)
+    }
+
+    /// The client's configuration.
+    pub(crate) fn client_config(&self) -> Result<ClientConfig, Failure> {
+        Ok(ClientConfig::load(&self.config_file()?)?)
+    }
+
+    pub(crate) fn config_file(&self) -> Result<PathBuf, Failure> {
+        self.config.clone().map_or_else(default_config, Ok)
+    }
+
+    /// Returns the path of a file that the client keeps for this chain, next to its configuration.
+    pub(crate) fn chain_file(&self, chain: &ChainClient, kind: &str) -> Result<PathBuf, Failure> {
+        let name = format!("{kind}-{:.16}", Hex::from(chain.genesis().id().0).to_string());
+        Ok(self.config_file()?.with_file_name(name))
+    }
+
+    /// Connects to the cluster that the configuration names.
+    pub(crate) async fn connect(&self) -> Result<Client, Failure> {
+        Ok(Client::connect(&self.timed_config()?).await?)
+    }
+
+    /// As [`Self::connect`], for a cluster that may be away.
+    pub(crate) async fn open(&self) -> Result<Client, Failure> {
+        Ok(Client::open(&self.timed_config()?).await?)
+    }
+
+    fn timed_config(&self) -> Result<ClientConfig, Failure> {
+        let mut config = ClientConfig::load_for_store(&self.config_file()?)?;
+        if let Some(timeout) = self.timeout {
+            config.timeout_ms = timeout.as_millis() as u64;
+        }
+        Ok(config)
+    }
+}
+
+fn default_config() -> Result<PathBuf, Failure> {
+    let base = std::env::var_os("XDG_CONFIG_HOME").map(PathBuf::from);
+    let home = || std::env::var_os("HOME").map(|h| PathBuf::from(h).join(".config"));
+    let base = base.or_else(home).ok_or_else(|| {
+        Failure::usage("no configuration: neither --config nor WMALL_CONFIG nor HOME is set")
+    })?;
+    Ok(base.join("wmall").join("client.toml"))
+}

@@ -1,0 +1,127 @@
+//! `wmall cluster`: creates the cluster CA and the first identities.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::Subcommand;
+use wmall_devnet::{NodeKind, NodePlan, Settings, write_cluster};
+use wmall_proto::{Address, MetadataAddress, NodeName, Role, ZoneName};
+use wmall_transport::Issuer;
+
+use crate::cmd::cluster::identity::RoleName;
+use crate::cmd::parse::{parse_bytes, parse_duration};
+use crate::exit::Failure;
+use crate::output::line;
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum ClusterCommand {
+    /// Make the CA, an identity and a configuration for each first node, and those of the first users.
+    Init {
+        /// The folder; keep its `ca` part safe, and off the nodes.
+        #[arg(long)]
+        dir: PathBuf,
+        /// A metadata node, as NAME=HOST:PORT; 1, 3 or 5 of them.
+        #[arg(long = "metadata", required = true, value_name = "NAME=HOST:PORT")]
+        metadata: Vec<MetadataAddress>,
+        /// A data node, as NAME=HOST:PORT@ZONE.
+        #[arg(long = "data", value_name = "NAME=HOST:PORT@ZONE")]
+        data: Vec<String>,
+        /// The most bytes that each data node's disk may use.
+        #[arg(long, value_parser = parse_bytes, default_value = "64G", value_name = "N")]
+        disk_bytes: u64,
+    },
+    /// Issue a certificate by hand, with the CA's folder: for who can't renew theirs any more.
+    Issue(ClusterIssueArgs),
+}
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct ClusterIssueArgs {
+    /// The folder of `cluster init`.
+    #[arg(long)]
+    pub(crate) dir: PathBuf,
+    /// For what.
+    #[arg(long, value_enum)]
+    pub(crate) role: RoleName,
+    /// For whom.
+    #[arg(long)]
+    pub(crate) name: NodeName,
+    /// The identity's folder; what is in it is replaced.
+    #[arg(long)]
+    pub(crate) out: PathBuf,
+    /// How long it is valid.
+    #[arg(long, value_parser = parse_duration, default_value = "30days", value_name = "TIME")]
+    pub(crate) lifetime: Duration,
+}
+
+pub(crate) fn cluster(command: ClusterCommand) -> Result<(), Failure> {
+    let (dir, metadata, data, disk_bytes) = match command {
+        ClusterCommand::Init { dir, metadata, data, disk_bytes } => (dir, metadata, data, disk_bytes),
+        ClusterCommand::Issue(args) => return issue(&args),
+    };
+    if !matches!(metadata.len(), 1 | 3 | 5) {
+        return Err(Failure::usage(format!("{} metadata nodes; a cluster has 1, 3 or 5", metadata.len())));
+    }
+    let mut nodes = Vec::new();
+    for (i, text) in metadata.iter().enumerate() {
+        let MetadataAddress { name, address } = text.clone();
+        let kind = NodeKind::MetadataNode { id: i as u64 + 1, join: join_address(&address), dashboard: None };
+        nodes.push(NodePlan { name, kind, address, ops: None });
+    }
+    for text in &data {
+        let malformed = || Failure::usage(format!("{text:?} is not NAME=HOST:PORT@ZONE"));
+        let (node, zone) = text.rsplit_once('@').ok_or_else(malformed)?;
+        let MetadataAddress { name, address } = node.parse().map_err(|_| malformed())?;
+        let zone = ZoneName::new(zone).map_err(Failure::usage)?;
+        nodes.push(NodePlan { name, kind: NodeKind::DataNode { zone }, address, ops: None });
+    }
+    let join = |node: &NodePlan| match &node.kind {
+        NodeKind::MetadataNode { join, .. } => Some(join.clone()),
+        NodeKind::DataNode { .. } | NodeKind::Validator { .. } => None,
+    };
+    for (i, node) in nodes.iter().enumerate() {
+        let clash = |n: &NodePlan| {
+            n.name == node.name
+                || n.address == node.address
+                || join(n).as_ref() == Some(&node.address)
+                || join(node).as_ref() == Some(&n.address)
+        };
+        if nodes[..i].iter().any(clash) {
+            let reason = format!("{} has the name or an address of another node", node.name);
+            return Err(Failure::usage(reason)
+                .hint("a metadata node also listens a thousand ports on, for those who join"));
+        }
+    }
+    let settings = Settings { max_bytes: disk_bytes, ..Settings::default() };
+    let layout = write_cluster(&dir, &nodes, &settings)?;
+    let folder = layout.root().display();
+    line(&format!(
+        "{folder}/ca            the certificate authority: keep it off the nodes\n\
+         {folder}/nodes/NAME    identity and configuration of each node: copy to its machine\n\
+         {folder}/identities    the first admin, a viewer, and a client who may do what `wmall user set client …` says\n\
+         {folder}/client.toml   for `wmall --config`"
+    ))
+}
+
+/// Where strangers are answered, unless the configuration is changed.
+fn join_address(address: &Address) -> Address {
+    address.at_port(second_port(address.port()))
+}
+
+/// The second port of a process that `init` writes a configuration for: a thousand ports on.
+pub(crate) fn second_port(port: u16) -> u16 {
+    const STEP: u16 = 1000;
+    port.checked_add(STEP).unwrap_or_else(|| port - STEP)
+}
+
+/// Issues a certificate with the folder of `cluster init`, with no cluster at hand.
+fn issue(args: &ClusterIssueArgs) -> Result<(), Failure> {
+    let failed = |e| Failure::local("the certificate was not issued", &e);
+    let issuer = Issuer::load(&args.dir.join("ca")).map_err(failed)?;
+    let role = Role::from(args.role);
+    issuer.issue(&args.out, role, &args.name, args.lifetime).map_err(failed)?;
+    if role == Role::Metadata {
+        let (certificate, key) = issuer.to_pem();
+        Issuer::save(&args.out, &certificate, &key).map_err(failed)?;
+    }
+    line(&format!("{}: {role} {}", args.out.display(), args.name))
+}

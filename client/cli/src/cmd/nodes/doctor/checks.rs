@@ -1,0 +1,283 @@
+//! The judgement of a machine, as a function of facts about it.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use schemars::JsonSchema;
+use serde::Serialize;
+
+use crate::output::bytes;
+
+/// Files that a data node with a few disks may have open.
+const OPEN_FILES: u64 = 65_536;
+/// Bytes that the kernel should grant a socket.
+const SOCKET_BUFFER: u64 = 8 << 20;
+/// A disk that takes longer makes every put slow.
+const SLOW_SYNC: Duration = Duration::from_millis(20);
+/// No disk writes so fast: its cache answers, or memory does.
+const IMPOSSIBLE_SYNC: Duration = Duration::from_micros(5);
+const FREE: u64 = 20 << 30;
+const CLOCK_OFF_MS: u64 = 1_000;
+const CERTIFICATE: Duration = Duration::from_secs(86_400);
+/// File systems that lose what was written, or keep it on another machine (`statfs(2)`).
+const UNFIT: [(u64, &str); 4] =
+    [(0x0102_1994, "tmpfs"), (0x6969, "NFS"), (0x794c_7630, "an overlay"), (0xfe53_4d42, "SMB")];
+
+/// Facts about a machine.
+pub(super) struct Facts {
+    pub(super) has_avx2: bool,
+    /// The hard limit; none if there is none.
+    pub(super) open_files: Option<u64>,
+    pub(super) receive_buffer: Option<u64>,
+    pub(super) send_buffer: Option<u64>,
+    pub(super) is_clock_synchronized: Option<bool>,
+    pub(super) disk: Disk,
+    /// Addresses that a node is to listen at, each with whether it is free.
+    pub(super) ports: Vec<(String, bool)>,
+    /// How long the node's certificate is still valid; none without a node that has one.
+    pub(super) certificate: Option<Result<Duration, String>>,
+    /// None without a client's configuration.
+    pub(super) cluster: Option<Result<ClusterFacts, String>>,
+}
+
+/// Facts about the folder's disk.
+pub(super) struct Disk {
+    /// The usual time of a write of 4 KiB until it is durable.
+    pub(super) sync: Duration,
+    pub(super) free: u64,
+    pub(super) size: u64,
+    /// The number of the file system's kind.
+    pub(super) kind: u64,
+}
+
+/// Facts about the way to the cluster.
+pub(super) struct ClusterFacts {
+    /// Milliseconds between this clock and the cluster's.
+    pub(super) off_ms: u64,
+    /// How long the user's certificate is still valid.
+    pub(super) certificate: Duration,
+    /// Versions of its processes.
+    pub(super) releases: BTreeSet<String>,
+}
+
+/// The outcome of a check. The order of the variants is the order of concern.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Verdict {
+    /// Nothing to do.
+    Fine,
+    /// A node runs, and less well than it could.
+    Poor,
+    /// No node should run so.
+    Wrong,
+}
+
+impl Verdict {
+    pub(super) fn as_str(self) -> &'static str {
+        match self {
+            Self::Fine => "ok",
+            Self::Poor => "warning",
+            Self::Wrong => "error",
+        }
+    }
+}
+
+/// A check with its outcome.
+#[derive(Debug, PartialEq, Eq, Serialize, JsonSchema)]
+pub(crate) struct Check {
+    pub(super) what: &'static str,
+    pub(super) verdict: Verdict,
+    pub(super) found: String,
+    /// The command that mends it, where something is to be mended.
+    pub(super) advice: Option<&'static str>,
+}
+
+fn check(what: &'static str, verdict: Verdict, found: String, advice: &'static str) -> Check {
+    Check { what, verdict, found, advice: (verdict > Verdict::Fine).then_some(advice) }
+}
+
+const fn poor_if(is_poor: bool) -> Verdict {
+    if is_poor { Verdict::Poor } else { Verdict::Fine }
+}
+
+/// Judges a machine.
+pub(super) fn judge(facts: &Facts) -> Vec<Check> {
+    let mut checks = vec![
+        check(
+            "processor",
+            poor_if(!facts.has_avx2),
+            (if facts.has_avx2 {
+                "has AVX2"
+            } else {
+                "has no AVX2: hashing and Reed-Solomon coding are slow"
+            })
+            .into(),
+            "take another machine, or have the virtual machine pass its host's processor through",
+        ),
+        check(
+            "open files",
+            poor_if(facts.open_files.is_some_and(|limit| limit < OPEN_FILES)),
+            facts.open_files.map_or_else(|| "no limit".into(), |limit| limit.to_string()),
+            "`LimitNOFILE=1048576` in the unit, or `ulimit -Hn 1048576`",
+        ),
+    ];
+    for (what, granted, advice) in [
+        ("receive buffers", facts.receive_buffer, "sysctl -w net.core.rmem_max=8388608"),
+        ("send buffers", facts.send_buffer, "sysctl -w net.core.wmem_max=8388608"),
+    ] {
+        let found = granted.map_or_else(|| "not known".into(), |granted| format!("up to {}", bytes(granted)));
+        checks.push(check(what, poor_if(granted.is_some_and(|g| g < SOCKET_BUFFER)), found, advice));
+    }
+    let clock = match facts.is_clock_synchronized {
+        Some(true) => "is synchronized",
+        Some(false) => "nothing keeps it right",
+        None => "not known",
+    };
+    let advice = "timedatectl set-ntp true";
+    checks.push(check("clock", poor_if(facts.is_clock_synchronized == Some(false)), clock.into(), advice));
+    checks.extend(judge_disk(&facts.disk));
+    checks.extend(facts.ports.iter().map(|(address, is_free)| {
+        let found =
+            format!("{address} is {}", if *is_free { "free" } else { "taken, or not of this machine" });
+        check("port", poor_if(!is_free), found, "`ss -lnptu` says by whom, unless the node runs already")
+    }));
+    let of_node = |certificate: &Result<Duration, String>| match certificate {
+        Ok(left) => {
+            judge_certificate("node's certificate", *left, "see the node's log: it renews it by itself")
+        }
+        Err(why) => {
+            check("node's certificate", Verdict::Wrong, why.clone(), "a new one by a token: `init --join`")
+        }
+    };
+    checks.extend(facts.certificate.as_ref().map(of_node));
+    match &facts.cluster {
+        Some(cluster) => checks.extend(judge_cluster(cluster)),
+        None => {
+            let found = "not looked at: `--config` names no client's configuration";
+            checks.push(check("cluster", Verdict::Fine, found.into(), ""));
+        }
+    }
+    checks
+}
+
+fn judge_certificate(what: &'static str, left: Duration, advice: &'static str) -> Check {
+    let found = format!("valid for {} days", left.as_secs() / 86_400);
+    check(what, poor_if(left < CERTIFICATE), found, advice)
+}
+
+fn judge_disk(disk: &Disk) -> [Check; 3] {
+    let unfit = UNFIT.iter().find(|(kind, _)| *kind == disk.kind).map(|(_, name)| *name);
+    let file_system = unfit.map_or_else(|| "keeps what is written".into(), |name| format!("is {name}"));
+    let sync = match disk.sync {
+        took if took < IMPOSSIBLE_SYNC => Verdict::Wrong,
+        took => poor_if(took > SLOW_SYNC),
+    };
+    [
+        check(
+            "file system",
+            if unfit.is_some() { Verdict::Wrong } else { Verdict::Fine },
+            file_system,
+            "put the folder on a disk of this machine, with ext4 or XFS",
+        ),
+        check(
+            "durable writes",
+            sync,
+            format!("{:.2} ms for 4 KiB", disk.sync.as_secs_f64() * 1e3),
+            "see `smartctl -a`, `iostat -x 1`; a disk that answers at once does not sync",
+        ),
+        check(
+            "room",
+            poor_if(disk.free < FREE),
+            format!("{} of {} free", bytes(disk.free), bytes(disk.size)),
+            "make room, or take another volume",
+        ),
+    ]
+}
+
+fn judge_cluster(cluster: &Result<ClusterFacts, String>) -> Vec<Check> {
+    let ClusterFacts { off_ms, certificate, releases } = match cluster {
+        Ok(facts) => facts,
+        Err(why) => {
+            let advice = "`wmall status`; see that UDP reaches the metadata nodes";
+            return vec![check("cluster", Verdict::Wrong, why.clone(), advice)];
+        }
+    };
+    let own = env!("CARGO_PKG_VERSION");
+    let others: Vec<&str> = releases.iter().map(String::as_str).filter(|version| *version != own).collect();
+    vec![
+        check("cluster", Verdict::Fine, "answers".into(), ""),
+        check(
+            "version",
+            poor_if(!others.is_empty()),
+            if others.is_empty() { own.into() } else { format!("{own} here, {} there", others.join(", ")) },
+            "install the cluster's version, or go on with the upgrade: `wmall upgrade status`",
+        ),
+        check(
+            "clock by the cluster's",
+            poor_if(*off_ms > CLOCK_OFF_MS),
+            format!("{off_ms} ms off"),
+            "timedatectl set-ntp true",
+        ),
+        judge_certificate(
+            "certificate",
+            *certificate,
+            "a new one by a token: `wmall user init --join TOKEN`",
+        ),
+    ]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn good() -> Facts {
+        Facts {
+            has_avx2: true,
+            open_files: Some(1 << 20),
+            receive_buffer: Some(SOCKET_BUFFER),
+            send_buffer: Some(SOCKET_BUFFER),
+            is_clock_synchronized: Some(true),
+            disk: Disk { sync: Duration::from_millis(1), free: 1 << 40, size: 2 << 40, kind: 0xef53 },
+            ports: vec![("127.0.0.1:7400".into(), true)],
+            certificate: None,
+            cluster: Some(Ok(cluster(env!("CARGO_PKG_VERSION")))),
+        }
+    }
+
+    fn cluster(version: &str) -> ClusterFacts {
+        let releases = BTreeSet::from([version.to_string()]);
+        ClusterFacts { off_ms: 3, certificate: Duration::from_secs(86_400 * 20), releases }
+    }
+
+    /// Lists the checks that are not fine, with their verdicts.
+    fn found(change: impl FnOnce(&mut Facts)) -> Vec<(&'static str, Verdict)> {
+        let mut facts = good();
+        change(&mut facts);
+        let checks = judge(&facts).into_iter().filter(|check| check.verdict > Verdict::Fine);
+        checks.map(|check| (check.what, check.verdict)).collect()
+    }
+
+    #[test]
+    fn each_fact_is_judged_by_itself() {
+        let disk = |change: fn(&mut Disk)| found(|facts| change(&mut facts.disk));
+        assert_eq!(found(|_| {}), []);
+        assert_eq!(
+            found(|f| (f.is_clock_synchronized, f.receive_buffer, f.cluster) = (None, None, None)),
+            []
+        );
+        assert_eq!(found(|f| f.has_avx2 = false), [("processor", Verdict::Poor)]);
+        assert_eq!(found(|f| f.open_files = Some(1024)), [("open files", Verdict::Poor)]);
+        assert_eq!(found(|f| f.send_buffer = Some(212_992)), [("send buffers", Verdict::Poor)]);
+        assert_eq!(found(|f| f.is_clock_synchronized = Some(false)), [("clock", Verdict::Poor)]);
+        assert_eq!(disk(|d| d.kind = 0x0102_1994), [("file system", Verdict::Wrong)]);
+        assert_eq!(disk(|d| d.sync = Duration::from_millis(30)), [("durable writes", Verdict::Poor)]);
+        assert_eq!(disk(|d| d.sync = Duration::from_nanos(300)), [("durable writes", Verdict::Wrong)]);
+        assert_eq!(disk(|d| d.free = 0), [("room", Verdict::Poor)]);
+        assert_eq!(found(|f| f.ports[0].1 = false), [("port", Verdict::Poor)]);
+        let of_node = |certificate| found(|f| f.certificate = Some(certificate));
+        assert_eq!(of_node(Ok(Duration::from_secs(60))), [("node's certificate", Verdict::Poor)]);
+        assert_eq!(of_node(Err("no file".into())), [("node's certificate", Verdict::Wrong)]);
+        assert_eq!(found(|f| f.cluster = Some(Ok(cluster("0.0.1")))), [("version", Verdict::Poor)]);
+        assert_eq!(found(|f| f.cluster = Some(Err("no way".into()))), [("cluster", Verdict::Wrong)]);
+    }
+}

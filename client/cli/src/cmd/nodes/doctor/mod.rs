@@ -1,0 +1,172 @@
+//! `wmall doctor`: looks at this machine, and at the way to the cluster, before a node runs here or when one
+//! is slow. `doctor/judge.rs` judges the facts that are gathered here.
+
+mod checks;
+
+use std::fs::File;
+use std::net::{TcpListener, UdpSocket};
+use std::os::unix::fs::FileExt;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use rustix::process::{Resource, getrlimit};
+use wmall_runtime::clock::now_ms;
+use wmall_runtime::volume;
+use wmall_transport::Identity;
+
+use crate::cmd::context::Context;
+use crate::exit::Failure;
+use crate::output::table;
+use checks::{ClusterFacts, Disk, Facts, Verdict, judge};
+
+pub(crate) use self::checks::Check;
+
+/// Writes that a disk is measured by, and the bytes of each.
+const WRITES: usize = 32;
+const WRITE: usize = 4096;
+/// How long the machine's own tools may take.
+const PATIENCE: Duration = Duration::from_secs(5);
+/// The file that the disk is measured with.
+const TRIAL: &str = ".wmall-doctor";
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct DoctorArgs {
+    /// The folder that a node keeps its data in, or would.
+    #[arg(long, default_value = ".", value_name = "DIR")]
+    pub(crate) dir: PathBuf,
+    /// The configuration of a node that is to start here: its ports have to be free.
+    #[arg(long, value_name = "FILE")]
+    pub(crate) node: Option<PathBuf>,
+}
+
+pub(crate) async fn run(context: &Context, folder: &Path, node: Option<&Path>) -> Result<(), Failure> {
+    let at = folder.to_path_buf();
+    let disk = tokio::task::spawn_blocking(move || measure(&at)).await;
+    let disk = disk.map_err(|error| Failure::local("cannot measure the disk", &error))?;
+    let path = folder.display();
+    let disk = disk.map_err(|error| Failure::local(format!("cannot write to {path}"), &error))?;
+    let sysctl =
+        |name| std::fs::read_to_string(format!("/proc/sys/net/core/{name}")).ok()?.trim().parse().ok();
+    let facts = Facts {
+        has_avx2: has_avx2(),
+        open_files: getrlimit(Resource::Nofile).maximum,
+        receive_buffer: sysctl("rmem_max"),
+        send_buffer: sysctl("wmem_max"),
+        is_clock_synchronized: is_clock_synchronized().await,
+        disk,
+        ports: node.map(ports_of).transpose()?.unwrap_or_default(),
+        certificate: node.and_then(certificate_of),
+        cluster: look_at_cluster(context).await,
+    };
+    let checks = judge(&facts);
+    context.format.print(&checks, |checks| describe(checks))?;
+    let wrong = checks.iter().filter(|check| check.verdict > Verdict::Fine).count();
+    match checks.iter().map(|check| check.verdict).max() {
+        Some(worst) if worst > Verdict::Fine => Err(Failure::unhealthy(worst == Verdict::Wrong, wrong)),
+        _ => Ok(()),
+    }
+}
+
+fn describe(checks: &[Check]) -> String {
+    let row = |check: &Check| {
+        vec![
+            check.verdict.as_str().to_string(),
+            check.what.to_string(),
+            check.found.clone(),
+            check.advice.unwrap_or_default().to_string(),
+        ]
+    };
+    table(&["", "what", "found", "try"], checks.iter().map(row))
+}
+
+#[cfg(target_arch = "x86_64")]
+fn has_avx2() -> bool {
+    std::arch::is_x86_feature_detected!("avx2")
+}
+
+/// Other processors have what the hash needs.
+#[cfg(not(target_arch = "x86_64"))]
+fn has_avx2() -> bool {
+    true
+}
+
+/// Writes and syncs a few blocks, as a small put does.
+fn measure(folder: &Path) -> std::io::Result<Disk> {
+    let path = folder.join(TRIAL);
+    let times = File::create(&path).and_then(|file| {
+        let mut times = Vec::with_capacity(WRITES);
+        for number in 0..WRITES {
+            let started = Instant::now();
+            file.write_all_at(&[number as u8; WRITE], (number * WRITE) as u64)?;
+            file.sync_data()?;
+            times.push(started.elapsed());
+        }
+        times.sort_unstable();
+        Ok(times)
+    });
+    std::fs::remove_file(&path)?;
+    let (free, size) = (volume::free_bytes(folder)?, volume::size(folder)?);
+    let kind = rustix::fs::statfs(folder)?.f_type as u64;
+    Ok(Disk { sync: times?[WRITES / 2], free, size, kind })
+}
+
+/// The addresses that a node's configuration has it listen at, each with whether it is free.
+fn ports_of(config: &Path) -> Result<Vec<(String, bool)>, Failure> {
+    let text = std::fs::read_to_string(config);
+    let text = text.map_err(|error| Failure::local(format!("cannot read {}", config.display()), &error))?;
+    let config: toml::Table = text.parse().map_err(|error| Failure::local("no configuration", &error))?;
+    // Nodes speak QUIC with each other, and HTTP with everybody else.
+    let own = [config.get("listen"), config.get("join_listen")].into_iter().flatten();
+    let own = own.filter_map(toml::Value::as_str).map(|at| (at.to_string(), UdpSocket::bind(at).is_ok()));
+    let sections = config.values().filter_map(|section| section.get("listen")?.as_str());
+    let served = sections.map(|at| (at.to_string(), TcpListener::bind(at).is_ok()));
+    Ok(own.chain(served).collect())
+}
+
+/// How long the certificate of the node of this configuration is still valid. None for one that has none, as
+/// a validator.
+fn certificate_of(config: &Path) -> Option<Result<Duration, String>> {
+    let table: toml::Table = std::fs::read_to_string(config).ok()?.parse().ok()?;
+    let is_named = table.contains_key("identity_dir");
+    let named = table.get("identity_dir").and_then(toml::Value::as_str).unwrap_or("identity");
+    let folder = config.parent()?.join(named);
+    let identity = Identity::load(&folder).map_err(|error| error.to_string());
+    (is_named || folder.exists()).then(|| identity.map(|identity| identity.peer().remaining(now_ms())))
+}
+
+/// None on a machine that does not say.
+async fn is_clock_synchronized() -> Option<bool> {
+    let mut command = tokio::process::Command::new("timedatectl");
+    command.args(["show", "--property=NTPSynchronized", "--value"]).kill_on_drop(true);
+    let output = tokio::time::timeout(PATIENCE, command.output()).await.ok()?.ok()?;
+    match String::from_utf8_lossy(&output.stdout).trim() {
+        "yes" => Some(true),
+        "no" => Some(false),
+        _ => None,
+    }
+}
+
+/// None without a client's configuration. One that is named has to be there.
+async fn look_at_cluster(context: &Context) -> Option<Result<ClusterFacts, String>> {
+    let config = match context.client_config() {
+        Ok(config) => config,
+        Err(why) => return context.config.is_some().then(|| Err(why.reason().to_string())),
+    };
+    let certificate = match Identity::load(&config.identity_dir) {
+        Ok(identity) => identity.peer().remaining(now_ms()),
+        Err(error) => return Some(Err(error.to_string())),
+    };
+    let looked = async {
+        let store = context.connect().await?;
+        let status = store.status().await;
+        store.close().await;
+        Ok::<_, Failure>(status?)
+    };
+    let facts = looked.await.map(|status| {
+        let members = status.members.iter().filter_map(|member| member.release.as_ref());
+        let releases = status.nodes.iter().filter_map(|node| node.release.as_ref()).chain(members);
+        let releases = releases.map(|release| release.version.clone()).collect();
+        ClusterFacts { off_ms: now_ms().abs_diff(status.now_ms), certificate, releases }
+    });
+    Some(facts.map_err(|why| why.reason().to_string()))
+}

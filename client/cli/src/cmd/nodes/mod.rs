@@ -1,0 +1,10 @@
+//! Commands that create, check and run node processes on this machine.
+
+pub(crate) mod cluster_init;
+pub(crate) mod devnet;
+pub(crate) mod doctor;
+pub(crate) mod join;
+pub(crate) mod node_config;
+pub(crate) mod role;
+pub(crate) mod show_config;
+pub(crate) mod validator;

@@ -1,0 +1,37 @@
+//! Loads the configuration of a node, and `check-config`.
+
+use std::error::Error;
+use std::path::Path;
+
+use crate::exit::Failure;
+use crate::output::line;
+
+/// Loads a metadata node's configuration. Rejects a data directory of the first release before anything opens it.
+pub(crate) fn metadata_node(file: &Path) -> Result<wmall_metadata_node::Config, Failure> {
+    let config = wmall_metadata_node::Config::load(file)?;
+    reject_old_metadata(&config.raw.data_dir)?;
+    Ok(config)
+}
+
+/// Loads a data node's configuration. Rejects a disk of the first release before anything opens it.
+pub(crate) fn data_node(file: &Path) -> Result<wmall_data_node::Config, Failure> {
+    let config = wmall_data_node::Config::load(file)?;
+    config.raw.disks.iter().try_for_each(|disk| reject_old_disk(&disk.path))?;
+    Ok(config)
+}
+
+pub(crate) fn reject_old_metadata(data_dir: &Path) -> Result<(), Failure> {
+    if wmall_metadata_node::is_format_1(data_dir) { Err(Failure::old_format(data_dir)) } else { Ok(()) }
+}
+
+pub(crate) fn reject_old_disk(disk: &Path) -> Result<(), Failure> {
+    if wmall_data_node::is_format_1(disk) { Err(Failure::old_format(disk)) } else { Ok(()) }
+}
+
+/// Prints the outcome of a role's check, which is whether the node is initialised.
+pub(crate) fn report(file: &Path, role: &str, checked: Result<bool, Box<dyn Error>>) -> Result<(), Failure> {
+    if !checked.map_err(|why| Failure::bad_config(file, &*why))? {
+        eprintln!("note: run `wmall --config {} {role} init` before the first start", file.display());
+    }
+    line("the configuration is good")
+}

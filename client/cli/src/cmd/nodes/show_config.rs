@@ -1,0 +1,55 @@
+//! `wmall config show`, and `show-config` of the roles: each setting in effect, and its source.
+
+use clap::Subcommand;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use wmall_runtime::config::{Origin, Setting, load_file, settings};
+
+use crate::cmd::context::Context;
+use crate::exit::Failure;
+use crate::output::table;
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum ConfigCommand {
+    /// Print every setting in effect.
+    Show {
+        /// With the source of each: the file, the environment, or the default.
+        #[arg(long)]
+        origin: bool,
+    },
+}
+
+/// Prints the configuration of any role. The file's keys tell the role, so that errors come from the right parser.
+pub(crate) fn show(context: &Context, with_origin: bool) -> Result<(), Failure> {
+    let file = context.config_file()?;
+    let table: toml::Table = load_file(&file)?;
+    let has = |keys: &[&str]| keys.iter().any(|key| table.contains_key(*key));
+    let found = if has(&["members", "join_listen", "down_after"]) {
+        settings::<wmall_metadata_node::RawConfig>(&file)
+    } else if has(&["disks", "zone"]) {
+        settings::<wmall_data_node::RawConfig>(&file)
+    } else if has(&["name", "listen"]) {
+        settings::<wmall_chain::RawConfig>(&file)
+    } else {
+        settings::<wmall_client::ClientConfig>(&file)
+    };
+    print(context, &found?, with_origin)
+}
+
+/// Prints the configuration of one role.
+pub(crate) fn show_config<T: Serialize + DeserializeOwned>(context: &Context) -> Result<(), Failure> {
+    print(context, &settings::<T>(context.role_config()?)?, true)
+}
+
+fn print(context: &Context, all: &[Setting], with_origin: bool) -> Result<(), Failure> {
+    let columns = if with_origin { 3 } else { 2 };
+    let row = |setting: &Setting| {
+        let origin = match setting.origin {
+            Origin::File => "file",
+            Origin::Environment => "environment",
+            Origin::Default => "default",
+        };
+        [setting.key.clone(), setting.value.clone(), origin.into()][..columns].to_vec()
+    };
+    context.format.print(&all, |all| table(&["setting", "value", "from"][..columns], all.iter().map(row)))
+}

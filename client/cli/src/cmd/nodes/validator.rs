@@ -1,0 +1,88 @@
+//! `wmall validator`.
+
+use std::path::Path;
+
+use clap::{Args, Subcommand};
+use wmall_chain::{Config, InitOptions};
+
+use super::node_config;
+use super::role::{self, RoleCommand};
+use super::show_config::show_config;
+use crate::cmd::consent;
+use crate::cmd::context::Context;
+use crate::exit::Failure;
+use crate::output::line;
+
+/// `validator init`.
+#[derive(Debug, Args)]
+pub(crate) struct ValidatorInitArgs {
+    /// Begin anew with the key that is there: the validator stays silent until an epoch in which its old
+    /// votes are void.
+    #[arg(long)]
+    pub(crate) rejoin: bool,
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum ValidatorCommand {
+    #[command(flatten)]
+    Role(RoleCommand<ValidatorInitArgs>),
+    /// Take a snapshot of the last state that a quorum has signed. A validator that runs goes on meanwhile.
+    Snapshot,
+    /// Let a stopped validator vote again after too many validators have lost their votes.
+    ///
+    /// Every member runs this with the same height. See CHAIN_STOPPED in docs/runbook.md.
+    Resume {
+        /// The last final block, as `wmall chain status` shows it for every validator.
+        #[arg(long)]
+        height: u64,
+        /// Do not ask for confirmation.
+        #[arg(long)]
+        yes: bool,
+    },
+}
+
+pub(crate) async fn validator(context: &Context, command: ValidatorCommand) -> Result<(), Failure> {
+    let config = Config::load(context.role_config()?)?;
+    let command = match command {
+        ValidatorCommand::Role(command) => command,
+        ValidatorCommand::Resume { height, yes } => {
+            let what = format!(
+                "This discards the validator's votes above block {height}. A later block that was final, but is \
+                 neither in the archive nor at any validator, is lost. Every member must use the same height."
+            );
+            consent::explicit(yes, &what, "--yes does it; see CHAIN_STOPPED in docs/runbook.md first")
+                .await?;
+            wmall_chain::resume(&config, height).map_err(|why| Failure::validator(&why))?;
+            return line(&format!(
+                "ready to vote after block {height}; start it when every member has done this"
+            ));
+        }
+        ValidatorCommand::Snapshot => {
+            let taken = wmall_chain::take_snapshot(&config).map_err(|why| Failure::validator(&why))?;
+            return line(&format!("{taken} is the last block of its state"));
+        }
+    };
+    match command {
+        RoleCommand::CheckConfig => {
+            node_config::report(context.role_config()?, "validator", wmall_chain::check(&config))
+        }
+        RoleCommand::ShowConfig => show_config::<wmall_chain::RawConfig>(context),
+        RoleCommand::Init(args) => {
+            let key = wmall_chain::init(&config, InitOptions { rejoin: args.rejoin });
+            let key = key.map_err(|e| Failure::role("validator init", &e))?;
+            line(&format!("validator {key}: `chain genesis add` names it in a new chain"))
+        }
+        RoleCommand::Run { exit_with_parent } => {
+            wmall_runtime::logging::init_node(
+                &config.raw.log,
+                &config.raw.traces,
+                "validator",
+                config.raw.name.as_str(),
+            );
+            let load = |file: &Path| Config::load(file).map(|config| config.raw);
+            role::reloads(context.role_config()?, config.raw.clone(), load)?;
+            let ran = wmall_chain::run(config, role::shutdown(exit_with_parent)?).await;
+            ran.map_err(|why| Failure::validator(&why))
+        }
+    }
+}

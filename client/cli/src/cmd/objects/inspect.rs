@@ -1,0 +1,107 @@
+//! `wmall file` and `wmall chunk`.
+
+use clap::Subcommand;
+use schemars::JsonSchema;
+use serde::Serialize;
+use wmall_client::Source;
+use wmall_proto::chunk::{ChunkView, PieceState};
+use wmall_proto::grade::GradesView;
+use wmall_proto::{ChunkId, FileId};
+
+use crate::cmd::context::Context;
+use crate::cmd::parse::{parse_chunk, parse_source};
+use crate::cmd::render::now_and_without;
+use crate::exit::Failure;
+use crate::output::{bytes, table};
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum FileCommand {
+    /// The chunks of a file.
+    Show {
+        /// A CID, or BUCKET/NAME.
+        #[arg(value_parser = parse_source)]
+        source: Source,
+    },
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum ChunkCommand {
+    /// Where a chunk's pieces are.
+    Show {
+        /// The chunk's CID.
+        #[arg(value_parser = parse_chunk)]
+        cid: ChunkId,
+    },
+}
+
+/// A file, as `file show` prints it.
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct FileView {
+    cid: FileId,
+    size: u64,
+    chunk_size: u32,
+    merkle_root: String,
+    pool: String,
+    grades: GradesView,
+    chunks: Vec<ChunkId>,
+}
+
+pub(crate) async fn file(context: &Context, command: FileCommand) -> Result<(), Failure> {
+    let FileCommand::Show { source } = command;
+    let store = context.connect().await?;
+    let (manifest, pool) = store.manifest(&source).await?;
+    let topology = store.topology();
+    let grades = store.file_grades(manifest.id(), manifest.chunks().len() as u64).await?;
+    store.close().await;
+    let view = FileView {
+        grades,
+        cid: manifest.id(),
+        size: manifest.size(),
+        chunk_size: manifest.chunk_size(),
+        merkle_root: wmall_proto::ids::to_hex(manifest.root()),
+        pool: topology.pools.get(&pool).map_or_else(String::new, |t| t.pool.name.to_string()),
+        chunks: manifest.chunks().to_vec(),
+    };
+    context.format.print(&view, |v| {
+        let rows = v.chunks.iter().enumerate().map(|(i, c)| vec![i.to_string(), c.to_string()]);
+        format!(
+            "cid          {}\nsize         {} ({})\nchunk size   {}\nmerkle root  {}\npool         {}\n{}\n\n{}",
+            v.cid,
+            v.size,
+            bytes(v.size),
+            bytes(u64::from(v.chunk_size)),
+            v.merkle_root,
+            v.pool,
+            now_and_without(&v.grades),
+            table(&["chunk", "cid"], rows)
+        )
+    })
+}
+
+pub(crate) async fn chunk(context: &Context, command: ChunkCommand) -> Result<(), Failure> {
+    let ChunkCommand::Show { cid } = command;
+    let store = context.connect().await?;
+    let views = store.chunk(cid).await?;
+    store.close().await;
+    context.format.print(&views, |views| views.iter().map(one_chunk).collect::<Vec<_>>().join("\n\n"))
+}
+
+fn one_chunk(view: &ChunkView) -> String {
+    let state = |s: PieceState| match s {
+        PieceState::Live => "live",
+        PieceState::Suspect => "suspect",
+        PieceState::Missing => "missing",
+    };
+    let rows = view.pieces.iter().map(|p| {
+        vec![p.slot.to_string(), p.node.to_string(), p.disk.to_string(), state(p.state).to_string()]
+    });
+    format!(
+        "cid         {}\nlength      {}\nreferences  {}\npool        {}\ngrade       {}\n\n{}",
+        view.id,
+        view.record.length,
+        view.record.references,
+        view.pool.0,
+        view.grade.as_str(),
+        table(&["slot", "node", "disk", "state"], rows)
+    )
+}

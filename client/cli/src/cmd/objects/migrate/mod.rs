@@ -1,0 +1,319 @@
+//! `wmall migrate`: copies a running cluster of the first release (format 1) into a current one.
+//!
+//! 1. A metadata snapshot of the old cluster lists its content.
+//! 2. Every file is streamed into a staging bucket, one per pool, and read back.
+//! 3. Objects, removed versions and pins are imported with their original times.
+//! 4. Snapshots from before and after the import must show that the old cluster has not changed.
+//! 5. Scopes, retention and quotas are applied, and the staging buckets are removed.
+//!
+//! Every step is idempotent, and the new cluster holds all progress, so running the command again resumes it.
+//! Nothing that the new cluster had before is overwritten or removed. Retention comes last because it cannot be
+//! undone.
+
+mod copy;
+mod references;
+mod report;
+mod snapshot;
+mod source;
+mod tasks;
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use wmall_client::Client;
+use wmall_proto::ids::to_hex;
+use wmall_proto::pool::{Bucket, BucketChange, BucketRules};
+use wmall_proto::release::IMPORTS;
+use wmall_proto::rpc::Condition;
+use wmall_proto::{BucketName, PoolName};
+use wmall_runtime::ScratchFolder;
+use wmall_runtime::clock::now_ms;
+
+use crate::cmd::context::Context;
+use crate::exit::Failure;
+use crate::progress::Shown;
+use copy::Copied;
+use snapshot::{OldBucket, OldFile, OldPool, Snapshot};
+use source::{OldCluster, unreadable};
+use tasks::for_each;
+
+pub(crate) use self::report::Report;
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct MigrateArgs {
+    /// The `wmall` binary that the old cluster runs.
+    #[arg(long, value_name = "FILE")]
+    pub(crate) old_binary: PathBuf,
+    /// An operator's client.toml for the old cluster. --config names the new cluster.
+    #[arg(long, value_name = "FILE")]
+    pub(crate) old_config: PathBuf,
+    /// How many files to copy concurrently, 1 to 64.
+    #[arg(long, default_value_t = 4, value_name = "N", value_parser = clap::value_parser!(u8).range(1..=64))]
+    pub(crate) jobs: u8,
+    /// Report what would be migrated, and change nothing.
+    #[arg(long)]
+    pub(crate) dry_run: bool,
+    /// Give up on this file, and on its names, if the old cluster cannot read it. Repeatable.
+    #[arg(long, value_name = "CID")]
+    pub(crate) skip_unreadable: Vec<wmall_proto::FileId>,
+}
+
+/// How far the old cluster's clock may be ahead of this machine's.
+const CLOCK_SLACK_MS: u64 = 600_000;
+
+struct Migration {
+    old: Arc<OldCluster>,
+    new: Client,
+    snapshot: Snapshot,
+    pools: Vec<OldPool>,
+    buckets: Vec<OldBucket>,
+    /// The staging bucket of each old pool.
+    staging: BTreeMap<u16, BucketName>,
+}
+
+pub(crate) async fn run(context: &Context, args: &MigrateArgs) -> Result<(), Failure> {
+    let scratch = ScratchFolder::beside(&std::env::temp_dir().join("wmall-migrate"));
+    let scratch = scratch.map_err(|e| Failure::local("cannot create a temporary directory", &e))?;
+    let old = OldCluster { binary: args.old_binary.clone(), config: args.old_config.clone() };
+    let snapshot = old.snapshot(&scratch.path().join("before")).await?;
+    let mut report = Report::count(&snapshot, now_ms(), args.skip_unreadable.clone()).map_err(unreadable)?;
+    let migration = Migration::new(old, context.connect().await?, snapshot)?;
+    let Migration { old, new, snapshot, .. } = &migration;
+    migration.check_target(&mut report).await?;
+    warn_of_derived_files(snapshot)?;
+    if !args.dry_run {
+        migration.create_pools_and_buckets().await?;
+        migration.copy_files(context, args.jobs.into(), &mut report).await?;
+        let advice = "stop its writers and run the same command again; copied files are not copied twice";
+        check_unchanged(snapshot, old.snapshot(&scratch.path().join("copied")).await?, advice)?;
+        context.confirm("importing objects, removed objects and pins");
+        references::import_removed(new, snapshot, now_ms()).await?;
+        references::import_objects(new, snapshot, &mut report).await?;
+        references::import_pins(new, snapshot, now_ms()).await?;
+        let advice = "stop its writers and run the same command again; if they removed anything, start with an empty \
+                      cluster, because imports are never undone";
+        check_unchanged(snapshot, old.snapshot(&scratch.path().join("imported")).await?, advice)?;
+        migration.check_counts(&mut report).await?;
+        migration.apply_rules().await?;
+        migration.remove_staging().await?;
+        report.complete = true;
+    }
+    new.close().await;
+    context.format.print(&report, Report::describe)
+}
+
+fn check_unchanged(before: &Snapshot, after: Snapshot, advice: &str) -> Result<(), Failure> {
+    let cutoff_ms = now_ms() + CLOCK_SLACK_MS;
+    if before.digest(cutoff_ms).map_err(unreadable)? == after.digest(cutoff_ms).map_err(unreadable)? {
+        return Ok(());
+    }
+    Err(Failure::check("changed", "the old cluster changed during the migration, which is not finished")
+        .hint(advice))
+}
+
+/// After a metadata rebuild, the first release also served every chunk as a file of its own. Nothing tells which of
+/// them were ever stored as files.
+fn warn_of_derived_files(snapshot: &Snapshot) -> Result<(), Failure> {
+    let count = snapshot.derived_files().map_err(unreadable)?;
+    if count > 0 {
+        eprintln!(
+            "warning: the old cluster's metadata was rebuilt, so it serves {count} chunks of other files under CIDs of \
+             their own; those CIDs are not migrated unless you `get` and `put` them"
+        );
+    }
+    Ok(())
+}
+
+impl Migration {
+    fn new(old: OldCluster, new: Client, snapshot: Snapshot) -> Result<Self, Failure> {
+        let (pools, buckets) =
+            (snapshot.pools().map_err(unreadable)?, snapshot.buckets().map_err(unreadable)?);
+        let mut staging = BTreeMap::new();
+        for pool in &pools {
+            let name = BucketName::new(format!("migrate-{}-{}", to_hex(&snapshot.cluster[..8]), pool.id));
+            staging.insert(pool.id, name.map_err(Failure::usage)?);
+        }
+        Ok(Self { old: Arc::new(old), new, snapshot, pools, buckets, staging })
+    }
+
+    fn pool_name(&self, id: u16) -> Result<&PoolName, Failure> {
+        let pool = self.pools.iter().find(|pool| pool.id == id).map(|pool| &pool.name);
+        pool.ok_or_else(|| Failure::check("corrupt", format!("the old cluster's snapshot lacks pool {id}")))
+    }
+
+    async fn new_buckets(&self) -> Result<BTreeMap<BucketName, Bucket>, Failure> {
+        Ok(self.new.buckets().await?.into_iter().map(|bucket| (bucket.name.clone(), bucket)).collect())
+    }
+
+    /// Rejects a new cluster whose own buckets or users would be mixed with the old ones.
+    async fn check_target(&self, report: &mut Report) -> Result<(), Failure> {
+        let mut status = self.new.status().await?;
+        // A cluster that has just been created is at level 0 until its first leader has set one.
+        for _ in 0..100 {
+            if status.feature_level > 0 {
+                break;
+            }
+            tokio::time::sleep(Duration::from_millis(200)).await;
+            status = self.new.status().await?;
+        }
+        if status.feature_level < IMPORTS {
+            let reason =
+                format!("the new cluster is at feature level {}, and needs {IMPORTS}", status.feature_level);
+            return Err(Failure::check("unsupported", reason).hint("`wmall upgrade finalize`"));
+        }
+        for old in &self.pools {
+            if let Some(new) = status
+                .pools
+                .iter()
+                .find(|new| new.name == old.name && (new.scheme, new.pg_bits) != (old.scheme, old.pg_bits))
+            {
+                eprintln!(
+                    "warning: pool {} stays {} with {} groups in the new cluster; it was {} with {}",
+                    old.name,
+                    new.scheme,
+                    1u64 << new.pg_bits,
+                    old.scheme,
+                    1u64 << old.pg_bits
+                );
+            }
+        }
+        let existing = self.new_buckets().await?;
+        let is_resumed = self.staging.values().any(|name| existing.contains_key(name));
+        for old in &self.buckets {
+            let Some(new) = existing.get(&old.name) else { continue };
+            let pool = self.pool_name(old.pool)?;
+            if !status.pools.iter().any(|known| known.id == new.pool && known.name == *pool) {
+                report.conflict(format!(
+                    "bucket {} exists in the new cluster, in another pool than {pool}",
+                    old.name
+                ))?;
+            } else if !is_resumed && new.objects != 0 && new.objects != old.objects {
+                report
+                    .conflict(format!("bucket {} exists in the new cluster, with other objects", old.name))?;
+            } else if new.rules != old.rules && new.rules != BucketRules::default() {
+                report
+                    .conflict(format!("bucket {} exists in the new cluster, with other rules", old.name))?;
+            } else if new.rules.retention_ms > 0 && new.objects < old.objects && !report.may_skip() {
+                report.conflict(format!(
+                    "bucket {} already has a retention, so it accepts no imports",
+                    old.name
+                ))?;
+            }
+        }
+        let users = self.new.users().await?;
+        for old in self.snapshot.users().map_err(unreadable)? {
+            if users
+                .iter()
+                .any(|new| new.name == old.name && !new.scopes.is_empty() && new.scopes != old.scopes)
+            {
+                let name = old.name;
+                report.conflict(format!(
+                    "user {name} has other scopes in the new cluster; `wmall user set {name}` clears them"
+                ))?;
+            }
+        }
+        report.check()
+    }
+
+    async fn create_pools_and_buckets(&self) -> Result<(), Failure> {
+        let existing = self.new.pools().await?;
+        for pool in self.pools.iter().filter(|old| existing.iter().all(|new| new.name != old.name)) {
+            self.new.create_pool(pool.name.clone(), pool.scheme, pool.pg_bits).await.map_err(|error| {
+                let hint =
+                    format!("add data nodes, or create the pool {} yourself with another scheme", pool.name);
+                Failure::from(error).hint(hint)
+            })?;
+        }
+        let existing = self.new_buckets().await?;
+        let transient = BucketRules { undelete_ms: 0, ..BucketRules::default() };
+        let staging = self.staging.iter().map(|(pool, name)| (name, *pool, transient));
+        let plain = self.buckets.iter().map(|bucket| (&bucket.name, bucket.pool, BucketRules::default()));
+        for (name, pool, rules) in staging.chain(plain).filter(|(name, ..)| !existing.contains_key(*name)) {
+            self.new.create_bucket(name.clone(), Some(self.pool_name(pool)?), rules).await?;
+        }
+        Ok(())
+    }
+
+    async fn copy_files(&self, context: &Context, jobs: usize, report: &mut Report) -> Result<(), Failure> {
+        let shown = Shown::new("migrate", report.bytes, true, context.quiet);
+        let (progress, mut done) = (shown.callback(context.quiet), 0);
+        let start = |file: OldFile| {
+            let (old, new) = (self.old.clone(), self.new.clone());
+            let buckets: Vec<_> =
+                file.pools.iter().filter_map(|pool| self.staging.get(pool).cloned()).collect();
+            async move {
+                let mut outcomes = Vec::new();
+                for staging in buckets {
+                    outcomes.push(copy::copy(&old, &new, &file, staging).await?);
+                }
+                Ok((file, outcomes))
+            }
+        };
+        let finish = |(file, outcomes): (OldFile, Vec<Copied>)| {
+            done += file.size * file.pools.len() as u64;
+            progress(done);
+            for outcome in outcomes {
+                match outcome {
+                    Copied::New(bytes) => report.copied_bytes += bytes,
+                    // If a user removed it, the second snapshot differs.
+                    Copied::Present | Copied::Expired => {}
+                    Copied::Unreadable(why) => return report.unreadable_file(file.id, &why),
+                }
+            }
+            Ok(())
+        };
+        for_each(self.snapshot.files().map_err(unreadable)?, jobs, start, finish).await
+    }
+
+    /// Every old object is in its bucket by now. A higher count means that the bucket holds others too.
+    async fn check_counts(&self, report: &mut Report) -> Result<(), Failure> {
+        let found = self.new_buckets().await?;
+        for OldBucket { name, objects, .. } in &self.buckets {
+            let expected = objects.saturating_sub(report.omitted.get(name).copied().unwrap_or(0));
+            let found = found.get(name).map_or(0, |bucket| bucket.objects);
+            if found != expected {
+                report.conflict(format!(
+                    "bucket {name} has {found} objects in the new cluster instead of {expected}; compare `wmall ls` \
+                     on both, and `wmall rm --purge` the extra ones"
+                ))?;
+            }
+        }
+        report.check()
+    }
+
+    async fn apply_rules(&self) -> Result<(), Failure> {
+        for user in self.snapshot.users().map_err(unreadable)? {
+            self.new.set_scopes(user).await?;
+        }
+        for OldBucket { name, rules, .. } in &self.buckets {
+            let change = BucketChange {
+                retention_ms: Some(rules.retention_ms),
+                undelete_ms: Some(rules.undelete_ms),
+                max_objects: Some(rules.max_objects),
+                max_bytes: Some(rules.max_bytes),
+            };
+            self.new.change_bucket(name.clone(), change).await?;
+        }
+        Ok(())
+    }
+
+    async fn remove_staging(&self) -> Result<(), Failure> {
+        for bucket in self.staging.values() {
+            let mut more = true;
+            while more {
+                let page;
+                (page, more) = self.new.list(bucket.clone(), String::new(), None, 1000).await?;
+                // Purging each name instead would add a line per file to the audit log.
+                let remove = |name| {
+                    let (new, bucket) = (self.new.clone(), bucket.clone());
+                    async move { Ok(new.remove(bucket, name, Condition::None, false).await?) }
+                };
+                for_each(page.into_iter().map(|entry| Ok(entry.name)), 32, remove, Ok).await?;
+            }
+            self.new.remove_bucket(bucket.clone(), true).await?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,134 @@
+//! Words of the command line that are values of ours.
+
+use wmall_client::Source;
+use wmall_proto::capacity::NewNodes;
+use wmall_proto::pg::MAX_PG_BITS;
+use wmall_proto::{BucketName, ChunkId, FileId, ObjectName};
+
+pub(crate) use wmall_runtime::human::{parse_bytes, parse_duration};
+
+pub(crate) fn parse_file(text: &str) -> Result<FileId, String> {
+    text.parse().map_err(|e: wmall_proto::ids::ParseIdError| e.to_string())
+}
+
+pub(crate) fn parse_chunk(text: &str) -> Result<ChunkId, String> {
+    text.parse().map_err(|e: wmall_proto::ids::ParseIdError| e.to_string())
+}
+
+/// A name has a slash; a CID has none.
+pub(crate) fn parse_source(text: &str) -> Result<Source, String> {
+    if !text.contains('/') {
+        return parse_file(text).map(Source::File);
+    }
+    match parse_object(text)? {
+        (bucket, Some(name)) => Ok(Source::Object(bucket, name)),
+        (_, None) => Err("the object's name is missing behind the slash".into()),
+    }
+}
+
+pub(crate) fn parse_object(text: &str) -> Result<(BucketName, Option<ObjectName>), String> {
+    let (bucket, name) =
+        text.split_once('/').ok_or("write BUCKET/NAME, or BUCKET/PREFIX/ to append the file's own name")?;
+    let bucket = BucketName::new(bucket).map_err(|e| e.to_string())?;
+    if name.is_empty() {
+        return Ok((bucket, None));
+    }
+    Ok((bucket, Some(ObjectName::new(name).map_err(|e| e.to_string())?)))
+}
+
+/// The power of two that a number of groups is.
+pub(crate) fn parse_groups(text: &str) -> Result<u8, String> {
+    let groups: Option<u32> =
+        text.parse().ok().filter(|n: &u32| n.is_power_of_two() && *n <= 1 << MAX_PG_BITS);
+    groups
+        .map(|n| n.trailing_zeros() as u8)
+        .ok_or_else(|| format!("{text:?} is no power of two up to {}", 1 << MAX_PG_BITS))
+}
+
+pub(crate) fn parse_quota_bytes(text: &str) -> Result<Quota, String> {
+    if text.eq_ignore_ascii_case("none") {
+        Ok(Quota(None))
+    } else {
+        parse_bytes(text).map(|n| Quota(Some(n)))
+    }
+}
+
+pub(crate) fn parse_quota(text: &str) -> Result<Quota, String> {
+    if text.eq_ignore_ascii_case("none") {
+        return Ok(Quota(None));
+    }
+    text.parse().map(|n| Quota(Some(n))).map_err(|_| format!("{text:?} is no number and not `none`"))
+}
+
+pub(crate) fn parse_range(text: &str) -> Result<(u64, Option<u64>), String> {
+    let malformed = || format!("{text:?} is no range; write A-B, both inclusive, or A- up to the end");
+    let (first, last) = text.split_once('-').ok_or_else(malformed)?;
+    let first: u64 = first.parse().map_err(|_| malformed())?;
+    if last.is_empty() {
+        return Ok((first, None));
+    }
+    let last: u64 = last.parse().map_err(|_| malformed())?;
+    if last < first {
+        return Err(format!("the range {text} ends before it starts"));
+    }
+    Ok((first, Some(last)))
+}
+
+/// A bound, or that there is none.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Quota(pub(crate) Option<u64>);
+
+/// A setting and its value: `log.filter=debug`.
+pub(crate) fn parse_setting(text: &str) -> Result<(String, String), String> {
+    let (key, value) = text.split_once('=').ok_or_else(|| format!("{text:?} is not KEY=VALUE"))?;
+    Ok((key.into(), value.into()))
+}
+
+/// Data nodes to come: `2x16T@hall-a`.
+pub(crate) fn parse_new_nodes(text: &str) -> Result<NewNodes, String> {
+    let malformed = || format!("{text:?} is not NxBYTES@ZONE, such as 2x16T@hall-a");
+    let (nodes, zone) = text.split_once('@').ok_or_else(malformed)?;
+    let (count, bytes) = nodes.split_once('x').ok_or_else(malformed)?;
+    Ok(NewNodes {
+        count: count.parse().map_err(|_| malformed())?,
+        bytes: parse_bytes(bytes)?,
+        zone: zone.parse().map_err(|_| malformed())?,
+    })
+}
+
+/// Parses a duration, or the word `forever`.
+pub(crate) fn parse_retention(text: &str) -> Result<std::time::Duration, String> {
+    if text.trim().eq_ignore_ascii_case("forever") {
+        return Ok(std::time::Duration::from_millis(wmall_proto::pool::RETAIN_FOREVER_MS));
+    }
+    parse_duration(text).map_err(|error| format!("{error}, or write `forever`"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn new_nodes_have_a_number_a_size_and_a_zone() {
+        let parsed = parse_new_nodes("2x16T@hall-a").unwrap();
+        assert_eq!((parsed.count, parsed.bytes, parsed.zone.as_str()), (2, 16 << 40, "hall-a"));
+        for bad in ["2x16T", "x16T@a", "2@a", "2x16Q@a", "2x1T@"] {
+            assert!(parse_new_nodes(bad).is_err(), "{bad}");
+        }
+    }
+
+    #[test]
+    fn ranges() {
+        assert_eq!(parse_range("0-99"), Ok((0, Some(99))));
+        assert_eq!(parse_range("5-"), Ok((5, None)));
+        assert!(parse_range("9-5").is_err() && parse_range("x-5").is_err() && parse_range("5").is_err());
+    }
+
+    #[test]
+    fn names_and_cids_are_told_apart() {
+        assert!(matches!(parse_source("a/b/c"), Ok(Source::Object(..))));
+        assert!(parse_source("a/").is_err());
+        assert!(parse_source("nonsense").is_err());
+        assert!(matches!(parse_source(&"0".repeat(64)), Ok(Source::File(_))));
+    }
+}
