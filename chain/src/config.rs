@@ -205,14 +205,14 @@ mod tests {
 
     #[test]
     fn paths_go_by_the_file_and_a_wildcard_is_not_advertised() {
-        let folder = tempfile::tempdir().unwrap();
+        let directory = tempfile::tempdir().unwrap();
         let load = |more: &str| {
-            let path = folder.path().join("validator.toml");
+            let path = directory.path().join("validator.toml");
             std::fs::write(&path, format!("name = 'v'\nlisten = '[::]:7600'\n{more}")).unwrap();
             Config::load(&path)
         };
         let ops = load("[ops]\nlisten = '127.0.0.1:7601'\ntoken = 'token'").unwrap().raw.ops.unwrap();
-        assert_eq!(ops.token, Some(folder.path().join("token")));
+        assert_eq!(ops.token, Some(directory.path().join("token")));
         assert!(load("advertise = 'v.example:7600'").is_ok());
         assert!(load("advertise = '[::]:7600'").unwrap_err().to_string().contains("no validator reaches"));
     }

@@ -55,7 +55,7 @@ pub enum RunError {
         why: String,
     },
     /// The state can't be read or written.
-    #[error("the view failed: {0}")]
+    #[error(transparent)]
     View(#[from] StoreError),
     /// The state makes no sense.
     #[error(transparent)]

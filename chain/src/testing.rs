@@ -15,7 +15,8 @@ use wmall_archive::StoredBlock;
 use wmall_chain_api::ChainApiServer;
 use wmall_ledger::{Genesis, decode, encode, join_batch, read_batch};
 
-use crate::peers::{Answer, Hello, Question};
+use crate::network::{Hello, Request, Response};
+
 pub use empty::EmptyValidator;
 pub use execution::execute_blocks;
 pub use opaque::{OPAQUE_AT_ONCE, run_with_opaque_load};
@@ -38,8 +39,8 @@ pub fn read_any_frame(bytes: &[u8]) {
         assert_eq!(join_batch(&transactions), bytes, "a batch has one form");
     }
     reads::<Hello>(bytes);
-    reads::<Question>(bytes);
-    reads::<Answer>(bytes);
+    reads::<Request>(bytes);
+    reads::<Response>(bytes);
     reads::<StoredBlock>(bytes);
 }
 
@@ -51,10 +52,10 @@ pub struct Interface {
 
 impl Interface {
     /// A validator of this chain in an empty folder.
-    pub fn new(folder: &Path, genesis: &Genesis) -> Outcome<Self> {
+    pub fn new(directory: &Path, genesis: &Genesis) -> Outcome<Self> {
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
         let _inside = runtime.enter();
-        let methods = EmptyValidator::new(folder, genesis)?.api.into_rpc().into();
+        let methods = EmptyValidator::new(directory, genesis)?.api.into_rpc().into();
         Ok(Self { methods, runtime })
     }
 

@@ -22,10 +22,11 @@ use wmall_ledger::{FinalReceipt, Genesis, LightClient, Parameters, Unsigned, dec
 use wmall_rbft::{Epoch, Zip215};
 use wmall_runtime::{Shutdown, ports};
 
-use crate::run::run_on;
-use crate::shared::Shared;
-use crate::start::{open, real_disks};
-use crate::{Config, FollowersConfig, InitOptions, MovedValidator, RawConfig, RpcConfig, RunError, init};
+use crate::node::init::init;
+use crate::node::parts::Parts;
+use crate::node::run::run_on;
+use crate::node::start::{open, real_disks};
+use crate::{Config, FollowersConfig, InitOptions, MovedValidator, RawConfig, RpcConfig, RunError};
 
 mod amnesia;
 mod crash;
@@ -43,7 +44,7 @@ pub(crate) struct Running {
     shutdown: Shutdown,
     task: JoinHandle<Result<(), RunError>>,
     /// Its parts at each try to start.
-    inside: mpsc::Receiver<oneshot::Receiver<Weak<Shared>>>,
+    inside: mpsc::Receiver<oneshot::Receiver<Weak<Parts>>>,
 }
 
 pub(crate) struct Chain {
@@ -180,7 +181,7 @@ impl Chain {
     }
 
     /// Starts a validator, and returns its parts.
-    pub(crate) async fn start_open(&mut self, i: usize) -> Arc<Shared> {
+    pub(crate) async fn start_open(&mut self, i: usize) -> Arc<Parts> {
         self.start(i);
         self.client(i).await;
         let last = self.running[i].as_ref().unwrap().inside.try_iter().last();
@@ -267,9 +268,9 @@ impl Chain {
     }
 
     /// Opens the folder of a validator that does not run.
-    pub(crate) fn parts_of(&self, i: usize) -> Arc<Shared> {
+    pub(crate) fn parts_of(&self, i: usize) -> Arc<Parts> {
         let key = KeyFile::load(&self.configs[i].raw.key).unwrap();
-        open(&self.configs[i], &real_disks(&self.data(i)), &key, &self.genesis).unwrap().shared
+        open(&self.configs[i], &real_disks(&self.data(i)), &key, &self.genesis).unwrap().parts
     }
 
     fn data(&self, i: usize) -> PathBuf {

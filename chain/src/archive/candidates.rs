@@ -15,41 +15,41 @@ use super::calls::within;
 use super::error::ArchiveError;
 
 /// Names in one page of a listing.
-pub(super) const PAGE: u32 = 100;
+pub(crate) const PAGE: u32 = 100;
 
 /// How long the store may take to name files, a page or the next one that is of use.
-pub(super) const FIRST_ANSWER: Duration = Duration::from_secs(3);
+pub(crate) const FIRST_ANSWER: Duration = Duration::from_secs(3);
 
 /// Files that are tried at once, the newest first, and how long they may be looked for.
-pub(super) const MOST_NEWEST: usize = 256;
+pub(crate) const MOST_NEWEST: usize = 256;
 const LISTING: Duration = Duration::from_secs(60);
 
 /// Files that are remembered as junk, so that each is read once. Beyond these the first ones are forgotten.
-const MOST_JUNK: usize = 100_000;
+const MAX_NAMES: usize = 100_000;
 
 /// Names whose files are not what they say. The file alone is never judged: a hostile validator can give a
 /// true one a false name as well.
 #[derive(Default)]
-pub(super) struct Junk(BTreeSet<ArchiveName>);
+pub(crate) struct NameSet(BTreeSet<ArchiveName>);
 
-impl Junk {
-    pub(super) fn has(&self, name: &ArchiveName) -> bool {
+impl NameSet {
+    pub(crate) fn has(&self, name: &ArchiveName) -> bool {
         self.0.contains(name)
     }
 
-    pub(super) fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.0.len()
     }
 
-    pub(super) fn add(&mut self, name: ArchiveName) {
-        if self.0.len() >= MOST_JUNK {
+    pub(crate) fn add(&mut self, name: ArchiveName) {
+        if self.0.len() >= MAX_NAMES {
             self.0.pop_first();
         }
         self.0.insert(name);
     }
 
     /// Passes over a file that will never be what its name says. Gives any other error back.
-    pub(super) fn pass_over(&mut self, name: &ArchiveName, error: ArchiveError) -> Result<(), ArchiveError> {
+    pub(crate) fn pass_over(&mut self, name: &ArchiveName, error: ArchiveError) -> Result<(), ArchiveError> {
         if !error.is_for_good() {
             return Err(error);
         }
@@ -61,21 +61,21 @@ impl Junk {
 
 /// A file with the name of the object that points to it.
 #[derive(Debug, Clone)]
-pub(super) struct Placed {
-    pub(super) name: ArchiveName,
-    pub(super) object: ObjectName,
+pub(crate) struct Placed {
+    pub(crate) name: ArchiveName,
+    pub(crate) object: ObjectName,
     /// When the object was written. Its retention counts from then.
-    pub(super) written_ms: u64,
+    pub(crate) written_ms: u64,
 }
 
 /// Names of junk, so that each is reported once.
 #[derive(Default)]
-pub(super) struct ReportedNames(Mutex<BTreeSet<ObjectName>>);
+pub(crate) struct ReportedNames(Mutex<BTreeSet<ObjectName>>);
 
 impl ReportedNames {
-    pub(super) fn report(&self, name: ObjectName) {
+    pub(crate) fn report(&self, name: ObjectName) {
         let mut names = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if names.len() < MOST_JUNK && !names.contains(&name) {
+        if names.len() < MAX_NAMES && !names.contains(&name) {
             tracing::warn!(%name, "junk in the archive");
             names.insert(name);
         }
@@ -83,7 +83,7 @@ impl ReportedNames {
 }
 
 /// The files whose names begin so and point to their own content, in the order of their names.
-pub(super) struct Candidates<'a> {
+pub(crate) struct Candidates<'a> {
     store: &'a Client,
     reported: &'a ReportedNames,
     /// The bucket that is listed, and those that come behind it.
@@ -97,7 +97,7 @@ pub(super) struct Candidates<'a> {
 }
 
 impl<'a> Candidates<'a> {
-    pub(super) fn new(
+    pub(crate) fn new(
         (store, reported): (&'a Client, &'a ReportedNames),
         buckets: impl IntoIterator<Item = &'a BucketName>,
         prefix: String,
@@ -108,7 +108,7 @@ impl<'a> Candidates<'a> {
     }
 
     /// The next file; none behind the last.
-    pub(super) async fn next(&mut self) -> Result<Option<Placed>, ArchiveError> {
+    pub(crate) async fn next(&mut self) -> Result<Option<Placed>, ArchiveError> {
         loop {
             if let Some(placed) = self.page.pop_front() {
                 return Ok(Some(placed));
@@ -140,7 +140,7 @@ impl<'a> Candidates<'a> {
     }
 
     /// The next file that fits, if it is found in time.
-    pub(super) async fn find(
+    pub(crate) async fn find(
         &mut self,
         fits: impl Fn(&ArchiveName) -> bool,
     ) -> Result<Option<Placed>, ArchiveError> {
@@ -169,7 +169,7 @@ impl<'a> Candidates<'a> {
 
     /// Hands out all files, in the order of their names. A hostile validator may have put junk without number
     /// there: after a while it ends with those seen so far.
-    pub(super) async fn each(mut self, mut take: impl FnMut(Placed)) -> Result<(), ArchiveError> {
+    pub(crate) async fn each(mut self, mut take: impl FnMut(Placed)) -> Result<(), ArchiveError> {
         let until = Instant::now() + LISTING;
         while let Some(placed) = self.next_before(until).await? {
             take(placed);
@@ -178,7 +178,7 @@ impl<'a> Candidates<'a> {
     }
 
     /// Collects the newest files that fit, the newest last, and no more than may be tried at once.
-    pub(super) async fn newest(
+    pub(crate) async fn newest(
         self,
         fits: impl Fn(&ArchiveName) -> bool,
     ) -> Result<Vec<Placed>, ArchiveError> {

@@ -7,19 +7,18 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use tokio::sync::mpsc::UnboundedSender;
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 use wmall_archive::ArchiveName;
 use wmall_ledger::{CertifiedCheckpoint, LightClient};
 use wmall_rbft::{Epoch, Sequence, Zip215};
 
-use super::candidates::{Junk, MOST_NEWEST};
+use super::buckets::Buckets;
+use super::candidates::{MOST_NEWEST, NameSet};
+use super::context::ArchiveContext;
 use super::error::ArchiveError;
 use super::proofs::{follow, local_client, read_proof};
-use super::shelf::Shelf;
-use crate::event::Own;
-use crate::shared::Shared;
+use super::{ArchiveEvent, Notifier};
 
 const INTERVAL: Duration = Duration::from_secs(5);
 /// How long a starting validator retries an unreachable store before it votes without the archive.
@@ -34,12 +33,12 @@ const RETRY: Duration = Duration::from_millis(500);
 
 /// The state that carries over between comparisons.
 struct Comparison<'a> {
-    shared: &'a Shared,
-    shelf: &'a Shelf,
+    context: &'a ArchiveContext,
+    buckets: &'a Buckets,
     /// The archive is known to agree with the local history up to this block.
     agreed: Sequence,
     /// Certificates that have been read.
-    seen: Junk,
+    seen: NameSet,
     /// Verified certificates above the local stable checkpoint, sorted by height. At most [`MOST_NEWEST`].
     newer: Vec<CertifiedCheckpoint>,
     /// Validator sets that were learnt from the archive's epoch records.
@@ -52,19 +51,19 @@ struct Comparison<'a> {
 /// Compares until the validator stops. `archived` is the height that this validator had seen archived.
 ///
 /// `first` receives the result of the first comparison, or is dropped if the store is unreachable. Later
-/// results go to `own`.
+/// results go to `notify`.
 pub(super) async fn compare(
-    (shared, shelf): (&Shared, &Shelf),
+    (context, buckets): (&ArchiveContext, &Buckets),
     archived: Sequence,
     first: oneshot::Sender<Vec<CertifiedCheckpoint>>,
-    own: &UnboundedSender<Own>,
+    notify: &Notifier,
 ) {
-    let agreed = archived.min(Sequence(shared.heights.borrow().stable));
+    let agreed = archived.min(Sequence(context.ledger.heights().stable));
     let (seen, newer, clients, has_listed, has_read) = Default::default();
-    let mut comparison = Comparison { shared, shelf, agreed, seen, newer, clients, has_listed, has_read };
+    let mut comparison = Comparison { context, buckets, agreed, seen, newer, clients, has_listed, has_read };
     let (mut first, started, mut has_succeeded) = (Some(first), Instant::now(), false);
     let mut failing_since = started;
-    while shared.conditions.fork().is_none() {
+    while context.ledger.fork().is_none() {
         let outcome = timeout(TIMEOUT, comparison.run()).await.unwrap_or(Err(ArchiveError::Late(TIMEOUT)));
         if !comparison.has_listed || outcome.is_ok() {
             failing_since = Instant::now();
@@ -75,15 +74,15 @@ pub(super) async fn compare(
         let is_unreachable = !is_progressing && started.elapsed() >= UNREACHABLE_AFTER;
         let newer = comparison.newer.clone();
         match &outcome {
-            Ok(()) => shared.conditions.record_comparison(newer.last().map(|c| c.checkpoint.sequence)),
-            Err(error) if !has_succeeded => shared.record_archive(Some(error.to_string())),
+            Ok(()) => context.status.record_comparison(newer.last().map(|c| c.checkpoint.sequence)),
+            Err(error) if !has_succeeded => context.status.record_outcome(Some(error.to_string())),
             Err(error) => tracing::debug!(%error, "cannot compare the archive with the local history"),
         }
         has_succeeded |= outcome.is_ok();
         // A send fails only if the engine has stopped.
         match first.take_if(|_| has_succeeded || is_unreachable) {
             Some(first) => drop(first.send(newer)),
-            None if first.is_none() && !newer.is_empty() => drop(own.send(Own::NewerCertificates(newer))),
+            None if first.is_none() && !newer.is_empty() => notify(ArchiveEvent::NewerCertificates(newer)),
             None => {}
         }
         tokio::time::sleep(if has_succeeded { INTERVAL } else { RETRY }).await;
@@ -100,7 +99,7 @@ impl Comparison<'_> {
             // A validator that is far behind needs only the newest of the certificates above it.
             let is_relevant = |name: &ArchiveName| name.last <= stable || Some(name.last) >= newest;
             let is_new = |name: &ArchiveName| is_relevant(name) && !self.seen.has(name);
-            let found = self.shelf.certificates_after(self.agreed)?.newest(is_new).await?;
+            let found = self.buckets.certificates_after(self.agreed)?.newest(is_new).await?;
             self.has_listed = true;
             for placed in found.iter().rev() {
                 let examined = timeout(READ_TIMEOUT, self.examine(&placed.name)).await;
@@ -119,14 +118,14 @@ impl Comparison<'_> {
         }
         self.settle()?;
         failure.map_or(Ok(()), Err)?;
-        if let Some(open) = self.shared.segment().filter(|_| self.newer.is_empty()) {
+        if let Some(open) = self.context.status.segment().filter(|_| self.newer.is_empty()) {
             self.agreed = self.agreed.max(Sequence(open.first.0.saturating_sub(1)));
         }
         Ok(())
     }
 
     fn stable(&self) -> Sequence {
-        Sequence(self.shared.heights.borrow().stable)
+        Sequence(self.context.ledger.heights().stable)
     }
 
     /// Checks the certificates that the local chain has reached by now against its blocks.
@@ -135,7 +134,7 @@ impl Comparison<'_> {
         self.newer.sort_by_key(|certified| certified.checkpoint.sequence);
         for reached in self.newer.extract_if(.., |certified| certified.checkpoint.sequence <= stable) {
             let (height, hash) = (reached.checkpoint.sequence, reached.checkpoint.block);
-            self.shared.check_final(height, &hash).map_err(ArchiveError::Conflict)?;
+            self.context.ledger.check_final(height, &hash).map_err(ArchiveError::Conflict)?;
             self.agreed = self.agreed.max(height);
         }
         self.newer.drain(..self.newer.len().saturating_sub(MOST_NEWEST));
@@ -143,15 +142,15 @@ impl Comparison<'_> {
     }
 
     async fn examine(&mut self, name: &ArchiveName) -> Result<(), ArchiveError> {
-        let certified = read_proof(name, self.shelf).await?.checkpoint;
+        let certified = read_proof(name, self.buckets).await?.checkpoint;
         let (height, hash) = (certified.checkpoint.sequence, certified.checkpoint.block);
         let is_final = height <= self.stable();
-        if height <= self.agreed || (is_final && self.shared.blocks.is_hash_of(height, &hash)?) {
+        if height <= self.agreed || (is_final && self.context.ledger.blocks.is_hash_of(height, &hash)?) {
             return Ok(());
         }
         self.verify(&certified).await?;
         if is_final {
-            return self.shared.check_final(height, &hash).map_err(ArchiveError::Conflict);
+            return self.context.ledger.check_final(height, &hash).map_err(ArchiveError::Conflict);
         }
         self.newer.push(certified);
         Ok(())
@@ -160,7 +159,7 @@ impl Comparison<'_> {
     /// Verifies a certificate's signatures. Validators whose epoch ended at or below the agreed height have
     /// retired, so their keys cannot stop the chain.
     async fn verify(&mut self, certified: &CertifiedCheckpoint) -> Result<(), ArchiveError> {
-        let ends = self.shared.state().ends()?;
+        let ends = self.context.ledger.state().ends()?;
         let ended =
             ends.iter().filter(|end| end.is_last_of_its_epoch() && end.checkpoint.sequence <= self.agreed);
         let (oldest, epoch) = (Epoch(ended.count() as u64), certified.checkpoint.epoch);
@@ -168,15 +167,17 @@ impl Comparison<'_> {
         if epoch < oldest {
             return Err(retired());
         }
-        if local_client(self.shared, epoch).is_some_and(|client| client.check(certified, &Zip215).is_ok()) {
+        if local_client(&self.context.ledger, epoch)
+            .is_some_and(|client| client.check(certified, &Zip215).is_ok())
+        {
             return Ok(());
         }
         // The epoch is ahead of the local history, or belongs to another branch.
         let mut client = match self.clients.range(oldest..=epoch).next_back() {
             Some((_, client)) => client.clone(),
-            None => local_client(self.shared, oldest).ok_or_else(retired)?,
+            None => local_client(&self.context.ledger, oldest).ok_or_else(retired)?,
         };
-        follow(epoch, self.shelf, &mut client).await?;
+        follow(epoch, self.buckets, &mut client).await?;
         let checked = client.check(certified, &Zip215);
         self.clients.insert(epoch, client);
         checked.map_err(|why| ArchiveError::NotProven(why.to_string()))

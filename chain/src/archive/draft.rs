@@ -14,8 +14,8 @@ use wmall_rbft::{ChainId, Sequence, Time};
 use wmall_runtime::folder::write_durably;
 
 use super::error::ArchiveError;
-use crate::block_log::BlockLog;
-use crate::file_id::file_id;
+use crate::storage::block_log::BlockLog;
+use crate::storage::file_id::file_id;
 
 const START: &str = "start";
 
@@ -32,7 +32,7 @@ pub(super) enum Extent {
 
 /// The draft.
 pub(super) struct Draft {
-    folder: PathBuf,
+    directory: PathBuf,
     chain: ChainId,
     file: BufWriter<File>,
     writer: SegmentWriter,
@@ -43,12 +43,12 @@ pub(super) struct Draft {
 impl Draft {
     /// Begins behind the last sealed segment, or with the chain.
     pub(super) fn open(
-        folder: &Path,
+        directory: &Path,
         (chain, time): (&ChainId, Time),
         blocks: &BlockLog,
     ) -> Result<Self, ArchiveError> {
-        fs::create_dir_all(folder)?;
-        let known: Option<SegmentStart> = match fs::read(folder.join(START)) {
+        fs::create_dir_all(directory)?;
+        let known: Option<SegmentStart> = match fs::read(directory.join(START)) {
             Ok(bytes) => decode(&bytes).ok(),
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => None,
             Err(error) => return Err(error.into()),
@@ -64,22 +64,26 @@ impl Draft {
                 );
             }
         }
-        Self::begin(folder, chain, start)
+        Self::begin(directory, chain, start)
     }
 
     /// Begins anew at a later cut: the archive has all blocks before it for good.
     pub(super) fn begin_at(&mut self, start: SegmentStart) -> Result<(), ArchiveError> {
-        write_durably(&self.folder, START, &encode(&start), 0o644)?;
-        *self = Self::begin(&self.folder, &self.chain, start)?;
+        write_durably(&self.directory, START, &encode(&start), 0o644)?;
+        *self = Self::begin(&self.directory, &self.chain, start)?;
         Ok(())
     }
 
     /// Starts an empty draft at `start`, without recording that position durably.
-    pub(super) fn begin(folder: &Path, chain: &ChainId, start: SegmentStart) -> Result<Self, ArchiveError> {
-        let mut file = BufWriter::new(File::create(folder.join("draft"))?);
+    pub(super) fn begin(
+        directory: &Path,
+        chain: &ChainId,
+        start: SegmentStart,
+    ) -> Result<Self, ArchiveError> {
+        let mut file = BufWriter::new(File::create(directory.join("draft"))?);
         let (writer, head) = SegmentWriter::begin(chain, start);
         file.write_all(&head)?;
-        Ok(Self { folder: folder.to_path_buf(), chain: *chain, file, writer, times: Vec::new() })
+        Ok(Self { directory: directory.to_path_buf(), chain: *chain, file, writer, times: Vec::new() })
     }
 
     /// The chain before it.
@@ -162,9 +166,9 @@ impl Draft {
     pub(super) fn cut(&mut self, last: Sequence) -> Result<(PathBuf, FileId), ArchiveError> {
         let (end, table) = self.writer.finish(last).ok_or(ArchiveError::Block(last))?;
         self.file.flush()?;
-        let path = self.folder.join("cut");
+        let path = self.directory.join("cut");
         let mut out = File::create(&path)?;
-        let copied = std::io::copy(&mut File::open(self.folder.join("draft"))?.take(end), &mut out)?;
+        let copied = std::io::copy(&mut File::open(self.directory.join("draft"))?.take(end), &mut out)?;
         if copied != end {
             return Err(ArchiveError::Io(std::io::ErrorKind::UnexpectedEof.into()));
         }

@@ -51,7 +51,7 @@ pub(crate) enum ArchiveError {
 
 impl ArchiveError {
     /// Whether a file will never be what it should be, however often it is read.
-    pub(super) fn is_for_good(&self) -> bool {
+    pub(crate) fn is_for_good(&self) -> bool {
         match self {
             Self::NotProven(_) | Self::Segment(_) | Self::Snapshot(_) => true,
             Self::Store(error) => error.code() == ErrorCode::NotFound,

@@ -16,9 +16,9 @@ use wmall_archive::{ArchiveName, SegmentReader, SegmentStart};
 use wmall_rbft::{Sequence, ValidatorSet};
 
 use super::error::ArchiveError;
-use super::segments::{most_bytes, next_file};
-use super::{Archiver, Own};
-use crate::peers::{Answer, Question};
+use super::segments::{max_segment_bytes, next_file};
+use super::{ArchiveEvent, Archiver};
+use crate::network::{Request, Response};
 
 /// How long the others may take to answer. They are asked again before each file.
 const ASKING: Duration = Duration::from_secs(1);
@@ -26,42 +26,41 @@ const ASKING: Duration = Duration::from_secs(1);
 impl Archiver {
     /// Takes one step for a draft that lacks this block. Returns true if there is more to do at once.
     pub(super) async fn join(&mut self, lacking: Sequence) -> Result<bool, ArchiveError> {
-        let persisted = self.shared.persisted();
+        let persisted = self.context.consensus.persisted();
         if persisted > self.archived {
             self.archived = persisted;
-            // The engine is gone only when the process stops.
-            let _ = self.own.send(Own::Archived(persisted));
+            (self.notify)(ArchiveEvent::Archived(persisted));
         }
         (self.due, self.due_since, self.tail) = (None, None, None);
         if let Some(start) = self.agreed_start().await.filter(|start| start.first > lacking) {
             // The chain may not have come so far here.
             let before = Sequence(start.first.0 - 1);
-            let is_known = self.shared.blocks.is_hash_of(before, &start.parent).unwrap_or(false);
+            let is_known = self.context.ledger.blocks.is_hash_of(before, &start.parent).unwrap_or(false);
             if is_known {
                 self.with_draft(|draft, _| draft.begin_at(start)).await?;
             }
             return Ok(is_known);
         }
-        let stable = Sequence(self.shared.heights.borrow().stable);
-        let found = next_file(&self.shelf, &self.junk, &self.rule, (lacking, stable)).await?;
+        let stable = Sequence(self.context.ledger.heights().stable);
+        let found = next_file(&self.buckets, &self.invalid, &self.rule, (lacking, stable)).await?;
         // A snapshot of another validator may be ahead of the archive.
         let Some(name) = found else { return Ok(false) };
         if let Err(error) = self.fill_from(&name).await {
-            self.junk.pass_over(&name, error)?;
+            self.invalid.pass_over(&name, error)?;
         }
         Ok(true)
     }
 
     /// The beginning of the present segment, if F + 1 validators name the same.
     async fn agreed_start(&self) -> Option<SegmentStart> {
-        let faulty = self.shared.sets().iter().last().map(ValidatorSet::faulty)?;
+        let faulty = self.peers.rules().sets().iter().last().map(ValidatorSet::faulty)?;
         let (mut asking, mut starts) = (JoinSet::new(), Vec::new());
         for peer in self.peers.connected() {
             let peers = self.peers.clone();
-            asking.spawn(timeout(ASKING, async move { peers.ask(&peer, &Question::Segment).await }));
+            asking.spawn(timeout(ASKING, async move { peers.ask(&peer, &Request::Segment).await }));
         }
-        while let Some(answer) = asking.join_next().await {
-            if let Ok(Ok(Ok(Answer::Segment(start)))) = answer {
+        while let Some(response) = asking.join_next().await {
+            if let Ok(Ok(Ok(Response::Segment(start)))) = response {
                 if starts.iter().filter(|other| **other == start).count() >= faulty {
                     return Some(*start);
                 }
@@ -73,17 +72,17 @@ impl Archiver {
 
     /// Adds the blocks of a segment or a tail that the draft lacks.
     async fn fill_from(&mut self, name: &ArchiveName) -> Result<(), ArchiveError> {
-        let folder = self.shared.folder.join("archive");
-        let (path, room) = (folder.join("joined"), wmall_runtime::volume::free_bytes(&folder)? / 2);
-        let (rule, interval) = (self.rule, self.shared.config.checkpoint_interval);
-        self.shelf.fetch(name, &path, (most_bytes(&rule, interval), room)).await?;
-        let filling = self.with_draft(move |draft, shared| {
+        let directory = self.context.ledger.directory.join("archive");
+        let (path, room) = (directory.join("joined"), wmall_runtime::volume::free_bytes(&directory)? / 2);
+        let (rule, interval) = (self.rule, self.context.ledger.config.checkpoint_interval);
+        self.buckets.fetch(name, &path, (max_segment_bytes(&rule, interval), room)).await?;
+        let filling = self.with_draft(move |draft, ledger| {
             let file = File::open(&path)?;
             std::fs::remove_file(&path)?;
             // A file counts as far as it can be read. An error here would cost the draft.
-            let mut reader = SegmentReader::open(BufReader::new(file), &shared.chain).ok();
+            let mut reader = SegmentReader::open(BufReader::new(file), &ledger.chain).ok();
             let offered = std::iter::from_fn(|| reader.as_mut()?.next_block().ok()?);
-            draft.fill(offered, &shared.blocks, (&rule, interval))
+            draft.fill(offered, &ledger.blocks, (&rule, interval))
         });
         let has_grown = filling.await?;
         has_grown

@@ -9,13 +9,13 @@ use tokio::sync::mpsc::{Receiver, Sender, channel};
 const WAITING: usize = 4;
 
 /// The thread's end. Its bytes end when the sender is dropped.
-pub(super) struct Pipe {
+pub(crate) struct Pipe {
     parts: Receiver<Bytes>,
     part: Bytes,
 }
 
 impl Pipe {
-    pub(super) fn new() -> (Sender<Bytes>, Self) {
+    pub(crate) fn new() -> (Sender<Bytes>, Self) {
         let (sender, parts) = channel(WAITING);
         (sender, Self { parts, part: Bytes::new() })
     }

@@ -5,10 +5,10 @@ use std::time::Duration;
 use wmall_archive::{ArchiveName, Kind, SegmentProof};
 use wmall_rbft::{Sequence, Zip215};
 
+use super::buckets::Protection;
 use super::error::ArchiveError;
 use super::proofs::{local_client, put_proof, read_proof};
 use super::scan::Sealed;
-use super::shelf::Protection;
 
 /// The least retention that a segment must have left.
 const MIN_RETENTION_LEFT: Duration = Duration::from_secs(90 * 86_400);
@@ -35,12 +35,12 @@ impl Sealed<'_> {
     /// The last block of the last pruned segment is kept, because rebuilding the next segment needs its time.
     /// Returns false if a segment is missing from the store, which calls for a scan.
     pub(super) async fn prune(&self, protection: &Protection) -> Result<bool, ArchiveError> {
-        let shared = self.shared;
-        let Some((needed, newest)) = shared.snapshots.needed_from().zip(self.catalog.second_newest()) else {
+        let ledger = &self.context.ledger;
+        let Some((needed, newest)) = ledger.snapshots.needed_from().zip(self.catalog.second_newest()) else {
             return Ok(true);
         };
-        let indexed = shared.index.as_ref().map_or(needed, |index| Sequence(index.next()));
-        let (first, limit) = (shared.blocks.first(), needed.min(newest).min(indexed));
+        let indexed = self.index.as_ref().map_or(needed, |index| Sequence(index.next()));
+        let (first, limit) = (ledger.blocks.first(), needed.min(newest).min(indexed));
         let segments =
             std::iter::successors(self.catalog.covering(first), |s| self.catalog.covering(s.last.next()));
         let segments: Vec<ArchiveName> = segments.take_while(|s| s.last < limit).take(MAX_SEGMENTS).collect();
@@ -48,18 +48,18 @@ impl Sealed<'_> {
             return Ok(true);
         };
         for segment in &segments {
-            let Some(placed) = self.shelf.find(segment).await? else { return Ok(false) };
+            let Some(placed) = self.buckets.find(segment).await? else { return Ok(false) };
             if let Some(why) = weakness(protection, placed.written_ms, wmall_runtime::clock::now_ms()) {
                 return Err(ArchiveError::NotProven(why));
             }
-            self.shelf.check(&placed).await?;
+            self.buckets.check(&placed).await?;
             self.ensure_certificate(segment).await?;
         }
-        let shared = shared.clone();
+        let (ledger, index) = (ledger.clone(), self.index.clone());
         let pruned = tokio::task::spawn_blocking(move || {
             // After a kill, the index could not be rebuilt from the pruned blocks.
-            shared.index.iter().for_each(|index| index.flush());
-            shared.blocks.prune(keep_from)
+            index.iter().for_each(|index| index.flush());
+            ledger.blocks.prune(keep_from)
         });
         pruned.await.map_err(|_| ArchiveError::Ended)?.map_err(std::io::Error::other)?;
         Ok(true)
@@ -68,19 +68,19 @@ impl Sealed<'_> {
     /// Makes sure that the store has a valid certificate for a segment.
     async fn ensure_certificate(&self, segment: &ArchiveName) -> Result<(), ArchiveError> {
         let last = segment.last;
-        let hash = self.shared.blocks.read(last)?.ok_or(ArchiveError::Block(last))?.header.hash();
-        for placed in self.shelf.between(Kind::Checkpoint, last, last)?.newest(|_| true).await? {
-            let Ok(SegmentProof { checkpoint, path }) = read_proof(&placed.name, self.shelf).await else {
+        let hash = self.context.ledger.blocks.read(last)?.ok_or(ArchiveError::Block(last))?.header.hash();
+        for placed in self.buckets.between(Kind::Checkpoint, last, last)?.newest(|_| true).await? {
+            let Ok(SegmentProof { checkpoint, path }) = read_proof(&placed.name, self.buckets).await else {
                 continue;
             };
-            let client = local_client(self.shared, checkpoint.checkpoint.epoch);
+            let client = local_client(&self.context.ledger, checkpoint.checkpoint.epoch);
             if client
                 .is_some_and(|client| client.check_block((last, &hash), &path, &checkpoint, &Zip215).is_ok())
             {
                 return Ok(());
             }
         }
-        put_proof(self.shared, self.shelf, (Kind::Segment, last), None).await
+        put_proof(&self.context.ledger, self.buckets, (Kind::Segment, last), None).await
     }
 }
 

@@ -18,14 +18,14 @@ impl Sealed<'_> {
     pub(super) async fn repair(&self, missing: Missing, genesis_time: Time) -> Result<(), ArchiveError> {
         match missing {
             Missing::Certificate(segment) => {
-                put_proof(self.shared, self.shelf, (Kind::Segment, segment.last), None).await
+                put_proof(&self.context.ledger, self.buckets, (Kind::Segment, segment.last), None).await
             }
             Missing::EpochRecord(epoch, end) => {
-                let record = self.shared.state().end_of(epoch)?.ok_or(ArchiveError::Block(end))?;
-                self.shelf.put_epoch_end(epoch, record).await
+                let record = self.context.ledger.state().end_of(epoch)?.ok_or(ArchiveError::Block(end))?;
+                self.buckets.put_epoch_end(epoch, record).await
             }
             Missing::Blocks { first, last, known } => {
-                let directory = self.shared.folder.join("archive/repair");
+                let directory = self.context.ledger.directory.join("archive/repair");
                 tokio::fs::create_dir_all(&directory).await?;
                 let repaired = self.repair_blocks(&directory, (first, last), known, genesis_time).await;
                 tokio::fs::remove_dir_all(&directory).await?;
@@ -42,12 +42,12 @@ impl Sealed<'_> {
         genesis_time: Time,
     ) -> Result<(), ArchiveError> {
         if let Some(name) = known {
-            if self.shelf.find(&name).await?.is_some() {
+            if self.buckets.find(&name).await?.is_some() {
                 return Ok(());
             }
-            if first < self.shared.blocks.first() {
+            if first < self.context.ledger.blocks.first() {
                 let path = directory.join("salvaged");
-                self.shelf.salvage(&self.catalog.manifest(&name)?, &path).await?;
+                self.buckets.salvage(&self.catalog.manifest(&name)?, &path).await?;
                 return self.store(&name, &path).await;
             }
         }
@@ -63,15 +63,15 @@ impl Sealed<'_> {
     }
 
     async fn start_at(&self, first: Sequence, genesis_time: Time) -> Result<SegmentStart, ArchiveError> {
-        if first < self.shared.blocks.first() {
+        if first < self.context.ledger.blocks.first() {
             return Err(ArchiveError::Block(first));
         }
         let before = Sequence(first.0 - 1);
         if before.0 == 0 {
-            return Ok(SegmentStart::genesis(&self.shared.chain, genesis_time));
+            return Ok(SegmentStart::genesis(&self.context.ledger.chain, genesis_time));
         }
-        let header = self.shared.read_block(before).await?.ok_or(ArchiveError::Block(before))?.header;
-        let history = self.shared.blocks.frontier_before(before)?;
+        let header = self.reader.read_block(before).await?.ok_or(ArchiveError::Block(before))?.header;
+        let history = self.context.ledger.blocks.frontier_before(before)?;
         Ok(SegmentStart { first, parent: header.hash(), time: header.time, history })
     }
 
@@ -82,10 +82,10 @@ impl Sealed<'_> {
         start: SegmentStart,
         last: Sequence,
     ) -> Result<(ArchiveName, PathBuf), ArchiveError> {
-        let (shared, rule, directory) = (self.shared.clone(), self.rule, directory.to_path_buf());
+        let (ledger, rule, directory) = (self.context.ledger.clone(), self.rule, directory.to_path_buf());
         let rebuilt = tokio::task::spawn_blocking(move || {
-            let mut draft = Draft::begin(&directory, &shared.chain, start)?;
-            let last = match draft.extend(&shared.blocks, last, (&rule, shared.config.checkpoint_interval))? {
+            let mut draft = Draft::begin(&directory, &ledger.chain, start)?;
+            let last = match draft.extend(&ledger.blocks, last, (&rule, ledger.config.checkpoint_interval))? {
                 Extent::Full(last) => last,
                 Extent::Open => last,
                 Extent::Lacks(block) => return Err(ArchiveError::Block(block)),
@@ -97,8 +97,8 @@ impl Sealed<'_> {
     }
 
     async fn store(&self, name: &ArchiveName, path: &Path) -> Result<(), ArchiveError> {
-        let placed = self.shelf.put(name, path).await?;
-        self.catalog.add(name, &self.shelf.check(&placed).await?)?;
+        let placed = self.buckets.put(name, path).await?;
+        self.catalog.add(name, &self.buckets.check(&placed).await?)?;
         tracing::info!(%name, "a missing segment is back in the archive");
         Ok(())
     }

@@ -5,17 +5,20 @@
 
 use std::collections::BTreeSet;
 use std::fmt;
+use std::sync::Arc;
 
 use wmall_archive::{ArchiveName, Kind};
 use wmall_ledger::ArchiveRule;
 use wmall_rbft::{Epoch, Sequence};
 
-use super::candidates::Junk;
+use super::buckets::Buckets;
+use super::candidates::NameSet;
 use super::catalog::Catalog;
+use super::context::ArchiveContext;
 use super::error::ArchiveError;
-use super::segments::{last_header, most_bytes};
-use super::shelf::Shelf;
-use crate::shared::Shared;
+use super::segments::{last_header, max_segment_bytes};
+use crate::index::Index;
+use crate::storage::reader::BlockReader;
 
 /// Something that should be in the archive and is not.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -52,8 +55,10 @@ impl fmt::Display for Missing {
 /// The handles that scanning, repair and pruning share.
 #[derive(Clone, Copy)]
 pub(super) struct Sealed<'a> {
-    pub(super) shared: &'a std::sync::Arc<Shared>,
-    pub(super) shelf: &'a Shelf,
+    pub(super) context: &'a ArchiveContext,
+    pub(super) reader: &'a BlockReader,
+    pub(super) index: &'a Option<Arc<Index>>,
+    pub(super) buckets: &'a Buckets,
     pub(super) catalog: &'a Catalog,
     pub(super) rule: ArchiveRule,
 }
@@ -68,10 +73,10 @@ pub(super) struct Scanned {
 
 impl Sealed<'_> {
     /// Scans blocks 1 to `end`. `junk` remembers invalid files between scans.
-    pub(super) async fn scan(&self, end: Sequence, junk: &mut Junk) -> Result<Scanned, ArchiveError> {
-        let mut missing = self.catalog_unknown(end, junk).await?;
+    pub(super) async fn scan(&self, end: Sequence, invalid: &mut NameSet) -> Result<Scanned, ArchiveError> {
+        let mut missing = self.catalog_unknown(end, invalid).await?;
         let (mut listed, mut oldest_written_ms) = (BTreeSet::new(), None::<u64>);
-        let segments = self.shelf.between(Kind::Segment, Sequence(1), end)?.each(|placed| {
+        let segments = self.buckets.between(Kind::Segment, Sequence(1), end)?.each(|placed| {
             if self.catalog.contains(&placed.name) {
                 listed.insert(placed.name);
                 oldest_written_ms =
@@ -83,7 +88,7 @@ impl Sealed<'_> {
         let mut next = Sequence(1);
         while let Some(name) = self.catalog.next_from(next).filter(|name| name.last <= end) {
             // A listing ends early if the store is flooded with names, so absence is confirmed by a lookup.
-            if !listed.contains(&name) && self.shelf.find(&name).await?.is_none() {
+            if !listed.contains(&name) && self.buckets.find(&name).await?.is_none() {
                 missing.push(Missing::Blocks { first: name.first, last: name.last, known: Some(name) });
             }
             if !certified.contains(&name.last) && !self.exists(Kind::Checkpoint, name.last).await? {
@@ -98,7 +103,7 @@ impl Sealed<'_> {
 
     /// An epoch's record is written before the first file that has a later block.
     async fn missing_epoch_records(&self) -> Result<Vec<Missing>, ArchiveError> {
-        let (ends, persisted) = (self.shared.state().ends()?, self.shared.persisted());
+        let (ends, persisted) = (self.context.ledger.state().ends()?, self.context.consensus.persisted());
         let recorded = self.heights_of(Kind::Epoch, Sequence(ends.len() as u64)).await?;
         let mut missing = Vec::new();
         for end in ends.iter().filter(|end| end.is_last_of_its_epoch() && end.checkpoint.sequence < persisted)
@@ -113,7 +118,7 @@ impl Sealed<'_> {
 
     async fn heights_of(&self, kind: Kind, end: Sequence) -> Result<BTreeSet<Sequence>, ArchiveError> {
         let mut heights = BTreeSet::new();
-        self.shelf
+        self.buckets
             .between(kind, Sequence(0), end)?
             .each(|placed| _ = heights.insert(placed.name.last))
             .await?;
@@ -121,22 +126,26 @@ impl Sealed<'_> {
     }
 
     async fn exists(&self, kind: Kind, height: Sequence) -> Result<bool, ArchiveError> {
-        Ok(self.shelf.between(kind, height, height)?.find(|_| true).await?.is_some())
+        Ok(self.buckets.between(kind, height, height)?.find(|_| true).await?.is_some())
     }
 
     /// Adds the store's segments to the catalog wherever it has none. Returns the ranges that remain uncovered.
-    async fn catalog_unknown(&self, end: Sequence, junk: &mut Junk) -> Result<Vec<Missing>, ArchiveError> {
+    async fn catalog_unknown(
+        &self,
+        end: Sequence,
+        invalid: &mut NameSet,
+    ) -> Result<Vec<Missing>, ArchiveError> {
         let (mut next, mut missing) = (Sequence(1), Vec::new());
         while next <= end {
             if let Some(name) = self.catalog.covering(next) {
                 next = name.last.next();
                 continue;
             }
-            if self.catalog_one(next, end, junk).await? {
+            if self.catalog_one(next, end, invalid).await? {
                 continue;
             }
-            let is_later = |name: &ArchiveName| name.first > next && !junk.has(name);
-            let listed = self.shelf.between(Kind::Segment, next, end)?.find(is_later).await?;
+            let is_later = |name: &ArchiveName| name.first > next && !invalid.has(name);
+            let listed = self.buckets.between(Kind::Segment, next, end)?.find(is_later).await?;
             let later = [listed.map(|placed| placed.name), self.catalog.next_from(next)];
             let resumes = later.into_iter().flatten().map(|name| name.first).fold(end.next(), Sequence::min);
             let last = Sequence(resumes.0 - 1);
@@ -155,22 +164,22 @@ impl Sealed<'_> {
         &self,
         next: Sequence,
         end: Sequence,
-        junk: &mut Junk,
+        invalid: &mut NameSet,
     ) -> Result<bool, ArchiveError> {
-        let longest = self.rule.blocks.saturating_add(self.shared.config.checkpoint_interval);
+        let longest = self.rule.blocks.saturating_add(self.context.ledger.config.checkpoint_interval);
         let until = Sequence(next.0.saturating_add(longest)).min(end);
-        let fits = |name: &ArchiveName| name.first <= next && !junk.has(name);
-        let found = self.shelf.between(Kind::Segment, next, until)?.newest(fits).await?;
+        let fits = |name: &ArchiveName| name.first <= next && !invalid.has(name);
+        let found = self.buckets.between(Kind::Segment, next, until)?.newest(fits).await?;
         for name in found.iter().rev().map(|placed| &placed.name) {
             // Reading the whole archive would take days. A segment is read only if local blocks will be pruned
             // on its account, or if several files claim the same blocks.
-            let must_read = found.len() > 1 || name.last >= self.shared.blocks.first();
+            let must_read = found.len() > 1 || name.last >= self.context.ledger.blocks.first();
             match if must_read { self.verify(name).await } else { Ok(()) } {
                 Ok(()) => {
-                    self.catalog.add(name, &self.shelf.manifest(name).await?)?;
+                    self.catalog.add(name, &self.buckets.manifest(name).await?)?;
                     return Ok(true);
                 }
-                Err(error) if error.is_for_good() => junk.add(*name),
+                Err(error) if error.is_for_good() => invalid.add(*name),
                 Err(error) => return Err(error),
             }
         }
@@ -179,15 +188,15 @@ impl Sealed<'_> {
 
     /// Reads a segment through, and checks that it holds the local history's blocks.
     async fn verify(&self, name: &ArchiveName) -> Result<(), ArchiveError> {
-        let (chain, blocks) = (self.shared.chain, &self.shared.blocks);
+        let (chain, blocks) = (self.context.ledger.chain, &self.context.ledger.blocks);
         let wrong = || ArchiveError::NotProven(format!("{name} does not hold the chain's blocks"));
-        if self.shelf.start_of(name, &chain).await?.first != name.first {
+        if self.buckets.start_of(name, &chain).await?.first != name.first {
             return Err(wrong());
         }
-        let max_bytes = most_bytes(&self.rule, self.shared.config.checkpoint_interval);
+        let max_bytes = max_segment_bytes(&self.rule, self.context.ledger.config.checkpoint_interval);
         let read = move |from| last_header(from, &chain);
         let last =
-            self.shelf.fetch_and_read(name, "/dev/null".as_ref(), (max_bytes, max_bytes), read).await?;
+            self.buckets.fetch_and_read(name, "/dev/null".as_ref(), (max_bytes, max_bytes), read).await?;
         if last.sequence == name.last && blocks.is_hash_of(name.last, &last.hash())? {
             Ok(())
         } else {

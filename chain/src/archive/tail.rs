@@ -7,9 +7,8 @@ use wmall_rbft::Sequence;
 
 use super::error::ArchiveError;
 use super::proofs::put_proof;
-use super::turn::turn;
+use super::status::{ArchivePart, Gap};
 use super::{Archiver, CHECK_TAIL};
-use crate::conditions::{ArchivePart, Gap};
 
 impl Archiver {
     /// Forgets the tail if it is gone, so that the archiver finds a longer one or writes it again. `first` is
@@ -19,17 +18,17 @@ impl Archiver {
             return Ok(());
         }
         if let Some(tail) = self.tail {
-            let has_proof = self.shelf.at(Kind::Checkpoint, tail.last)?.find(|_| true).await?.is_some();
-            if self.shelf.find(&tail).await?.is_none() {
+            let has_proof = self.buckets.at(Kind::Checkpoint, tail.last)?.find(|_| true).await?.is_some();
+            if self.buckets.find(&tail).await?.is_none() {
                 self.tail = None;
-            } else if !has_proof && turn(&self.shared, first).is_some() {
-                put_proof(&self.shared, &self.shelf, (Kind::Tail, tail.last), None).await?;
+            } else if !has_proof && self.context.turn(first).is_some() {
+                put_proof(&self.context.ledger, &self.buckets, (Kind::Tail, tail.last), None).await?;
             }
         }
         let is_missing = self.tail.is_none() && self.archived >= first && !self.is_covered(first).await?;
         let description = format!("blocks {first} to {}", self.archived);
         let gap = is_missing.then_some(Gap { first_block: Some(first), description });
-        self.shared.conditions.set_gap(ArchivePart::Tail, gap);
+        self.context.status.set_gap(ArchivePart::Tail, gap);
         self.check_tail_at = Instant::now() + CHECK_TAIL;
         Ok(())
     }
@@ -38,8 +37,8 @@ impl Archiver {
     /// written before its tails are removed.
     async fn is_covered(&self, first: Sequence) -> Result<bool, ArchiveError> {
         for (kind, from) in [(Kind::Tail, self.archived), (Kind::Segment, first)] {
-            let covers = |name: &ArchiveName| name.first <= first && !self.junk.has(name);
-            if self.shelf.between(kind, from, Sequence(u64::MAX))?.find(covers).await?.is_some() {
+            let covers = |name: &ArchiveName| name.first <= first && !self.invalid.has(name);
+            if self.buckets.between(kind, from, Sequence(u64::MAX))?.find(covers).await?.is_some() {
                 return Ok(true);
             }
         }

@@ -8,7 +8,8 @@ use wmall_ledger::{decode, join_batch};
 use wmall_rbft::{Batch, To};
 
 use super::*;
-use crate::event::queues;
+use crate::network::queues;
+use crate::node::parts::Parts;
 use crate::tests::{Chain, wait_until};
 
 fn archived_chain() -> Chain {
@@ -29,10 +30,18 @@ fn sign_again(chain: &Chain, batch: &Batch, nonce: u64) -> Batch {
 }
 
 /// The segment of all blocks up to this one, as a validator derives it.
-fn segment(chain: &Chain, shared: &Shared, last: Sequence) -> Vec<u8> {
-    let folder = tempfile::tempdir().unwrap();
-    let mut draft = Draft::open(folder.path(), (&shared.chain, chain.genesis.time), &shared.blocks).unwrap();
-    draft.extend(&shared.blocks, last, (&ArchiveRule::default(), shared.config.checkpoint_interval)).unwrap();
+fn segment(chain: &Chain, parts: &Parts, last: Sequence) -> Vec<u8> {
+    let directory = tempfile::tempdir().unwrap();
+    let mut draft =
+        Draft::open(directory.path(), (&parts.ledger.chain, chain.genesis.time), &parts.ledger.blocks)
+            .unwrap();
+    draft
+        .extend(
+            &parts.ledger.blocks,
+            last,
+            (&ArchiveRule::default(), parts.ledger.config.checkpoint_interval),
+        )
+        .unwrap();
     std::fs::read(draft.cut(last).unwrap().0).unwrap()
 }
 
@@ -41,33 +50,33 @@ async fn an_origin_that_signs_a_batch_twice_leaves_segments_equal() {
     let mut chain = archived_chain();
     let key_of = |chain: &Chain, i: usize| KeyFile::load(&chain.configs[i].raw.key).unwrap();
     let (key, heard, own) = (key_of(&chain, 3), queues().0, chain.parts_of(3));
-    let stored = |shared: &Shared, digest| shared.batches.get(&digest).map(|held| held.batch.clone());
-    let origin = Peers::bind(chain.configs[3].raw.listen, key.clone(), own.clone(), heard).unwrap();
+    let stored = |parts: &Parts, digest| parts.batches.get(&digest).map(|held| held.batch.clone());
+    let origin =
+        Peers::bind(chain.configs[3].raw.listen, key.clone(), own.network(), heard, Arc::default()).unwrap();
     let payload = join_batch(&[decode(&chain.record(0).0).unwrap()]);
     let batch = Batch::sign(&chain.genesis.id(), key.public(), payload, &key.signer());
     // Each is alone while it gets its copy, so it can have none of another.
     let copies = [1, 2, 3].map(|nonce| sign_again(&chain, &batch, nonce));
     for (i, copy) in copies.iter().enumerate() {
-        let (shared, to) = (chain.start_open(i).await, key_of(&chain, i).public());
+        let (parts, to) = (chain.start_open(i).await, key_of(&chain, i).public());
         origin.keep(&[(to, vec![chain.configs[i].raw.listen.to_string()])]);
         own.batches.store(batch.digest(), copy.clone(), drop);
         wait_until("the origin has it", || stored(&own, batch.digest()).as_ref() == Some(copy)).await;
         wait_until("it has its copy", || {
             origin.send_batch(To::One(to), batch.digest());
-            shared.batches.has(&batch.digest())
+            parts.batches.has(&batch.digest())
         })
         .await;
-        drop(shared);
+        drop(parts);
         chain.stop(i).await;
     }
     let all = [chain.start_open(0).await, chain.start_open(1).await, chain.start_open(2).await];
-    assert_eq!(all.each_ref().map(|shared| stored(shared, batch.digest()).unwrap()), copies);
+    assert_eq!(all.each_ref().map(|parts| stored(parts, batch.digest()).unwrap()), copies);
     // The next nonce follows that of the batch.
     chain.put(0, 1..2).await;
-    let last = all[0].heights.borrow().stable;
-    wait_until("all have the blocks", || all.iter().all(|shared| shared.heights.borrow().stable >= last))
-        .await;
-    let segments = all.map(|shared| segment(&chain, &shared, Sequence(last)));
+    let last = all[0].ledger.heights().stable;
+    wait_until("all have the blocks", || all.iter().all(|parts| parts.ledger.heights().stable >= last)).await;
+    let segments = all.map(|parts| segment(&chain, &parts, Sequence(last)));
     assert!(segments[0].windows(batch.payload.len()).any(|bytes| bytes == batch.payload));
     assert!(segments.iter().all(|segment| *segment == segments[0]));
     for i in 0..3 {
@@ -78,16 +87,16 @@ async fn an_origin_that_signs_a_batch_twice_leaves_segments_equal() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_diverged_validator_serves_no_state_archives_nothing_and_says_so() {
     let mut chain = archived_chain();
-    let shared = chain.start_open(3).await;
-    shared.change_state().spoil();
+    let parts = chain.start_open(3).await;
+    parts.ledger.state_mut().spoil();
     (0..3).for_each(|i| chain.start(i));
     chain.wait(3, "it takes part", |s| s.state == "active" && s.connected == 4).await;
-    assert_eq!(turn(&shared, Sequence(1)), None, "the archive has not been compared yet");
-    shared.conditions.record_comparison(None);
-    assert!(turn(&shared, Sequence(1)).is_some());
+    assert_eq!(parts.archive_context().turn(Sequence(1)), None, "the archive has not been compared yet");
+    parts.archive.record_comparison(None);
+    assert!(parts.archive_context().turn(Sequence(1)).is_some());
     chain.put(0, 0..1).await;
     chain.wait(3, "it knows", |s| s.state == "diverged").await;
-    assert_eq!(turn(&shared, Sequence(1)), None);
+    assert_eq!(parts.archive_context().turn(Sequence(1)), None);
     let (client, anybody) = (chain.client(3).await, Hex([1; 32]));
     for refused in [
         client.account(anybody, None).await.unwrap_err(),

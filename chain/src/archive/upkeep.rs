@@ -7,12 +7,11 @@ use std::time::{Duration, Instant};
 
 use wmall_rbft::{Sequence, Time};
 
-use super::candidates::Junk;
+use super::candidates::NameSet;
 use super::error::ArchiveError;
 use super::prune::weakness;
 use super::scan::{Missing, Sealed};
-use super::turn::turn;
-use crate::conditions::{ArchivePart, Gap};
+use super::status::{ArchivePart, Gap};
 
 /// The interval between checks for a restore and for blocks to prune.
 const TICK: Duration = Duration::from_secs(3);
@@ -23,7 +22,7 @@ const NAMED: usize = 3;
 struct Upkeep<'a> {
     sealed: Sealed<'a>,
     genesis_time: Time,
-    junk: Junk,
+    invalid: NameSet,
     next_scan: Instant,
     /// The delay before the next scan while gaps remain.
     backoff: Duration,
@@ -36,11 +35,19 @@ struct Upkeep<'a> {
 
 /// Runs until the validator stops.
 pub(super) async fn upkeep(sealed: Sealed<'_>, genesis_time: Time) {
-    let (junk, oldest_written_ms, scanned_to, prune_error) = Default::default();
+    let (invalid, oldest_written_ms, scanned_to, prune_error) = Default::default();
     let (next_scan, backoff) = (Instant::now(), TICK);
-    let mut upkeep =
-        Upkeep { sealed, genesis_time, junk, next_scan, backoff, oldest_written_ms, scanned_to, prune_error };
-    while sealed.shared.conditions.fork().is_none() {
+    let mut upkeep = Upkeep {
+        sealed,
+        genesis_time,
+        invalid,
+        next_scan,
+        backoff,
+        oldest_written_ms,
+        scanned_to,
+        prune_error,
+    };
+    while sealed.context.ledger.fork().is_none() {
         if let Err(error) = upkeep.tick().await {
             // The archiver reports a store that is unreachable.
             tracing::debug!(%error, "cannot check the archive");
@@ -59,13 +66,13 @@ fn gap_of(missing: &[Missing]) -> Option<Gap> {
 
 impl Upkeep<'_> {
     async fn tick(&mut self) -> Result<(), ArchiveError> {
-        let Sealed { shared, shelf, catalog, .. } = self.sealed;
+        let Sealed { context, buckets, catalog, .. } = self.sealed;
         // A validator that is still joining the open segment does not know where the sealed part ends.
-        let Some(end) = shared.segment().map(|open| Sequence(open.first.0.saturating_sub(1))) else {
+        let Some(end) = context.status.segment().map(|open| Sequence(open.first.0.saturating_sub(1))) else {
             return Ok(());
         };
-        let protection = shelf.protection().await?;
-        let is_restored = !shared.conditions.archive_view().is_scanned_at(protection.map_version);
+        let protection = buckets.protection().await?;
+        let is_restored = !context.status.archive_view().is_scanned_at(protection.map_version);
         // Joining at a later segment skips segments that the catalog has yet to learn.
         let mut unscanned = std::iter::successors(Some(self.scanned_to.next()), |next| {
             catalog.covering(*next).map(|segment| segment.last.next())
@@ -76,13 +83,13 @@ impl Upkeep<'_> {
         }
         if is_restored || has_skipped || Instant::now() >= self.next_scan {
             let missing = self.scan(end).await?;
-            shared.conditions.record_scan(protection.map_version);
+            context.status.record_scan(protection.map_version);
             self.repair(end, &missing).await?;
         }
         let now = wmall_runtime::clock::now_ms();
         let weak = weakness(&protection, self.oldest_written_ms.unwrap_or(now), now);
-        shared.conditions.set_weakness(weak.clone().or_else(|| self.prune_error.clone()));
-        if weak.is_none() && shared.conditions.fork().is_none() {
+        context.status.set_weakness(weak.clone().or_else(|| self.prune_error.clone()));
+        if weak.is_none() && context.ledger.fork().is_none() {
             let pruned = self.sealed.prune(&protection).await;
             self.prune_error =
                 pruned.as_ref().err().map(|error| format!("a segment cannot be verified: {error}"));
@@ -95,8 +102,8 @@ impl Upkeep<'_> {
 
     /// Scans, publishes the result, and schedules the next scan.
     async fn scan(&mut self, end: Sequence) -> Result<Vec<Missing>, ArchiveError> {
-        let scanned = self.sealed.scan(end, &mut self.junk).await?;
-        self.sealed.shared.conditions.set_gap(ArchivePart::Sealed, gap_of(&scanned.missing));
+        let scanned = self.sealed.scan(end, &mut self.invalid).await?;
+        self.sealed.context.status.set_gap(ArchivePart::Sealed, gap_of(&scanned.missing));
         (self.oldest_written_ms, self.scanned_to) = (scanned.oldest_written_ms, end);
         if scanned.missing.is_empty() {
             (self.next_scan, self.backoff) = (Instant::now() + SCAN_INTERVAL, TICK);
@@ -109,13 +116,13 @@ impl Upkeep<'_> {
 
     /// Repairs what it can when this validator's turn has come, then scans again.
     async fn repair(&mut self, end: Sequence, missing: &[Missing]) -> Result<(), ArchiveError> {
-        let Some(delay) = missing.first().and_then(|first| turn(self.sealed.shared, first.first_block()))
+        let Some(delay) = missing.first().and_then(|first| self.sealed.context.turn(first.first_block()))
         else {
             return Ok(());
         };
         tokio::time::sleep(delay).await;
         // Validators with an earlier turn may have repaired everything.
-        for item in self.sealed.scan(end, &mut self.junk).await?.missing {
+        for item in self.sealed.scan(end, &mut self.invalid).await?.missing {
             if let Err(error) = self.sealed.repair(item, self.genesis_time).await {
                 tracing::warn!(missing = %item, %error, "cannot repair the archive");
             }

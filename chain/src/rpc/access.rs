@@ -7,17 +7,14 @@
 //! once.
 
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Mutex, PoisonError};
 
 use tokio_rustls::TlsAcceptor;
 use wmall_chain_api::Token;
 use wmall_runtime::tls::{Tls, TlsFiles};
 
 use crate::config::AccessConfig;
-
-/// The token that a user has shown, by its name; none for those on this machine.
-#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Source(pub(crate) Option<Arc<str>>);
+use crate::mempool::Source;
 
 /// Marks the calls of an operator.
 #[derive(Debug, Clone, Copy)]

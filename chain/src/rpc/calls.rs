@@ -14,9 +14,10 @@ use wmall_ledger::{AccountId, AssetId, Reader, TransactionId, account_key, encod
 use wmall_proto::status::ProcessReport;
 use wmall_rbft::Epoch;
 
-use super::access::{Operator, Source};
+use super::access::Operator;
 use super::{Api, MOST, MOST_PROVEN, PAGE_ENTRIES, error, unreadable};
-use crate::ledger_state::LedgerState;
+use crate::mempool::Source;
+use crate::storage::state::LedgerState;
 
 const LONGEST_WAIT: Duration = Duration::from_secs(60);
 
@@ -38,7 +39,7 @@ impl ChainApiServer for Api {
         let source = asked.get::<Source>().cloned().unwrap_or_default();
         self.beside(move |this| {
             let bytes: Vec<&Vec<u8>> = transactions.iter().map(|bytes| &bytes.0).collect();
-            Ok(this.shared.submit(&bytes, &source))
+            Ok(this.node.mempool.submit(&bytes, &source))
         })
         .await
     }
@@ -47,11 +48,11 @@ impl ChainApiServer for Api {
         self.check_state().map_err(unreadable)?;
         let id = TransactionId(id.0);
         let limit = Duration::from_millis(timeout_ms).min(LONGEST_WAIT);
-        let mut heights = self.shared.heights.subscribe();
+        let mut heights = self.node.ledger.subscribe();
         let reached = async {
             loop {
-                let stored = self.shared.stored.notified();
-                if let Some((view, _)) = self.shared.find(&id).filter(|(view, _)| view.stage >= until) {
+                let stored = self.node.mempool.next_stored();
+                if let Some((view, _)) = self.node.mempool.find(&id).filter(|(view, _)| view.stage >= until) {
                     return Some(view);
                 }
                 tokio::select! {
@@ -64,10 +65,10 @@ impl ChainApiServer for Api {
             Ok(Some(_)) => self.transaction(Hex(id.0)).await,
             Ok(None) => Err(error(ApiCode::Unavailable, "the validator stops")),
             Err(_) => {
-                let now = self
-                    .shared
-                    .find(&id)
-                    .map_or("not known here".into(), |(view, _)| format!("{:?}", view.stage).to_lowercase());
+                let now =
+                    self.node.mempool.find(&id).map_or("not known here".into(), |(view, _)| {
+                        format!("{:?}", view.stage).to_lowercase()
+                    });
                 Err(error(ApiCode::Timeout, format!("transaction {} is {now}", Hex(id.0))))
             }
         }
@@ -79,7 +80,7 @@ impl ChainApiServer for Api {
             error(ApiCode::NotFound, why)
         };
         self.check_state().map_err(unreadable)?;
-        let (mut view, place) = self.shared.find(&TransactionId(id.0)).ok_or_else(missing)?;
+        let (mut view, place) = self.node.mempool.find(&TransactionId(id.0)).ok_or_else(missing)?;
         if let Some(place) = place.filter(|_| view.stage == Stage::Final) {
             view.proof = Some(self.prove(place).await.map_err(unreadable)?);
         }
@@ -88,7 +89,7 @@ impl ChainApiServer for Api {
 
     async fn lookup(&self, id: Hex) -> RpcResult<LookupView> {
         self.check_state().map_err(unreadable)?;
-        self.beside(move |this| this.shared.lookup(&TransactionId(id.0)).map_err(unreadable)).await
+        self.beside(move |this| this.node.mempool.lookup(&TransactionId(id.0)).map_err(unreadable)).await
     }
 
     async fn order_proof(&self, id: Hex) -> RpcResult<Bytes> {
@@ -110,7 +111,7 @@ impl ChainApiServer for Api {
     }
 
     async fn block(&self, height: Option<u64>) -> RpcResult<BlockView> {
-        let height = height.unwrap_or(self.shared.heights.borrow().executed);
+        let height = height.unwrap_or(self.node.ledger.heights().executed);
         let found = self.block_at(height).await.map_err(unreadable)?;
         found.ok_or_else(|| error(ApiCode::NotFound, format!("there is no block {height} yet")))
     }
@@ -171,7 +172,7 @@ impl ChainApiServer for Api {
     }
 
     async fn checkpoint(&self, ends: Option<u64>) -> RpcResult<Bytes> {
-        let state = self.shared.state();
+        let state = self.node.ledger.state();
         let found = match ends {
             Some(epoch) => state.end_of(Epoch(epoch)).map_err(unreadable)?,
             None => state.stable().map(encode),
@@ -181,14 +182,14 @@ impl ChainApiServer for Api {
 
     async fn validators(&self) -> RpcResult<ValidatorsView> {
         self.check_state().map_err(unreadable)?;
-        let (state, connected) = (self.shared.state(), self.peers.connected());
+        let (state, connected) = (self.node.ledger.state(), self.node.peers.connected());
         let reader = Reader(&*state);
         let (seats, parameters) = reader.in_epoch(state.next_block_epoch()).map_err(unreadable)?;
         let mut shown = Vec::new();
         for (seat, key) in (0..).zip(&seats.keys) {
             let connected = *key == self.key || connected.contains(key);
             let address = reader.address(key).map_err(unreadable)?;
-            let skipped = self.shared.skipped(key);
+            let skipped = self.node.recent.skipped(key);
             shown.push(SeatView { seat, key: Hex(*key), address, connected, skipped });
         }
         let config = parameters.config();
@@ -198,15 +199,15 @@ impl ChainApiServer for Api {
 
     async fn parameters(&self) -> RpcResult<ParametersView> {
         self.check_state().map_err(unreadable)?;
-        let state = self.shared.state();
+        let state = self.node.ledger.state();
         let (_, parameters) = Reader(&*state).in_epoch(state.next_block_epoch()).map_err(unreadable)?;
         Ok((&parameters).into())
     }
 
     async fn history(&self, of: Subject, from: PlaceView, limit: u32) -> RpcResult<HistoryView> {
         self.check_state().map_err(unreadable)?;
-        let most = (limit as usize).clamp(1, MOST);
-        self.shared.history(self.index()?, (of, from), most).await.map_err(unreadable)
+        let max = (limit as usize).clamp(1, MOST);
+        self.index()?.history(&self.node.reader, (of, from), max).await.map_err(unreadable)
     }
 
     async fn report(&self, asked: &Extensions) -> RpcResult<ReportView> {

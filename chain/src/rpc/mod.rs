@@ -11,7 +11,8 @@ mod status;
 mod subscriptions;
 mod unread;
 
-use std::sync::{Arc, OnceLock, PoisonError, Weak};
+use std::sync::{Arc, Mutex, OnceLock, Weak};
+use std::time::Instant;
 
 use jsonrpsee::core::RpcResult;
 use jsonrpsee::types::ErrorObjectOwned;
@@ -24,20 +25,24 @@ use wmall_ledger::{
     AccountId, AssetId, FEE_TOO_LOW, FinalReceipt, MAX_LANES, OrderedTransaction, Reader, Simulated, Skipped,
     StateError, Transaction, TransactionId, encode, prove_inclusion, simulate,
 };
-
 use wmall_rbft::{Checker, PublicKey, Sequence, Signature};
 use wmall_runtime::ops::Telemetry;
 
+use crate::archive::ArchiveStatus;
+use crate::clock::Clock;
 use crate::config::RawConfig;
-use crate::index::Index;
-use crate::ledger_state::LedgerState;
-use crate::peers::Peers;
-use crate::shared::Shared;
+use crate::execution::RecentBlocks;
+use crate::index::{Index, ReceiptPosition};
+use crate::mempool::Mempool;
+use crate::network::Peers;
+use crate::status::ConsensusStatus;
+use crate::storage::ledger::Ledger;
+use crate::storage::reader::BlockReader;
+use crate::storage::state::LedgerState;
+use crate::sync::SyncStatus;
+use crate::workers::{Share, Workers};
 
-use crate::tracker::ReceiptPosition;
-use crate::workers::Share;
-
-pub(crate) use access::{Access, Source};
+pub(crate) use access::Access;
 #[cfg(test)]
 pub(crate) use serve::CONNECTIONS;
 pub(crate) use serve::serve;
@@ -51,13 +56,29 @@ const MOST_PROVEN: usize = 10_000;
 /// Entries of an account in one proven page.
 const PAGE_ENTRIES: usize = 4096;
 
+/// What the RPC interface reads. It changes nothing but the mempool.
+pub(crate) struct RpcHandles {
+    pub(crate) mempool: Arc<Mempool>,
+    pub(crate) index: Option<Arc<Index>>,
+    pub(crate) peers: Arc<Peers>,
+    pub(crate) reader: BlockReader,
+    pub(crate) ledger: Arc<Ledger>,
+    pub(crate) recent: Arc<RecentBlocks>,
+    pub(crate) consensus: Arc<ConsensusStatus>,
+    pub(crate) archive: Arc<ArchiveStatus>,
+    pub(crate) sync: Arc<SyncStatus>,
+    pub(crate) clock: Arc<Clock>,
+    pub(crate) workers: Arc<Workers>,
+}
+
 /// The interface.
 #[derive(Clone)]
 pub(crate) struct Api {
     name: String,
     key: PublicKey,
-    shared: Arc<Shared>,
-    peers: Arc<Peers>,
+    node: Arc<RpcHandles>,
+    /// Since when transactions have waited without a new block.
+    stalled_since: Arc<Mutex<Option<Instant>>>,
     /// All subscriptions have one share together: they run on tasks of their own, outside of any call.
     subscribers: Share,
     /// Set once it is there: it goes by this interface.
@@ -88,9 +109,10 @@ fn unreadable(why: StateError) -> ErrorObjectOwned {
 }
 
 impl Api {
-    pub(crate) fn new(config: &RawConfig, key: PublicKey, shared: Arc<Shared>, peers: Arc<Peers>) -> Self {
+    pub(crate) fn new(config: &RawConfig, key: PublicKey, handles: RpcHandles) -> Self {
         let (name, subscribers) = (config.name.to_string(), Share::of_a_user());
-        Self { name, key, shared, peers, subscribers, telemetry: Arc::default(), unread: None }
+        let (node, stalled_since) = (Arc::new(handles), Arc::default());
+        Self { name, key, node, stalled_since, subscribers, telemetry: Arc::default(), unread: None }
     }
 
     /// Has operators see the process from now on.
@@ -100,38 +122,37 @@ impl Api {
     }
 
     pub(crate) fn clock_off_by_ms(&self) -> u64 {
-        self.shared.clock.off_by_ms()
+        self.node.clock.off_by_ms()
     }
 
     /// Whether transactions wait that a block could execute. Those behind a missing nonce do not count.
     pub(crate) fn wants_block(&self) -> bool {
-        let open = self.shared.consensus.lock().unwrap_or_else(PoisonError::into_inner).open_batches;
-        open > 0 || self.shared.pool().has_ready()
+        self.node.consensus.report().open_batches > 0 || self.node.mempool.has_ready()
     }
 
     /// Bytes that the system grants the socket for other validators, in the smaller of its buffers.
     pub(crate) fn buffer_bytes(&self) -> u64 {
-        self.peers.buffer_bytes()
+        self.node.peers.buffer_bytes()
     }
 
     /// Queues of the validator: the name of each, how much waits there, and how much may.
     pub(crate) fn queues(&self) -> impl Iterator<Item = (&'static str, u64, u64)> {
-        let pool = self.shared.pool().room();
-        self.peers.queues().into_iter().chain([("transactions", pool.0, pool.1)])
+        let pool = self.node.mempool.usage();
+        self.node.peers.queues().into_iter().chain([("transactions", pool.0, pool.1)])
     }
 
     fn index(&self) -> RpcResult<Arc<Index>> {
         let none = || error(ApiCode::Unavailable, "this validator has no index: `rpc.index_blocks` is 0");
-        self.shared.index.clone().ok_or_else(none)
+        self.node.index.clone().ok_or_else(none)
     }
 
     async fn prove(&self, place: ReceiptPosition) -> Result<Bytes, StateError> {
         let missing = || StateError(format!("block {} is not here", place.height));
-        let stable = self.shared.state().stable().cloned().ok_or_else(missing)?;
-        let block = self.shared.read_block(Sequence(place.height)).await?.ok_or_else(missing)?;
+        let stable = self.node.ledger.state().stable().cloned().ok_or_else(missing)?;
+        let block = self.node.reader.read_block(Sequence(place.height)).await?.ok_or_else(missing)?;
         let hashes: Vec<_> = block.receipts.iter().map(wmall_ledger::Receipt::hash).collect();
         let in_block = prove_inclusion(&hashes, place.index as usize).ok_or_else(missing)?;
-        let in_history = self.shared.blocks.prove(place.height, stable.checkpoint.sequence)?;
+        let in_history = self.node.ledger.blocks.prove(place.height, stable.checkpoint.sequence)?;
         let StoredBlock { header, mut receipts, .. } = block;
         let receipt = receipts.swap_remove(place.index as usize);
         let index = place.index;
@@ -142,10 +163,10 @@ impl Api {
     /// Proves that a transaction has its place. None once its block is under a stable checkpoint, which
     /// proves more; and none where the block came from another validator.
     fn prove_order(&self, id: &TransactionId) -> Result<Option<Bytes>, StateError> {
-        let place = self.shared.find(id).and_then(|(_, place)| place);
-        let committed = place.and_then(|place| self.shared.committed(place.height));
+        let place = self.node.mempool.find(id).and_then(|(_, place)| place);
+        let committed = place.and_then(|place| self.node.recent.committed(place.height));
         let Some((place, committed)) = place.zip(committed) else { return Ok(None) };
-        let Some(block) = self.shared.blocks.read(Sequence(place.height))? else { return Ok(None) };
+        let Some(block) = self.node.ledger.blocks.read(Sequence(place.height))? else { return Ok(None) };
         let has_it = |payload: &[u8]| {
             let all = wmall_ledger::split_batch(payload).unwrap_or_default();
             all.iter().any(|bytes| Transaction::read(bytes).is_ok_and(|(_, found)| found == *id))
@@ -161,21 +182,21 @@ impl Api {
 
     /// A block under the stable checkpoint; none above it.
     async fn prove_block(&self, height: u64) -> Result<Option<Bytes>, StateError> {
-        let stable = self.shared.state().stable().cloned();
+        let stable = self.node.ledger.state().stable().cloned();
         let Some(checkpoint) = stable.filter(|stable| (1..=stable.checkpoint.sequence.0).contains(&height))
         else {
             return Ok(None);
         };
-        let Some(block) = self.shared.read_block(Sequence(height)).await? else { return Ok(None) };
-        let path = self.shared.blocks.prove(height, checkpoint.checkpoint.sequence)?;
+        let Some(block) = self.node.reader.read_block(Sequence(height)).await? else { return Ok(None) };
+        let path = self.node.ledger.blocks.prove(height, checkpoint.checkpoint.sequence)?;
         Ok(Some(Bytes(encode(&FinalBlock { block, path, checkpoint }))))
     }
 
     fn run_simulation(&self, transaction: &[u8]) -> RpcResult<Simulated> {
-        let checked = Transaction::check(transaction, &self.shared.chain, &AnySignature);
+        let checked = Transaction::check(transaction, &self.node.ledger.chain, &AnySignature);
         let transaction = checked.map_err(rejected)?;
         self.check_state().map_err(unreadable)?;
-        let state = self.shared.state();
+        let state = self.node.ledger.state();
         let place = (state.head().sequence.next(), state.head().time.plus(1));
         state.with_next_rules(|state| simulate(&Modules, state, &transaction, place)).map_err(unreadable)
     }
@@ -197,17 +218,17 @@ impl Api {
 
     /// Refuses where a quorum has another state: nothing that this validator says would be true of the chain.
     fn check_state(&self) -> Result<(), StateError> {
-        if let Some(fork) = self.shared.conditions.fork() {
+        if let Some(fork) = self.node.ledger.fork() {
             return Err(StateError(format!("the chain has forked: {fork}")));
         }
         let why = "this validator's state is not that of the others; ask another one";
-        if self.shared.is_diverged() { Err(StateError(why.into())) } else { Ok(()) }
+        if self.node.consensus.is_diverged(&self.node.ledger) { Err(StateError(why.into())) } else { Ok(()) }
     }
 
     async fn block_at(&self, height: u64) -> Result<Option<BlockView>, StateError> {
         self.check_state()?;
-        let stable = self.shared.heights.borrow().stable;
-        let Some(block) = self.shared.read_block(Sequence(height)).await? else { return Ok(None) };
+        let stable = self.node.ledger.heights().stable;
+        let Some(block) = self.node.reader.read_block(Sequence(height)).await? else { return Ok(None) };
         Ok(Some(BlockView {
             height,
             hash: block.header.hash().into(),
@@ -226,21 +247,21 @@ impl Api {
         work: impl FnOnce(Self) -> RpcResult<T> + Send + 'static,
     ) -> RpcResult<T> {
         let this = self.clone();
-        let done = self.shared.workers.users.run(move || work(this)).await;
+        let done = self.node.workers.users.run(move || work(this)).await;
         done.map_err(|e| error(ApiCode::Unavailable, e.to_string()))?
     }
 
     /// A proof under the stable checkpoint.
     fn proof_by(&self, prove: impl FnOnce(&LedgerState) -> RpcResult<Vec<u8>>) -> RpcResult<ProofView> {
         self.check_state().map_err(unreadable)?;
-        let state = self.shared.state();
+        let state = self.node.ledger.state();
         let stable = state.stable().ok_or_else(|| error(ApiCode::NotFound, "no checkpoint is stable yet"))?;
         Ok(ProofView { proof: Bytes(prove(&state)?), checkpoint: Bytes(encode(stable)) })
     }
 
     fn account_at(&self, id: &AccountId, after: Option<AssetId>) -> Result<AccountView, StateError> {
         self.check_state()?;
-        let state = self.shared.state();
+        let state = self.node.ledger.state();
         let account = Reader(&*state).account(id)?;
         let nonce = |lane| account.as_ref().and_then(|account| account.nonce(lane)).unwrap_or(0);
         let (mut shown, mut found) = (Vec::new(), state.holdings(id, after, HOLDINGS + 1)?);

@@ -23,12 +23,13 @@ use wmall_runtime::Shutdown;
 use wmall_runtime::metrics::Metrics;
 
 use super::Api;
-use super::access::{Access, Operator, Source};
+use super::access::{Access, Operator};
 use super::counted::CountedCalls;
 use super::pace::{Pace, Room};
 use super::unread::{Budget, Metered};
 use crate::config::RpcConfig;
 use crate::error::RunError;
+use crate::mempool::Source;
 
 pub(crate) const CONNECTIONS: usize = 256;
 /// A hundred transactions of the largest size, in base64.

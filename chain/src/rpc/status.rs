@@ -1,33 +1,33 @@
 //! Assembles the validator's status.
 
-use std::sync::PoisonError;
+use std::sync::{MutexGuard, PoisonError};
+use std::time::Instant;
 
 use wmall_chain_api::{DiskView, Hex, ProgressView, RejoinView, ReleaseView, StatusView};
 use wmall_ledger::Reader;
 use wmall_proto::Release;
 
 use super::Api;
-use crate::{snapshots, submission};
+use crate::mempool;
+use crate::storage::snapshots;
 
 impl Api {
     /// The state of the validator: what RPC, metrics and readiness all go by.
     pub(crate) fn view(&self) -> StatusView {
-        let conditions = &self.shared.conditions;
-        let heights = *self.shared.heights.borrow();
-        let consensus = self.shared.consensus.lock().unwrap_or_else(PoisonError::into_inner).clone();
-        let connected = self.peers.connected().len() as u64 + u64::from(consensus.seat.is_some());
-        // No lock is held while another is waited for.
-        let block_time_ms = self.shared.state().head().time.0;
-        let pool = self.shared.pool().len() as u64;
+        let (heights, consensus) = (self.node.ledger.heights(), self.node.consensus.report());
+        let connected = self.node.peers.connected().len() as u64 + u64::from(consensus.seat.is_some());
+        let stalled_ms = self.stalled_since().map_or(0, |since| since.elapsed().as_millis() as u64);
+        let block_time_ms = self.node.ledger.state().head().time.0;
+        let pool = self.node.mempool.len() as u64;
         let Release { version, oldest_level, newest_level } = Release::own();
         StatusView {
             name: self.name.clone(),
-            chain: self.shared.chain.0.into(),
+            chain: self.node.ledger.chain.0.into(),
             key: Hex(self.key),
             seat: consensus.seat,
             height: heights.executed,
             final_height: heights.stable,
-            persisted_height: conditions.limit_persisted(consensus.persisted),
+            persisted_height: self.node.archive.limit_persisted(consensus.persisted),
             view: consensus.view,
             epoch: consensus.epoch,
             validators: consensus.size as u64,
@@ -35,10 +35,10 @@ impl Api {
             state: consensus.doing.to_string(),
             block_time_ms,
             pool,
-            archive_error: self.shared.archive_error(),
-            first_block: self.shared.blocks.first().0,
-            first_indexed: self.shared.index.as_ref().map(|index| index.first()),
-            progress: self.shared.progress().map(|step| ProgressView {
+            archive_error: self.node.archive.error(),
+            first_block: self.node.ledger.blocks.first().0,
+            first_indexed: self.node.index.as_ref().map(|index| index.first()),
+            progress: self.node.sync.progress().map(|step| ProgressView {
                 step: step.now.step.into(),
                 done: step.now.done,
                 of: step.now.of,
@@ -47,30 +47,40 @@ impl Api {
             release: Some(ReleaseView { version, oldest_level, newest_level }),
             clock_ahead_ms: consensus.ahead_ms,
             chain_time_ahead_ms: block_time_ms.saturating_sub(wmall_runtime::clock::now_ms()),
-            stalled_ms: conditions.stalled_ms(),
+            stalled_ms,
             disk: self.disk(),
             rejoin: (consensus.has_lost_votes && consensus.seat.is_some()).then(|| self.rejoin()),
-            adopting_height: conditions.adopting(),
-            fork: conditions.fork().map(str::to_string),
-            archive: self.shared.library.get().map(|_| conditions.archive_view()),
-            height_from_archive: conditions.height_from_archive(),
-            followers: self.peers.connected_followers().into_iter().map(Hex).collect(),
-            followers_open: self.peers.followers.is_open(),
+            adopting_height: self.node.consensus.adopting(),
+            fork: self.node.ledger.fork().map(str::to_string),
+            archive: self.node.reader.pruned.as_ref().map(|_| self.node.archive.archive_view()),
+            height_from_archive: self.node.sync.height_from_archive(),
+            followers: self.node.peers.connected_followers().into_iter().map(Hex).collect(),
+            followers_open: self.node.peers.followers.is_open(),
         }
     }
 
+    fn stalled_since(&self) -> MutexGuard<'_, Option<Instant>> {
+        self.stalled_since.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Starts, continues or ends a period in which transactions wait without a new block.
+    pub(crate) fn set_stalled(&self, is_stalled: bool) {
+        let mut since = self.stalled_since();
+        *since = is_stalled.then(|| since.unwrap_or_else(Instant::now));
+    }
+
     fn disk(&self) -> Option<DiskView> {
-        let free_bytes = wmall_runtime::volume::free_bytes(&self.shared.folder).ok()?;
+        let free_bytes = wmall_runtime::volume::free_bytes(&self.node.ledger.directory).ok()?;
         Some(DiskView {
             free_bytes,
             low: free_bytes < snapshots::RESERVED,
-            full: free_bytes < submission::RESERVED,
+            full: free_bytes < mempool::RESERVED,
         })
     }
 
     fn rejoin(&self) -> RejoinView {
-        let state = self.shared.state();
-        let now = self.shared.clock.now().max(state.head().time);
+        let state = self.node.ledger.state();
+        let now = self.node.clock.now().max(state.head().time);
         // The pause that began with this validator's own accepted request is for the next validator.
         let is_accepted =
             |next: &wmall_ledger::NextSeats| next.rejoined.iter().any(|(key, _)| *key == self.key);

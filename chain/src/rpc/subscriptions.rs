@@ -55,7 +55,7 @@ impl Api {
             }
         };
         let sink = pending.accept().await?;
-        let (mut heights, mut indexed) = (self.shared.heights.subscribe(), index.changes());
+        let (mut heights, mut indexed) = (self.node.ledger.subscribe(), index.changes());
         let mut next = from;
         loop {
             // A change after this point ends the next wait immediately.
@@ -67,7 +67,7 @@ impl Api {
                     Some(unread) => Some(unread.turn_to_build().await),
                     None => None,
                 };
-                let page = self.shared.history(index.clone(), (of.clone(), next), MOST);
+                let page = index.clone().history(&self.node.reader, (of.clone(), next), MOST);
                 let page = self.subscribers.cover(page).await?;
                 drop(building);
                 // The page stays in memory until its last entry is sent.
@@ -96,7 +96,7 @@ impl Api {
         from: u64,
     ) -> SubscriptionResult {
         let sink = pending.accept().await?;
-        let mut heights = self.shared.heights.subscribe();
+        let mut heights = self.node.ledger.subscribe();
         let mut next = from.max(1);
         loop {
             let stable = heights.borrow_and_update().stable;

@@ -14,10 +14,10 @@ use wmall_runtime::Shutdown;
 
 use super::Outcome;
 use crate::Config;
-use crate::rpc::Source;
-use crate::run::run_on;
-use crate::shared::Shared;
-use crate::start::real_disks;
+use crate::mempool::Source;
+use crate::node::parts::Parts;
+use crate::node::run::run_on;
+use crate::node::start::real_disks;
 
 /// Opaque transactions of an envelope.
 pub const OPAQUE_AT_ONCE: usize = 126;
@@ -31,8 +31,8 @@ pub async fn run_with_opaque_load(config: Config, under_way: usize, ordered: fn(
     let ((inside, parts), disks) = (oneshot::channel(), real_disks(&config.raw.data_dir));
     let running = run_on(config, disks, Shutdown::new(), inside);
     let loading = tokio::spawn(async move {
-        let shared = parts.await?.upgrade().ok_or("the validator has ended")?;
-        load(&shared, under_way.max(OF_A_BATCH), ordered).await
+        let parts = parts.await?.upgrade().ok_or("the validator has ended")?;
+        load(&parts, under_way.max(OF_A_BATCH), ordered).await
     });
     tokio::select! {
         ended = running => Ok(ended?),
@@ -40,13 +40,13 @@ pub async fn run_with_opaque_load(config: Config, under_way: usize, ordered: fn(
     }
 }
 
-async fn load(shared: &Shared, under_way: usize, ordered: fn(Duration)) -> Outcome<()> {
-    let (mut heights, mut open) = (shared.heights.subscribe(), VecDeque::new());
+async fn load(parts: &Parts, under_way: usize, ordered: fn(Duration)) -> Outcome<()> {
+    let (mut heights, mut open) = (parts.ledger.subscribe(), VecDeque::new());
     loop {
         while open.len() + OF_A_BATCH <= under_way {
             let since = Instant::now();
-            let envelopes = (0..OF_A_BATCH).map(|_| envelope(shared)).collect::<Outcome<Vec<_>>>()?;
-            for answer in shared.submit(&envelopes, &Source::default()) {
+            let envelopes = (0..OF_A_BATCH).map(|_| envelope(parts)).collect::<Outcome<Vec<_>>>()?;
+            for answer in parts.mempool.submit(&envelopes, &Source::default()) {
                 match (answer.id, answer.refused) {
                     (Some(id), None) => open.push_back((since, TransactionId(id.0))),
                     (_, why) => return Err(why.unwrap_or_default().into()),
@@ -54,15 +54,17 @@ async fn load(shared: &Shared, under_way: usize, ordered: fn(Duration)) -> Outco
             }
         }
         heights.changed().await?;
-        while let Some((since, _)) = open.pop_front_if(|(_, id)| shared.tracker().place(id).is_some()) {
+        while let Some((since, _)) =
+            open.pop_front_if(|(_, id)| matches!(parts.mempool.find(id), Some((_, Some(_)))))
+        {
             ordered(since.elapsed());
         }
     }
 }
 
 /// Each envelope has a sender of its own, so none waits for the nonce of another.
-fn envelope(shared: &Shared) -> Outcome<Vec<u8>> {
+fn envelope(parts: &Parts) -> Outcome<Vec<u8>> {
     let body = Body { module: u16::MAX, payload: vec![7; OPAQUE_AT_ONCE * OPAQUE_BYTES] };
-    let (key, until) = (KeyFile::generate()?, shared.clock.now().0 + 600_000);
-    Ok(encode(&key.sign(Unsigned::new(&shared.chain, key.account(), 0, until, body))))
+    let (key, until) = (KeyFile::generate()?, parts.clock.now().0 + 600_000);
+    Ok(encode(&key.sign(Unsigned::new(&parts.ledger.chain, key.account(), 0, until, body))))
 }

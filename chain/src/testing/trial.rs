@@ -12,9 +12,9 @@ use wmall_rbft::{Certificate, Digest, View, Vote, VoteKind};
 use wmall_runtime::view::{Buffered, LsmStore, OnDisk};
 
 use super::Outcome;
-use crate::block_log::BlockLog;
-use crate::ledger_state::LedgerState;
-use crate::snapshots::{Snapshots, take};
+use crate::storage::block_log::BlockLog;
+use crate::storage::snapshots::{Snapshots, take};
+use crate::storage::state::LedgerState;
 
 /// Leaves that are added at once.
 const AT_ONCE: usize = 100_000;
@@ -30,11 +30,11 @@ pub struct SnapshotTrial {
 impl SnapshotTrial {
     /// Builds a state of these leaves, beside those of the genesis, in an empty folder. They are fastest to
     /// add in the order of their keys.
-    pub fn new(folder: &Path, genesis: Genesis, leaves: impl Iterator<Item = Leaf>) -> Outcome<Self> {
-        let snapshots = Arc::new(Snapshots::open(&folder.join("snapshots"), 1)?);
-        let disk = Arc::new(RealDisk::open(folder.join("blocks"))?);
-        let blocks = BlockLog::open(folder, disk, &genesis.id(), || None::<Empty<Digest>>)?;
-        let store = Box::new(Buffered::new(LsmStore::create_anew(&folder.join("state"))?));
+    pub fn new(directory: &Path, genesis: Genesis, leaves: impl Iterator<Item = Leaf>) -> Outcome<Self> {
+        let snapshots = Arc::new(Snapshots::open(&directory.join("snapshots"), 1)?);
+        let disk = Arc::new(RealDisk::open(directory.join("blocks"))?);
+        let blocks = BlockLog::open(directory, disk, &genesis.id(), || None::<Empty<Digest>>)?;
+        let store = Box::new(Buffered::new(LsmStore::create_anew(&directory.join("state"))?));
         let mut leaves = leaves.peekable();
         let mut state = LedgerState::open(store, &genesis, |new| {
             while leaves.peek().is_some() {
@@ -71,8 +71,8 @@ impl SnapshotTrial {
     }
 
     /// Builds the state anew from its snapshot, of which every part has to prove itself.
-    pub fn restore(&self, folder: &Path) -> Outcome<()> {
-        let store = Box::new(Buffered::new(LsmStore::create_anew(folder)?));
+    pub fn restore(&self, directory: &Path) -> Outcome<()> {
+        let store = Box::new(Buffered::new(LsmStore::create_anew(directory)?));
         let mut state = LedgerState::open(store, &self.genesis, |_| Ok(()))?;
         let snapshot = self.snapshots.newest().ok_or("no snapshot")?;
         self.snapshots.load(&snapshot, &mut state)?;

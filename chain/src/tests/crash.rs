@@ -9,8 +9,8 @@ use wmall_journal::sim::{Crash, Fault};
 use wmall_journal::{Disk, DiskFile};
 
 use super::*;
-use crate::peers::lying;
-use crate::start::Disks;
+use crate::network::lying;
+use crate::node::start::Disks;
 
 /// A log's folder on the disk that all logs share, so that they fail together.
 struct Folder(SimDisk, &'static str);

@@ -11,8 +11,7 @@ use wmall_rbft::{
 };
 
 use super::*;
-use crate::extend::{add_block, conclude};
-use crate::start::Opened;
+use crate::node::start::Opened;
 
 /// The digest of the checkpoint behind block 200. It covers the hash of every block.
 const LAST_CHECKPOINT: &str = "8e1e9e399a043be0c4186c14cd7d44df340322c03b8714e953b4b451c508b561";
@@ -45,7 +44,7 @@ impl Golden {
 
     /// Goes on to a block, and notes the digest of the state behind each one that is reported as executed.
     fn run(&self, opened: &mut Opened, last: u64, executed: &mut Vec<Digest>) -> Result<(), RunError> {
-        let first = opened.shared.state().head().sequence.next();
+        let first = opened.parts.ledger.state().head().sequence.next();
         for height in first.0..=last {
             let state = self.execute(opened, Sequence(height))?;
             executed.push(state);
@@ -59,17 +58,17 @@ impl Golden {
     /// Executes a block in two batches. Every seventh proposal has no time, as one that fills a gap.
     fn execute(&self, opened: &Opened, sequence: Sequence) -> Result<Digest, RunError> {
         let (first, second) = self.blocks[sequence.0 as usize - 1].split_at(2);
-        let parts = vec![([1; 32], first.to_vec()), ([2; 32], second.to_vec())];
+        let batches = vec![([1; 32], first.to_vec()), ([2; 32], second.to_vec())];
         let store = |(origin, part): &(_, Vec<_>)| StoredBatch { origin: *origin, payload: join_batch(part) };
-        let stored: Vec<StoredBatch> = parts.iter().map(store).collect();
+        let stored: Vec<StoredBatch> = batches.iter().map(store).collect();
         let proposal = Proposal {
             epoch: opened.votes.durable().set.epoch(),
             sequence,
             time_ms: if sequence.0.is_multiple_of(7) { 0 } else { self.genesis.time.0 + 2 * sequence.0 },
             batches: stored.iter().map(|batch| Batch::digest_of(&batch.origin, &batch.payload)).collect(),
         };
-        let added = add_block(&opened.shared, &proposal, parts, stored, None)?;
-        Ok(conclude(&opened.shared, added)?.state)
+        let added = opened.parts.extender().add_block(&proposal, batches, stored, None)?;
+        Ok(opened.parts.extender().conclude(added)?.state)
     }
 }
 
@@ -79,13 +78,13 @@ fn make_stable(opened: &mut Opened, sequence: Sequence, digest: Digest) -> Resul
     let vote = Vote { epoch, kind: VoteKind::Checkpoint, view: View(0), sequence, digest };
     let certificate = Certificate { vote, signers: vec![0b111], signatures: vec![[0; 64]; 3] };
     let mut records = vec![Record::Stable(certificate.clone())];
-    let next = opened.shared.state().checkpoint(sequence)?.unwrap().next;
+    let next = opened.parts.ledger.state().checkpoint(sequence)?.unwrap().next;
     if let Some((base, keys)) = next.filter(|(base, _)| *base == sequence) {
         let set = ValidatorSet::new(Epoch(epoch.0 + 1), keys).unwrap();
         records.push(Record::Epoch { set, base, ended: Some(certificate.clone()), rejoins: false });
     }
     opened.votes.append_and_wait(&records)?;
-    Ok(opened.shared.change_state().make_stable(&certificate)?)
+    Ok(opened.parts.ledger.state_mut().make_stable(&certificate)?)
 }
 
 #[test]
@@ -98,7 +97,7 @@ fn a_validator_comes_to_the_golden_chains_last_checkpoint_and_again_without_its_
     drop(opened);
     golden.delete_views();
     let again = golden.open(&disk).unwrap();
-    assert_eq!(again.shared.state().stable().unwrap().checkpoint.digest(), executed[199]);
+    assert_eq!(again.parts.ledger.state().stable().unwrap().checkpoint.digest(), executed[199]);
 }
 
 /// Cuts the power at one operation of a run to the last of `wanted`, and lets the validator go on.
@@ -116,12 +115,12 @@ fn cut_power_at(operation: u64, wanted: &[Digest]) {
     let mut opened = golden.open(&disk.crash(how, operation)).expect(&place);
     let low = opened.votes.durable().low();
     assert_eq!(
-        (opened.shared.state().head().sequence, opened.votes.durable().amnesia),
+        (opened.parts.ledger.state().head().sequence, opened.votes.durable().amnesia),
         (low, None),
         "{place}"
     );
     for height in (1..=executed.len() as u64).map(Sequence) {
-        assert!(opened.shared.blocks.read(height).unwrap().is_some(), "block {height} is lost {place}");
+        assert!(opened.parts.ledger.blocks.read(height).unwrap().is_some(), "block {height} is lost {place}");
     }
     executed.truncate(low.0 as usize);
     golden.run(&mut opened, last, &mut executed).expect(&place);

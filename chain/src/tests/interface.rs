@@ -5,7 +5,7 @@ use wmall_chain_api::{ChainApiServer, RefusalCode};
 use wmall_chain_runtime::keys::SetKeys;
 
 use super::*;
-use crate::peers::Peers;
+use crate::network::Peers;
 use crate::rpc::Api;
 
 /// A WebSocket keeps its place for as long as it lives. Later users wait for one.
@@ -93,18 +93,25 @@ async fn a_transaction_leaves_the_pool_once_its_nonce_is_used_or_its_key_is_repl
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_slow_reader_is_cut_off_with_the_height_to_resume_at() {
     let mut chain = Chain::new(4);
-    let shared = chain.start_open(0).await;
+    let parts = chain.start_open(0).await;
     (1..4).for_each(|i| chain.start(i));
     chain.put(0, 0..1).await;
     for i in 0..4 {
         chain.stop(i).await;
     }
-    let readers = || shared.heights.receiver_count();
+    let readers = || parts.ledger.subscribers();
     wait_until("the validator's own tasks have ended", || readers() == 0).await;
     // Without a socket, whose buffers would take thousands of blocks: this reader has room for two.
-    let peers =
-        Peers::bind(free(1)[0], chain.user.clone(), shared.clone(), crate::event::queues().0).unwrap();
-    let methods = Api::new(&chain.configs[0].raw, chain.user.public(), shared.clone(), peers).into_rpc();
+    let peers = Peers::bind(
+        free(1)[0],
+        chain.user.clone(),
+        parts.network(),
+        crate::network::queues().0,
+        Arc::default(),
+    )
+    .unwrap();
+    let methods =
+        Api::new(&chain.configs[0].raw, chain.user.public(), parts.rpc(peers, parts.reader(None))).into_rpc();
     let call = r#"{"jsonrpc": "2.0", "id": 1, "method": "chain_subscribeBlocks", "params": [3]}"#;
     let (_, mut messages) = methods.raw_json_request(call, 2).await.unwrap();
     wait_until("it is cut off", || messages.len() == 2 && readers() == 0).await;

@@ -69,8 +69,8 @@ async fn one_liar_neither_hides_a_payment_nor_has_it_made_twice() {
     assert!(alone.receipt(id).await.unwrap_err().is_unconfirmed());
     assert!(matches!(reader.block(Some(1 << 40)).await, Err(ChainError::NotFound(_))));
     assert!(matches!(reader.receipt(Hex([0; 32])).await, Err(ChainError::NotFound(_))));
-    let stranger = Chain::new(4);
-    assert!(stranger.sdk(&[chain.rpc(1)], LONG).holdings(&payee).await.unwrap_err().is_other_chain());
+    let follower = Chain::new(4);
+    assert!(follower.sdk(&[chain.rpc(1)], LONG).holdings(&payee).await.unwrap_err().is_other_chain());
     chain.stop_all().await;
 }
 

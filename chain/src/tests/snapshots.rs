@@ -8,9 +8,9 @@ use wmall_ledger::{Reader, verify_inclusion};
 use wmall_rbft::Sequence;
 
 use super::*;
-use crate::block_log::BlockLog;
-use crate::ledger_state::LedgerState;
-use crate::snapshots::{Fetching, Snapshots, SuccessionError, check_succession, succeed, take};
+use crate::storage::block_log::BlockLog;
+use crate::storage::snapshots::{Fetching, Snapshots, SuccessionError, check_succession, succeed, take};
+use crate::storage::state::LedgerState;
 use crate::take_snapshot;
 
 /// More validators than F have lost everything: their chain stands for good, and another one takes its last
@@ -27,37 +27,40 @@ async fn a_successor_goes_on_with_the_last_state() {
     for i in 0..4 {
         chain.stop(i).await;
     }
-    assert!(chain.parts_of(1).snapshots.at(running).is_some());
+    assert!(chain.parts_of(1).ledger.snapshots.at(running).is_some());
     // The power fails when a snapshot has been fetched, and before its state is built.
     let data = chain.data(1);
-    for lost in ["state", "index", "blocks", "batches", crate::vote_log::FOLDER] {
+    for lost in ["state", "index", "blocks", "batches", crate::storage::vote_log::DIRECTORY] {
         std::fs::remove_dir_all(data.join(lost)).unwrap();
     }
     let there = chain.parts_of(1);
-    assert_eq!((there.state().head().sequence, there.blocks.first()), (running, running.next()));
+    assert_eq!(
+        (there.ledger.state().head().sequence, there.ledger.blocks.first()),
+        (running, running.next())
+    );
     drop(there);
     let holdings = {
-        let shared = chain.parts_of(0);
-        shared.state().holdings(&chain.user.account(), None, 9).unwrap()
+        let parts = chain.parts_of(0);
+        parts.ledger.state().holdings(&chain.user.account(), None, 9).unwrap()
     };
     let taken = take_snapshot(&chain.configs[0]).unwrap();
     assert!(taken.0 > 0);
     assert_eq!(take_snapshot(&chain.configs[0]).unwrap(), taken, "once is enough");
     assert!(!holdings.is_empty());
-    let (old, folder) = (chain.genesis.clone(), chain.root.path().join("successor"));
-    let predecessor = succeed(&old, &chain.data(0).join("snapshots"), &folder).unwrap();
+    let (old, directory) = (chain.genesis.clone(), chain.root.path().join("successor"));
+    let predecessor = succeed(&old, &chain.data(0).join("snapshots"), &directory).unwrap();
     assert_eq!(predecessor.chain, old.id().0.0);
     assert!(
         succeed(
             &Genesis { time: old.time.plus(1), ..old.clone() },
             &chain.data(0).join("snapshots"),
-            &folder
+            &directory
         )
         .is_err()
     );
     let predecessor =
         PredecessorEntry { chain: Hex(predecessor.chain), checkpoint: Hex(predecessor.checkpoint) };
-    let files = GenesisFiles::new(&folder);
+    let files = GenesisFiles::new(&directory);
     let file = ChainFile {
         version: ChainFile::version_of(ArchiveEntry::None, Some(predecessor)),
         predecessor: Some(predecessor),
@@ -71,15 +74,15 @@ async fn a_successor_goes_on_with_the_last_state() {
         std::fs::remove_file(&config.raw.key).unwrap();
         init(config, InitOptions::default()).unwrap();
         files.add(&KeyFile::load(&config.raw.key).unwrap(), &config.raw.listen.to_string()).unwrap();
-        config.raw.genesis.clone_from(&folder);
+        config.raw.genesis.clone_from(&directory);
     }
     chain.genesis = files.load().unwrap();
     assert_ne!(chain.genesis.id(), old.id());
-    let check = |old| check_succession(&chain.genesis, &folder, old);
+    let check = |old| check_succession(&chain.genesis, &directory, old);
     assert_eq!(check(None).unwrap(), Some(taken));
     assert_eq!(check(Some(&old)).unwrap(), Some(taken));
     assert!(matches!(check(Some(&chain.genesis)), Err(SuccessionError::OtherChain(_))));
-    let first = check_succession(&old, &folder, Some(&old));
+    let first = check_succession(&old, &directory, Some(&old));
     assert!(matches!(first, Err(SuccessionError::NoPredecessor)));
     (0..4).for_each(|i| chain.start(i));
     // Its nonces go on as well.
@@ -101,14 +104,14 @@ async fn a_state_comes_back_from_its_snapshot_and_proves_old_blocks() {
     for i in 0..4 {
         chain.stop(i).await;
     }
-    let shared = chain.parts_of(0);
-    let folder = tempfile::tempdir().unwrap();
-    let snapshots = Arc::new(Snapshots::open(folder.path(), 10).unwrap());
-    let stable = shared.state().stable().cloned().unwrap();
+    let parts = chain.parts_of(0);
+    let directory = tempfile::tempdir().unwrap();
+    let snapshots = Arc::new(Snapshots::open(directory.path(), 10).unwrap());
+    let stable = parts.ledger.state().stable().cloned().unwrap();
     let sequence = stable.checkpoint.sequence;
     assert!(snapshots.is_due(sequence) && sequence.0 >= 10);
-    let frozen = shared.state().freeze().unwrap().unwrap();
-    take(&snapshots, frozen, &shared.blocks).unwrap();
+    let frozen = parts.ledger.state().freeze().unwrap().unwrap();
+    take(&snapshots, frozen, &parts.ledger.blocks).unwrap();
     assert!(!snapshots.is_due(sequence));
 
     // As another validator takes it.
@@ -117,8 +120,8 @@ async fn a_state_comes_back_from_its_snapshot_and_proves_old_blocks() {
     let offered = (*snapshots.newest().unwrap()).clone();
     let mut forged = offered.clone();
     forged.index.parts[0].root.0[0] ^= 1;
-    assert!(Fetching::begin(theirs.clone(), forged, shared.client.clone()).await.is_err());
-    let mut fetching = Fetching::begin(theirs.clone(), offered, shared.client.clone()).await.unwrap();
+    assert!(Fetching::begin(theirs.clone(), forged, parts.ledger.client.clone()).await.is_err());
+    let mut fetching = Fetching::begin(theirs.clone(), offered, parts.ledger.client.clone()).await.unwrap();
     let first = fetching.next().unwrap();
     std::fs::write(&first.path, b"something else").unwrap();
     assert!(fetching.written().await.is_err());
@@ -131,18 +134,18 @@ async fn a_state_comes_back_from_its_snapshot_and_proves_old_blocks() {
     // An index with true roots names files that are here for other content. It costs none of them.
     let mut forged = (*snapshot).clone();
     std::mem::swap(&mut forged.index.history, &mut forged.index.parts[0].file);
-    let mut fetching = Fetching::begin(theirs.clone(), forged, shared.client.clone()).await.unwrap();
+    let mut fetching = Fetching::begin(theirs.clone(), forged, parts.ledger.client.clone()).await.unwrap();
     let next = fetching.next().expect("its files do not count as fetched");
     std::fs::copy(snapshots.path(&next.file), next.path).unwrap();
     assert!(fetching.written().await.is_err());
     let mut state = LedgerState::open(Box::new(MemoryStore::default()), &chain.genesis, |_| Ok(())).unwrap();
     theirs.load(&snapshot, &mut state).unwrap();
-    assert_eq!((state.head(), state.is_certified()), (shared.state().head(), true));
+    assert_eq!((state.head(), state.is_certified()), (parts.ledger.state().head(), true));
     let user = chain.user.account();
     let held = |state: &LedgerState| state.holdings(&user, None, 9).unwrap();
-    assert_eq!(held(&state), held(&shared.state()));
+    assert_eq!(held(&state), held(&parts.ledger.state()));
     let account = |state: &LedgerState| Reader(state).account(&user).unwrap();
-    assert_eq!(account(&state), account(&shared.state()));
+    assert_eq!(account(&state), account(&parts.ledger.state()));
 
     // A log that begins behind the snapshot knows all blocks before it.
     let (log, disk) = (tempfile::tempdir().unwrap(), Arc::new(SimDisk::new()));
@@ -152,17 +155,20 @@ async fn a_state_comes_back_from_its_snapshot_and_proves_old_blocks() {
     std::fs::remove_dir_all(log.path().join("index")).unwrap();
     let blocks = BlockLog::open(log.path(), disk, &chain.genesis.id(), || theirs.newest_history()).unwrap();
     let prove = |blocks: &BlockLog, height: u64| {
-        let hash = shared.blocks.read(Sequence(height)).unwrap().unwrap().header.hash();
+        let hash = parts.ledger.blocks.read(Sequence(height)).unwrap().unwrap().header.hash();
         assert!(blocks.is_hash_of(Sequence(height), &hash).unwrap());
         let path = blocks.prove(height, sequence).unwrap();
         assert!(verify_inclusion(&stable.checkpoint.history, (height, sequence.0 + 1), &hash, &path));
     };
     (1..=sequence.0).for_each(|height| prove(&blocks, height));
 
-    assert_eq!(shared.blocks.first(), Sequence(1));
-    let hash = shared.blocks.read(Sequence(3)).unwrap().unwrap().header.hash();
-    shared.blocks.prune(Sequence(5)).unwrap();
-    assert_eq!((shared.blocks.first(), shared.blocks.read(Sequence(4)).unwrap()), (Sequence(5), None));
-    let path = shared.blocks.prove(3, sequence).unwrap();
+    assert_eq!(parts.ledger.blocks.first(), Sequence(1));
+    let hash = parts.ledger.blocks.read(Sequence(3)).unwrap().unwrap().header.hash();
+    parts.ledger.blocks.prune(Sequence(5)).unwrap();
+    assert_eq!(
+        (parts.ledger.blocks.first(), parts.ledger.blocks.read(Sequence(4)).unwrap()),
+        (Sequence(5), None)
+    );
+    let path = parts.ledger.blocks.prove(3, sequence).unwrap();
     assert!(verify_inclusion(&stable.checkpoint.history, (3, sequence.0 + 1), &hash, &path));
 }

@@ -1,0 +1,403 @@
+//! The archive's buckets in the store.
+//!
+//! Every validator may write to them, and one of them may be hostile. So a name counts only if it points to
+//! the file whose id it carries. Where junk has taken such a name, the file gets it with a random suffix.
+
+use std::io::Cursor;
+use std::ops::Range;
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use tokio::fs::File;
+use tokio::io::{AsyncRead, AsyncSeek, AsyncSeekExt, AsyncWriteExt};
+use wmall_archive::{
+    ArchiveName, CHUNK_SIZE, Kind, SegmentReader, SegmentStart, SegmentTable, StoredBlock, long_bucket,
+    short_bucket,
+};
+use wmall_client::{Client, ClientConfig, Download, PutOptions, Source};
+use wmall_manifest::Manifest;
+use wmall_proto::file::ObjectEntry;
+use wmall_proto::rpc::{Ack, Condition};
+use wmall_proto::{BucketName, ErrorCode, ObjectName};
+use wmall_rbft::{ChainId, Epoch, Sequence};
+
+use super::calls::{while_moving, within};
+use super::candidates::{Candidates, PAGE, Placed, ReportedNames};
+use super::error::ArchiveError;
+use super::pipe::Pipe;
+use crate::fault_point::FaultPoint;
+use crate::storage::file_id::{file_id, seal};
+
+/// The least time for which the store must keep archived files.
+const LEAST_RETENTION_MS: u64 = 365 * 86_400_000;
+/// Chunks of each file that are read back before it counts as archived.
+const SAMPLE: usize = 2;
+/// Names that are tried for one file.
+const TRIES: usize = 3;
+/// Bytes of a segment that hold its beginning; bytes that hold its table, if its blocks are long; and the
+/// most bytes of a table, and of the blocks between two waypoints.
+const START: u64 = 8 << 10;
+const TABLE: u64 = 64 << 10;
+const MOST_TABLE: u64 = 16 << 20;
+const MOST_PART: u64 = 256 << 20;
+
+/// The properties of the store on which pruning depends.
+pub(crate) struct Protection {
+    /// The bucket of sealed segments.
+    pub(crate) bucket: BucketName,
+    pub(crate) survives_node_loss: bool,
+    pub(crate) retention_ms: u64,
+    /// The version of the store's map. A metadata restore makes it jump.
+    pub(crate) map_version: u64,
+}
+
+/// The buckets.
+pub(crate) struct Buckets {
+    store: Client,
+    long: BucketName,
+    short: BucketName,
+    /// Whether the rules of the buckets have been looked at.
+    is_checked: AtomicBool,
+    reported: ReportedNames,
+}
+
+impl Buckets {
+    /// Connects to no store yet.
+    pub(crate) async fn open(config: &ClientConfig, chain: &ChainId) -> Result<Self, ArchiveError> {
+        let (long, short) = (long_bucket(chain)?, short_bucket(chain)?);
+        Ok(Self {
+            store: Client::open(config).await?,
+            long,
+            short,
+            is_checked: AtomicBool::new(false),
+            reported: ReportedNames::default(),
+        })
+    }
+
+    /// Refuses a bucket without retention: each validator could remove the chain from it.
+    pub(crate) async fn check_rules(&self) -> Result<(), ArchiveError> {
+        if self.is_checked.load(Ordering::Relaxed) {
+            return Ok(());
+        }
+        let long = within(self.store.bucket(self.long.clone())).await?;
+        if long.rules.retention_ms < LEAST_RETENTION_MS {
+            return Err(ArchiveError::Retention(self.long.clone()));
+        }
+        within(self.store.bucket(self.short.clone())).await?;
+        self.is_checked.store(true, Ordering::Relaxed);
+        Ok(())
+    }
+
+    /// Reads how the store protects sealed segments at this moment.
+    pub(crate) async fn protection(&self) -> Result<Protection, ArchiveError> {
+        let bucket = within(self.store.bucket(self.long.clone())).await?;
+        let map = within(self.store.current_topology()).await?;
+        let scheme = map.pools.get(&bucket.pool).map(|table| table.pool.scheme);
+        Ok(Protection {
+            survives_node_loss: scheme.is_some_and(|scheme| scheme.width() > scheme.needed()),
+            retention_ms: bucket.rules.retention_ms,
+            bucket: bucket.name,
+            map_version: map.version,
+        })
+    }
+
+    fn bucket_of(&self, kind: Kind) -> &BucketName {
+        match kind {
+            Kind::Segment | Kind::Checkpoint | Kind::Epoch => &self.long,
+            Kind::Tail | Kind::Snapshot | Kind::Part | Kind::History => &self.short,
+        }
+    }
+
+    fn candidates<'a>(
+        &'a self,
+        buckets: impl IntoIterator<Item = &'a BucketName>,
+        prefix: String,
+        range: (Option<ObjectName>, Option<ObjectName>),
+    ) -> Candidates<'a> {
+        Candidates::new((&self.store, &self.reported), buckets, prefix, range)
+    }
+
+    /// Files of a kind whose last block is one of these, in the order of their last blocks. Names beyond the
+    /// chain's end may be without number: `until` is a block that the caller knows of, if there is one.
+    pub(crate) fn between(
+        &self,
+        kind: Kind,
+        from: Sequence,
+        until: Sequence,
+    ) -> Result<Candidates<'_>, ArchiveError> {
+        let behind = Sequence(until.0.saturating_add(1));
+        let range = (Some(ArchiveName::before(kind, from)?), Some(ArchiveName::before(kind, behind)?));
+        Ok(self.candidates([self.bucket_of(kind)], kind.prefix().into(), range))
+    }
+
+    /// Lists the certificates of both buckets for files that end after `height`.
+    pub(crate) fn certificates_after(&self, height: Sequence) -> Result<Candidates<'_>, ArchiveError> {
+        let from = ArchiveName::before(Kind::Checkpoint, height.next())?;
+        Ok(self.candidates([&self.long, &self.short], Kind::Checkpoint.prefix().into(), (Some(from), None)))
+    }
+
+    /// Whether a file of a kind ends at this block or later.
+    pub(crate) async fn has_beyond(&self, kind: Kind, from: Sequence) -> Result<bool, ArchiveError> {
+        Ok(self.between(kind, from, Sequence(u64::MAX))?.next().await?.is_some())
+    }
+
+    /// Files of a kind whose last block is this one. Checkpoints of tails are beside these.
+    pub(crate) fn at(&self, kind: Kind, height: Sequence) -> Result<Candidates<'_>, ArchiveError> {
+        let prefix = format!("{}-", ArchiveName::before(kind, height)?);
+        let buckets = [&self.long, &self.short];
+        let buckets =
+            buckets.into_iter().filter(|bucket| kind == Kind::Checkpoint || *bucket == self.bucket_of(kind));
+        Ok(self.candidates(buckets, prefix, (None, None)))
+    }
+
+    /// Reports a file that proves nothing.
+    pub(crate) fn report(&self, placed: Placed) {
+        self.reported.report(placed.object);
+    }
+
+    /// Looks for a file under its name.
+    pub(crate) async fn find(&self, name: &ArchiveName) -> Result<Option<Placed>, ArchiveError> {
+        self.find_in(self.bucket_of(name.kind), name).await
+    }
+
+    async fn find_in(&self, bucket: &BucketName, name: &ArchiveName) -> Result<Option<Placed>, ArchiveError> {
+        self.candidates([bucket], name.to_string(), (None, None)).next().await
+    }
+
+    /// Puts a file under its name.
+    pub(crate) async fn put(&self, name: &ArchiveName, path: &Path) -> Result<Placed, ArchiveError> {
+        self.put_in(self.bucket_of(name.kind), name, &mut File::open(path).await?).await
+    }
+
+    /// Puts bytes under a name that is made for them: in the bucket that is kept for good, or in that of the
+    /// tails.
+    pub(crate) async fn put_bytes(
+        &self,
+        (kind, at): (Kind, Sequence),
+        bytes: Vec<u8>,
+        is_for_good: bool,
+    ) -> Result<(), ArchiveError> {
+        let name = ArchiveName { kind, last: at, first: at, file: file_id(&bytes[..])? };
+        let bucket = if is_for_good { &self.long } else { &self.short };
+        self.put_in(bucket, &name, &mut Cursor::new(bytes)).await.map(|_| ())
+    }
+
+    /// Puts the certified checkpoint that ends an epoch, unless it is there.
+    pub(crate) async fn put_epoch_end(&self, epoch: Epoch, bytes: Vec<u8>) -> Result<(), ArchiveError> {
+        let at = Sequence(epoch.0);
+        let name = ArchiveName { kind: Kind::Epoch, last: at, first: at, file: file_id(&bytes[..])? };
+        if self.find(&name).await?.is_none() {
+            self.put_in(&self.long, &name, &mut Cursor::new(bytes)).await?;
+        }
+        Ok(())
+    }
+
+    async fn put_in<R: AsyncRead + AsyncSeek + Unpin>(
+        &self,
+        bucket: &BucketName,
+        name: &ArchiveName,
+        content: &mut R,
+    ) -> Result<Placed, ArchiveError> {
+        let (from, mut object) = (seal(content), name.object()?);
+        let has_blocks = matches!(name.kind, Kind::Segment | Kind::Tail);
+        for _ in 0..TRIES {
+            let put = while_moving(async |progress| {
+                let options = PutOptions {
+                    chunk_size: Some(CHUNK_SIZE),
+                    ack: Ack::Quorum,
+                    object: Some((bucket.clone(), object.clone())),
+                    condition: Condition::Absent,
+                    progress: Some(Arc::new(move |bytes| {
+                        if has_blocks {
+                            FaultPoint::ChunkPut.reach();
+                        }
+                        progress(bytes);
+                    })),
+                    ..PutOptions::default()
+                };
+                self.store.put_seekable(from, &options).await
+            });
+            match put.await {
+                Err(ArchiveError::Store(error)) if error.code() == ErrorCode::PreconditionFailed => {}
+                put => {
+                    return put.map(|_| Placed {
+                        name: *name,
+                        object,
+                        written_ms: wmall_runtime::clock::now_ms(),
+                    });
+                }
+            }
+            // Another validator was faster, or junk has the name.
+            if let Some(placed) = self.find_in(bucket, name).await? {
+                return Ok(placed);
+            }
+            from.rewind().await?;
+            object = name.object_with(u64::from_le_bytes(wmall_runtime::random::bytes()))?;
+        }
+        Err(ArchiveError::NotProven(format!("other files take the name {name}")))
+    }
+
+    /// Checks that a file's name points to it, that enough disks have signed for it, and that a sample of its
+    /// chunks can be read.
+    pub(crate) async fn check(&self, Placed { name, object, .. }: &Placed) -> Result<Manifest, ArchiveError> {
+        let source = Source::Object(self.bucket_of(name.kind).clone(), object.clone());
+        let (manifest, _) = within(self.store.manifest(&source)).await?;
+        if manifest.id() != name.file {
+            return Err(ArchiveError::NotProven(format!("{name} is gone")));
+        }
+        within(self.store.check(name.file, Ack::Quorum, SAMPLE)).await?;
+        Ok(manifest)
+    }
+
+    /// Returns the manifest of a file.
+    pub(crate) async fn manifest(&self, name: &ArchiveName) -> Result<Manifest, ArchiveError> {
+        Ok(within(self.store.manifest(&Source::File(name.file))).await?.0)
+    }
+
+    /// Reads a file that the metadata nodes have forgotten from the data nodes into `path`.
+    pub(crate) async fn salvage(&self, manifest: &Manifest, path: &Path) -> Result<(), ArchiveError> {
+        let mut file = File::create(path).await?;
+        while_moving(|progress| self.store.salvage(manifest, &mut file, Some(progress))).await
+    }
+
+    /// Gets the beginning of a segment, by which junk is known before all of it is fetched.
+    pub(crate) async fn start_of(
+        &self,
+        name: &ArchiveName,
+        chain: &ChainId,
+    ) -> Result<SegmentStart, ArchiveError> {
+        let bytes = collect(self.get(name, Some(0..START), START).await?).await?;
+        Ok(SegmentReader::open(&bytes[..], chain)?.start().clone())
+    }
+
+    /// Reads a block out of a segment that has it, by the segment's table.
+    pub(crate) async fn block(
+        &self,
+        name: &ArchiveName,
+        height: Sequence,
+        chain: &ChainId,
+    ) -> Result<StoredBlock, ArchiveError> {
+        let missing = || ArchiveError::NotProven(format!("{name} does not have block {height}"));
+        let source = Source::File(name.file);
+        let size = within(self.store.manifest(&source)).await?.0.size();
+        let mut wanted = TABLE;
+        let table = loop {
+            let end = size.saturating_sub(wanted)..size;
+            let bytes = collect(self.get(name, Some(end), MOST_TABLE).await?).await?;
+            match SegmentTable::read(&bytes)? {
+                Ok(table) => break table,
+                Err(more) if more > wanted && more <= MOST_TABLE.min(size) => wanted = more,
+                Err(_) => return Err(missing()),
+            }
+        };
+        let place = table.place(height).ok_or_else(missing)?;
+        let bytes = collect(self.get(name, Some(place.bytes.clone()), MOST_PART).await?).await?;
+        let mut reader = SegmentReader::resume(&bytes[..], chain, &place);
+        loop {
+            let block = reader.next_block()?.ok_or_else(missing)?;
+            if block.header.sequence == height {
+                return Ok(block);
+            }
+        }
+    }
+
+    /// Gets a file of at most so many bytes, if there is room for it.
+    pub(crate) async fn fetch(
+        &self,
+        name: &ArchiveName,
+        path: &Path,
+        bounds: (u64, u64),
+    ) -> Result<(), ArchiveError> {
+        self.fetch_and_read(name, path, bounds, |_| Ok(())).await
+    }
+
+    /// Likewise, and has a thread read it while it comes. A failure of the store or of the disk counts before
+    /// that of the reader, to whom such a file only ends early.
+    pub(crate) async fn fetch_and_read<T: Send + 'static>(
+        &self,
+        name: &ArchiveName,
+        path: &Path,
+        (max, room): (u64, u64),
+        read: impl FnOnce(Pipe) -> Result<T, ArchiveError> + Send + 'static,
+    ) -> Result<T, ArchiveError> {
+        let mut download = self.get(name, None, max).await?;
+        if download.length() > room {
+            return Err(ArchiveError::Io(std::io::ErrorKind::StorageFull.into()));
+        }
+        let (mut file, (parts, pipe)) = (File::create(path).await?, Pipe::new());
+        let reading = tokio::task::spawn_blocking(move || read(pipe));
+        while let Some(part) = within(download.next()).await? {
+            file.write_all(&part).await?;
+            // A reader may be done before the end.
+            let _ = parts.send(part).await;
+        }
+        drop(parts);
+        file.flush().await?;
+        reading.await.map_err(|_| ArchiveError::Ended)?
+    }
+
+    /// The bytes of a small file.
+    pub(crate) async fn read(&self, name: &ArchiveName, max: u64) -> Result<Vec<u8>, ArchiveError> {
+        collect(self.get(name, None, max).await?).await
+    }
+
+    /// Starts to get a file or a range of it, which is refused beyond so many bytes.
+    async fn get(
+        &self,
+        name: &ArchiveName,
+        range: Option<Range<u64>>,
+        max: u64,
+    ) -> Result<Download, ArchiveError> {
+        let download = within(self.store.get(&Source::File(name.file), range)).await?;
+        match download.length() {
+            length if length > max => Err(ArchiveError::NotProven(format!("{name} has {length} bytes"))),
+            _ => Ok(download),
+        }
+    }
+
+    /// Removes files from the bucket of what is replaced whose last block is before this one, and all else
+    /// that has such a name.
+    pub(crate) async fn remove(&self, kinds: &[Kind], before: Sequence) -> Result<(), ArchiveError> {
+        for kind in kinds {
+            let (until, mut after) = (ArchiveName::before(*kind, before)?, None);
+            loop {
+                let listing = self.store.list(self.short.clone(), kind.prefix().into(), after, PAGE);
+                let (entries, goes_on) = within(listing).await?;
+                after = entries.last().map(|entry| entry.name.clone());
+                let is_last = !goes_on || after.as_ref().is_none_or(|last| *last >= until);
+                for entry in entries.into_iter().filter(|entry| entry.name < until) {
+                    self.remove_one(entry).await?;
+                }
+                if is_last {
+                    break;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    async fn remove_one(&self, entry: ObjectEntry) -> Result<(), ArchiveError> {
+        let is_it = Condition::Match(entry.record.file);
+        match within(self.store.remove(self.short.clone(), entry.name, is_it, false)).await {
+            // Another validator was faster.
+            Err(ArchiveError::Store(error))
+                if matches!(error.code(), ErrorCode::NotFound | ErrorCode::PreconditionFailed) =>
+            {
+                Ok(())
+            }
+            removed => removed.map(|_| ()),
+        }
+    }
+
+    /// Closes the connections.
+    pub(crate) async fn close(&self) {
+        self.store.close().await;
+    }
+}
+
+async fn collect(download: Download) -> Result<Vec<u8>, ArchiveError> {
+    let mut bytes = Vec::new();
+    within(download.copy_to(&mut bytes, None)).await?;
+    Ok(bytes)
+}

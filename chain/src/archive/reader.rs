@@ -1,0 +1,113 @@
+//! Old blocks for readers: those that this validator has let go of are in the store.
+
+use std::fs::File;
+use std::io::BufReader;
+use std::path::Path;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use async_trait::async_trait;
+use tokio::sync::{OnceCell, Semaphore};
+use wmall_archive::{ArchiveName, Kind, SegmentReader, StoredBlock};
+use wmall_client::ClientConfig;
+use wmall_ledger::StateError;
+use wmall_rbft::{ChainId, Sequence};
+
+use super::buckets::Buckets;
+use super::candidates::NameSet;
+use super::catalog::Catalog;
+use super::error::ArchiveError;
+use crate::storage::block_log::BlockLog;
+use crate::storage::ledger::Ledger;
+use crate::storage::reader::PrunedBlocks;
+
+/// Blocks that are read at once: each may be long.
+const AT_ONCE: usize = 4;
+
+/// The archive, to be read block by block.
+pub(crate) struct ArchiveReader {
+    store: ClientConfig,
+    chain: ChainId,
+    catalog: Arc<Catalog>,
+    /// Connected by the first reader.
+    buckets: OnceCell<Buckets>,
+    /// Files that are not what their names say: any validator may have put some there, for years.
+    invalid: Mutex<NameSet>,
+    readers: Arc<Semaphore>,
+}
+
+impl ArchiveReader {
+    pub(crate) fn new(store: ClientConfig, chain: ChainId, catalog: Arc<Catalog>) -> Self {
+        let (buckets, invalid) = (OnceCell::new(), Mutex::default());
+        Self { store, chain, catalog, buckets, invalid, readers: Arc::new(Semaphore::new(AT_ONCE)) }
+    }
+
+    fn invalid(&self) -> MutexGuard<'_, NameSet> {
+        self.invalid.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Downloads the catalogued segment that contains `height` to `path`, and returns an unverified reader of
+    /// its blocks. Returns `None` if the catalog has no such segment.
+    async fn download_segment(
+        &self,
+        height: Sequence,
+        path: &Path,
+    ) -> Result<Option<SegmentReader<BufReader<File>>>, ArchiveError> {
+        let Some(name) = self.catalog.covering(height) else { return Ok(None) };
+        let buckets = self.buckets.get_or_try_init(|| Buckets::open(&self.store, &self.chain)).await?;
+        let room = wmall_runtime::volume::free_bytes(path.parent().unwrap_or(path))? / 2;
+        buckets.fetch(&name, path, (room, room)).await?;
+        let file = File::open(path)?;
+        std::fs::remove_file(path)?;
+        Ok(Some(SegmentReader::open(BufReader::new(file), &self.chain)?))
+    }
+
+    /// Reads a block. Its hash has to be the one that the block log remembers. No archived file goes beyond
+    /// the last stable block.
+    async fn read_block(
+        &self,
+        height: Sequence,
+        (blocks, stable): (&BlockLog, Sequence),
+    ) -> Result<StoredBlock, ArchiveError> {
+        let _reader = self.readers.acquire().await.map_err(|_| ArchiveError::Ended)?;
+        let buckets = self.buckets.get_or_try_init(|| Buckets::open(&self.store, &self.chain)).await?;
+        if let Some(name) = self.catalog.covering(height) {
+            match buckets.block(&name, height, &self.chain).await {
+                Ok(block) if blocks.is_hash_of(height, &block.header.hash())? => return Ok(block),
+                Err(error) if !error.is_for_good() => return Err(error),
+                // After a restore of the store another file may have it.
+                _ => {}
+            }
+        }
+        // A validator that began with a snapshot lacks blocks whose segment is not sealed yet.
+        for kind in [Kind::Segment, Kind::Tail] {
+            let mut candidates = buckets.between(kind, height, stable)?;
+            let fits = |name: &ArchiveName| name.first <= height && !self.invalid().has(name);
+            while let Some(placed) = candidates.find(fits).await? {
+                let read = buckets.block(&placed.name, height, &self.chain).await;
+                let why = match read {
+                    Ok(block) if blocks.is_hash_of(height, &block.header.hash())? => return Ok(block),
+                    Ok(_) => ArchiveError::NotProven(format!("its block {height} is another one")),
+                    Err(error) => error,
+                };
+                self.invalid().pass_over(&placed.name, why)?;
+            }
+        }
+        Err(ArchiveError::NotProven(format!("block {height} is in no file of the archive")))
+    }
+}
+
+#[async_trait]
+impl PrunedBlocks for ArchiveReader {
+    async fn read(&self, height: Sequence, ledger: &Ledger) -> Result<StoredBlock, StateError> {
+        let stable = Sequence(ledger.heights().stable);
+        self.read_block(height, (&ledger.blocks, stable)).await.map_err(|e| StateError(e.to_string()))
+    }
+
+    async fn open_segment(
+        &self,
+        height: Sequence,
+        path: &Path,
+    ) -> Result<Option<SegmentReader<BufReader<File>>>, StateError> {
+        self.download_segment(height, path).await.map_err(|e| StateError(e.to_string()))
+    }
+}

@@ -1,0 +1,188 @@
+//! Adopts the archive's history when it is newer than this validator's.
+//!
+//! A data directory that was restored from a backup looks like any other. If a quorum is restored, no peer
+//! knows that the chain went further, but the archive does. A validator therefore sends no vote until it has
+//! reached the newest certificate that it found in the archive at start. If a certificate carries a signature
+//! that the vote log cannot account for, the log is out of date and is treated as lost.
+
+use std::time::Duration;
+
+use wmall_ledger::CertifiedCheckpoint;
+use wmall_rbft::{Epoch, Input, Message, Nonce, Record, ValidatorSet};
+use wmall_runtime::Shutdown;
+
+use super::event::LocalEvent;
+use super::guard::proves_log_stale;
+use super::{Engine, EngineParts, Events};
+use crate::error::RunError;
+use crate::storage::state::LedgerState;
+use crate::storage::vote_log::VoteLog;
+
+/// The interval between searches of the archive by a validator that is new, isolated or behind the archive.
+const LOOK_AGAIN: Duration = Duration::from_secs(10);
+/// The interval between keep-alives to the supervisor while consensus does not run.
+const KEEP_ALIVE: Duration = Duration::from_secs(1);
+
+/// Sends keep-alives to the supervisor and never returns.
+async fn keep_alive() {
+    loop {
+        wmall_runtime::supervisor::alive();
+        tokio::time::sleep(KEEP_ALIVE).await;
+    }
+}
+
+impl Engine {
+    /// Waits for the first comparison with the archive, and returns the certificates above the local
+    /// checkpoint. Returns `None` on shutdown.
+    pub(super) async fn await_comparison(
+        &mut self,
+        events: &mut Events,
+        shutdown: &Shutdown,
+    ) -> Result<Option<Vec<CertifiedCheckpoint>>, RunError> {
+        self.keep_links()?;
+        self.show();
+        let newer = tokio::select! {
+            newer = &mut events.newer_certificates => Some(newer.unwrap_or_default()),
+            () = shutdown.requested() => None,
+            () = keep_alive() => None,
+        };
+        self.is_starting = false;
+        Ok(newer)
+    }
+
+    /// Withholds votes until the newest of these certificates is reached.
+    pub(super) fn adopt_at_start(&mut self, newer: &[CertifiedCheckpoint]) {
+        let Some(height) = newer.iter().map(|certified| certified.checkpoint.sequence).max() else { return };
+        tracing::info!(%height, "the archive has a newer certified checkpoint; catching up before voting");
+        self.parts.status.set_adopting(Some(height));
+        // A restored log may hold a nonce that has already been used to rejoin, so it gets a new one.
+        if self.is_log_stale(newer) {
+            self.forget_votes();
+        }
+    }
+
+    /// Handles certificates that were found after consensus started, for example after a store outage.
+    pub(super) fn adopt_late(&mut self, newer: &[CertifiedCheckpoint]) {
+        if self.parts.votes.durable().amnesia.is_none() && self.is_log_stale(newer) {
+            self.adopt_at_start(newer);
+        }
+    }
+
+    fn is_log_stale(&self, newer: &[CertifiedCheckpoint]) -> bool {
+        let (durable, key) = (self.parts.votes.durable(), self.parts.key.public());
+        newer.iter().any(|certified| proves_log_stale(durable, &key, certified))
+    }
+
+    fn forget_votes(&mut self) {
+        tracing::warn!(
+            "the archive has a checkpoint that this validator signed after its vote log ends; the log is treated \
+             as lost, and the validator does not vote until it has rejoined"
+        );
+        self.step(Input::VotesLost(Nonce(u64::from_le_bytes(wmall_runtime::random::bytes()))));
+        self.append();
+    }
+
+    /// Allows votes again once the archive's checkpoint is reached.
+    pub(super) fn end_adoption(&self) {
+        let status = &self.parts.status;
+        if status.adopting().is_some_and(|height| height <= self.replica.executed().0) {
+            status.set_adopting(None);
+        }
+    }
+
+    /// Whether a message must not be sent yet because it can carry a vote. Consensus tolerates lost messages.
+    pub(super) fn withholds(&self, message: &Message) -> bool {
+        use Message::{Checkpoint, Commit, NewView, Pqc, PrePrepare, Prepare, ViewChange};
+        matches!(
+            message,
+            PrePrepare { .. }
+                | Prepare(_)
+                | Commit(_)
+                | Checkpoint { .. }
+                | ViewChange(_)
+                | NewView(_)
+                | Pqc(_)
+        ) && self.parts.status.adopting().is_some()
+    }
+
+    /// Stops consensus until shutdown. The process keeps running so that its status reports the fork.
+    pub(super) async fn halt_for_fork(&mut self, shutdown: &Shutdown) {
+        let fork = self.parts.ledger.fork();
+        tracing::error!(
+            fork,
+            "the chain has forked; this validator has stopped (docs/runbook.md, CHAIN_FORKED)"
+        );
+        self.tasks.abort_all();
+        self.show();
+        tokio::select! {
+            () = shutdown.requested() => {}
+            () = keep_alive() => {}
+        }
+    }
+
+    /// Starts the task that follows the archive while peers cannot be relied on: when this validator has no
+    /// blocks, has no quorum of peers, or is behind a certificate in the archive.
+    ///
+    /// A new validator starts from the newest snapshot, since the validators of the genesis may have left.
+    pub(super) fn go_on_by_the_archive(&mut self) {
+        let EngineParts { syncer, archive, own, recovery, .. } = &self.parts;
+        let Some(recovery) = recovery.clone() else { return };
+        let (syncer, archive, own) = (syncer.clone(), archive.clone(), own.clone());
+        self.tasks.spawn(async move {
+            let (ledger, status) = (&syncer.ledger, &syncer.consensus);
+            let is_new = || ledger.state().head().sequence.0 == 0;
+            let mut heights = ledger.subscribe();
+            let mut is_due = is_new() || status.adopting().is_some();
+            loop {
+                if is_due && is_new() {
+                    match recovery.begin(&syncer).await {
+                        Ok(true) => drop(own.send(LocalEvent::Restored)),
+                        // A young chain has no snapshot.
+                        Ok(false) => {}
+                        Err(error) => tracing::debug!(%error, "failed to look for a snapshot in the archive"),
+                    }
+                }
+                let stable = heights.borrow().stable;
+                if is_due {
+                    match recovery.newest_checkpoint(ledger).await {
+                        Ok(Some(certificate)) => drop(own.send(LocalEvent::Found(Box::new(certificate)))),
+                        Ok(None) => {}
+                        Err(error) => tracing::debug!(%error, "failed to look for blocks in the archive"),
+                    }
+                }
+                // One search covers one epoch, so adoption continues as soon as a checkpoint is reached.
+                let reached = heights.wait_for(|now| now.stable > stable && status.adopting().is_some());
+                let _ = tokio::time::timeout(LOOK_AGAIN, reached).await;
+                let is_behind = archive.is_archive_ahead_of(heights.borrow().stable);
+                is_due = is_new() || is_behind || status.is_isolated();
+            }
+        });
+    }
+}
+
+/// Has consensus go on from the checkpoint of the state, if that is ahead of the votes: the state was
+/// fetched, or the votes were lost. Every epoch on the way is entered, so that old promises count for
+/// nothing.
+pub(crate) fn adopt(votes: &mut VoteLog, state: &LedgerState) -> Result<(), RunError> {
+    let Some(stable) = state.stable().filter(|s| s.checkpoint.sequence > votes.durable().low()) else {
+        return Ok(());
+    };
+    let (mut records, mut last) = (Vec::new(), votes.durable().set.epoch());
+    for end in state.ends()? {
+        let Some((base, keys)) = end.checkpoint.next else { continue };
+        let next = end.checkpoint.epoch.0 + 1;
+        if next != last.0 + 1 || next > stable.checkpoint.epoch.0 {
+            continue;
+        }
+        let set = ValidatorSet::new(Epoch(next), keys).map_err(wmall_ledger::BadGenesis::from);
+        let set = set.map_err(wmall_chain_api::GenesisError::from)?;
+        last = Epoch(next);
+        records.push(Record::Epoch { set, base, ended: Some(end.certificate), rejoins: false });
+    }
+    if last != stable.checkpoint.epoch {
+        let why = "the state lacks the end of an epoch; `wmall validator init --rejoin` begins anew";
+        return Err(RunError::Folders(why.into()));
+    }
+    records.push(Record::Stable(stable.certificate.clone()));
+    votes.append_and_wait(&records)
+}

@@ -1,0 +1,246 @@
+//! Carrying out what consensus asks for: sending, storing, executing, fetching, and acts of this validator.
+
+use std::time::Instant;
+
+use tracing::Instrument;
+use wmall_chain_runtime::{Modules, duties};
+use wmall_ledger::{REMEMBERED, Reader, Unsigned, estimate};
+use wmall_rbft::{Batch, Certificate, Committed, Digest, Evidence, Message, Outbox, Output, Rbft, To};
+
+use super::adoption::adopt;
+use super::batch_bounds::BatchBounds;
+use super::event::LocalEvent;
+use super::{BUSY_FOR, Engine, EngineParts};
+use crate::error::RunError;
+use crate::network::Outgoing;
+use crate::status::ConsensusReport;
+use crate::sync::Distance;
+
+/// How long a duty of this validator stays valid.
+const DUTY_MS: u64 = 60_000;
+/// The lane of its duties.
+const DUTIES: u8 = 15;
+
+impl Engine {
+    pub(super) fn perform(&mut self, output: Output) -> Result<(), RunError> {
+        match output {
+            Output::Persist(_) => {}
+            Output::Send { message, .. } if self.withholds(&message) => {}
+            Output::Send { to, message } => self.send(to, &message),
+            Output::SendBatch { to, digest } => self.send_batch(to, digest),
+            Output::StoreBatch(digest, batch) => self.store(digest, batch),
+            Output::Busy(digest) => {
+                self.gather_from = Instant::now() + BUSY_FOR;
+                self.under_way.remove(&digest);
+                self.parts.mempool.put_back(self.submitted.remove(&digest).into_iter().flatten());
+                self.parts.mempool.wake();
+            }
+            Output::DropBatch(digest) => {
+                self.pending.remove(&digest);
+                self.under_way.remove(&digest);
+                self.parts.batches.remove(&[digest]);
+            }
+            Output::Execute(committed) => self.execute(committed),
+            Output::SyncState(certificate) => self.sync(certificate, Distance::Far),
+            // An old state would give the request the wrong nonce.
+            Output::Rejoin(_) if self.parts.status.adopting().is_some() => {}
+            Output::Rejoin(nonce) => self.do_duty(&duties::Act::Rejoin { nonce })?,
+            Output::Evidence(evidence) => {
+                self.evidence.push(*evidence);
+                self.tell_evidence()?;
+            }
+            Output::Diverged { sequence, ours, theirs } => {
+                tracing::error!(%sequence, %ours, %theirs, "a quorum has another state; this validator votes no more");
+            }
+            Output::Epoch(set) => {
+                tracing::info!(epoch = %set.epoch(), validators = set.size(), "an epoch has begun");
+                self.parts.metrics.seats(set.size());
+                let mut sets = (*self.parts.peers.rules().sets()).clone();
+                sets.insert(set);
+                self.parts.peers.rules().set_sets(sets);
+                self.keep_links()?;
+                self.take_back_batches();
+            }
+        }
+        Ok(())
+    }
+
+    fn send(&self, to: To, message: &Message) {
+        let outgoing = Outgoing::from(message);
+        self.parts.peers.send(to, &outgoing);
+        // By these a follower learns how far the chain is.
+        if matches!((to, message), (To::All, Message::Checkpoint { .. })) {
+            self.parts.peers.send_to_followers(&outgoing);
+        }
+    }
+
+    fn send_batch(&mut self, to: To, digest: Digest) {
+        let EngineParts { peers, batches, .. } = &self.parts;
+        let To::One(key) = to else {
+            peers.send_batch(to, digest);
+            return;
+        };
+        let (seat, now) = (self.replica.set().seat_of(&key), Instant::now());
+        if self.quotas.allows(seat, now) {
+            let bytes = peers.send_batch(to, digest) * batches.length(&digest).unwrap_or(0);
+            self.quotas.charge(seat, bytes, now);
+        }
+    }
+
+    fn store(&mut self, digest: Digest, batch: Batch) {
+        let (bytes, own) = (batch.payload.len(), self.parts.own.clone());
+        self.storing += bytes;
+        self.parts.batches.store(digest, batch, move |written| {
+            let _ = own.send(LocalEvent::BatchStored(digest, bytes, written));
+        });
+    }
+
+    fn execute(&mut self, committed: Committed) {
+        let proposal = &committed.proposal;
+        let own = proposal.batches.iter().filter_map(|batch| self.under_way.get(batch).copied());
+        self.parts.metrics.commit(proposal.sequence, own);
+        self.parts.executor.execute(committed);
+    }
+
+    /// Brings the state to a checkpoint: by the archive, if that is worth the while, and by the others.
+    pub(super) fn sync(&mut self, certificate: Certificate, least: Distance) {
+        let wanted = certificate.vote.sequence;
+        if self.syncing.is_some() {
+            self.to_sync = Some(certificate);
+            return;
+        }
+        self.syncing = Some(wanted);
+        let least = if self.is_left_alone { Distance::Any } else { least };
+        tracing::info!(checkpoint = %wanted, "fetching blocks");
+        let EngineParts { syncer, own, recovery, .. } = &self.parts;
+        let (syncer, own, recovery) = (syncer.clone(), own.clone(), recovery.clone());
+        let fetching = async move {
+            let outcome = syncer.catch_up(&certificate, recovery.as_deref(), least).await;
+            let _ = own.send(LocalEvent::Synced(Box::new(certificate), outcome));
+        };
+        self.tasks.spawn(fetching.instrument(wmall_traces::task("recovery", None, None)));
+    }
+
+    /// Restarts consensus from a fetched state, if that is ahead of it. The state may be of a later epoch,
+    /// whose validators this replica does not know yet.
+    pub(super) fn go_on_from_the_state(&mut self) -> Result<(), RunError> {
+        let EngineParts { ledger, peers, key, votes, .. } = &mut self.parts;
+        if ledger.restored() <= self.replica.executed() || !ledger.state().is_certified() {
+            return Ok(());
+        }
+        let (parameters, epoch) = {
+            let state = ledger.state();
+            adopt(votes, &state)?;
+            (Reader(&*state).parameters()?, state.head().epoch)
+        };
+        let durable = votes.durable().clone();
+        peers.rules().set_sets(durable.sets.clone());
+        self.bounds = BatchBounds::new(parameters.max_batches as usize, ledger.config.window(), &durable);
+        let signer = (key.public(), Box::new(key.signer()) as Box<_>);
+        self.replica = Rbft::new(ledger.chain, parameters.config(), signer, durable)?;
+        tracing::info!(height = %self.replica.executed(), %epoch, "consensus goes on from a state that was fetched");
+        (self.outbox, self.begun, self.parameters_of) = (Outbox::default(), Instant::now(), epoch);
+        (self.written, self.durable, self.syncing, self.to_sync) = (0, 0, None, None);
+        self.records.clear();
+        self.stable.clear();
+        self.early.clear();
+        self.fetched.clear();
+        // The new replica knows of no batch that is on its way to the disk: their transactions wait again.
+        self.parts.mempool.put_back(std::mem::take(&mut self.submitted).into_values().flatten());
+        self.forget_nonces();
+        self.allow_batches()?;
+        self.start()?;
+        self.take_back_batches();
+        self.parts.mempool.wake();
+        Ok(())
+    }
+
+    /// Sends an act that the chain needs of this validator.
+    fn do_duty(&self, act: &duties::Act) -> Result<(), RunError> {
+        let EngineParts { ledger, clock, mempool, key, .. } = &self.parts;
+        let lane = (key.account(), DUTIES);
+        let next = ledger.next_nonce(&lane)?;
+        // An idle chain's time lags behind the clock. After the clocks were set back, it is ahead.
+        let now = clock.now().max(ledger.state().head().time.plus(1));
+        let until = now.0 + DUTY_MS;
+        let unsigned = Unsigned::new(&ledger.chain, lane.0, next, until, act.body());
+        let transaction = key.sign(Unsigned { lane: DUTIES, ..unsigned });
+        let expected = {
+            let state = ledger.state();
+            let place = (state.head().sequence.next(), now);
+            state.with_next_rules(|state| estimate(&Modules, state, &transaction, place))?
+        };
+        // A refused act would cost one of those that are free.
+        if !expected.is_ok_and(|receipt| receipt.code == 0) {
+            return Ok(());
+        }
+        mempool.add_duty(transaction, next);
+        Ok(())
+    }
+
+    /// Tells the chain of those who have voted for two things, again and again until it has noted them: a
+    /// transaction may end while the chain stands still, and one of two waits for the other's nonce.
+    pub(super) fn tell_evidence(&mut self) -> Result<(), RunError> {
+        let (state, epoch) = (self.parts.ledger.state(), self.replica.epoch());
+        let is_old = |evidence: &Evidence| evidence.first.vote.epoch.0 + REMEMBERED < epoch.0;
+        let mut open = Vec::new();
+        for evidence in std::mem::take(&mut self.evidence) {
+            if !is_old(&evidence) && !duties::is_noted(&*state, &evidence)? {
+                open.push(evidence);
+            }
+        }
+        drop(state);
+        self.evidence = open;
+        self.evidence.iter().try_for_each(|e| self.do_duty(&duties::Act::Evidence(e.encode())))
+    }
+
+    /// Tells the others where this validator is, if the state has another address.
+    pub(super) fn tell_address(&self) -> Result<(), RunError> {
+        let EngineParts { ledger, status, key, advertise, .. } = &self.parts;
+        let known = Reader(&*ledger.state()).address(&key.public())?;
+        match advertise {
+            Some(address) if status.has_seat() && known.as_ref() != Some(address) => {
+                self.do_duty(&duties::Act::Address(address.clone()))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Keeps links to the validators of the present epoch: at the addresses in the state, and where the
+    /// configuration knows another one, there.
+    pub(super) fn keep_links(&self) -> Result<(), RunError> {
+        let state = self.parts.ledger.state();
+        let mut members = Vec::new();
+        for key in self.replica.set().keys() {
+            let mut addresses: Vec<String> = Reader(&*state).address(key)?.into_iter().collect();
+            let moved = self.parts.moved.iter().filter(|moved| moved.key.0 == *key);
+            addresses.extend(moved.map(|moved| moved.address.to_string()));
+            addresses.dedup();
+            members.push((*key, addresses));
+        }
+        self.parts.peers.keep(&members);
+        Ok(())
+    }
+
+    pub(super) fn show(&self) {
+        let (replica, set) = (&self.replica, self.replica.set());
+        let doing = match replica.doing() {
+            _ if self.parts.ledger.fork().is_some() => "forked",
+            _ if self.is_starting => "negotiating",
+            "active" | "changing" | "locating" if self.parts.status.adopting().is_some() => "updating",
+            "active" if replica.is_waiting_for_the_archive() => "waiting",
+            doing => doing,
+        };
+        self.parts.status.publish(ConsensusReport {
+            view: replica.view().0,
+            epoch: replica.epoch().0,
+            seat: set.seat_of(&self.parts.key.public()).map(|seat| seat.0),
+            size: set.size(),
+            persisted: replica.agreed_archived().0,
+            doing,
+            has_lost_votes: self.parts.votes.durable().amnesia.is_some(),
+            open_batches: self.under_way.len(),
+            ahead_ms: self.drift.ahead_ms(),
+        });
+    }
+}

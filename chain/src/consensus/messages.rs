@@ -1,0 +1,71 @@
+//! Messages of other validators, and what they tell of a second process with this one's key.
+
+use std::time::{Duration, Instant};
+
+use wmall_rbft::{Input, Message, PublicKey, Time};
+
+use super::Engine;
+use super::guard::foreign_promise;
+use crate::error::RunError;
+use crate::network::{Inbound, PeerEvent};
+
+/// Peers that name a second process with this key count for so long.
+const TWIN_FOR: Duration = Duration::from_secs(10);
+/// A peer has to name it for so long: the connections of this validator's former process are gone before
+/// that.
+const TWIN_LASTS: Duration = Duration::from_secs(7);
+
+impl Engine {
+    pub(super) fn heard(&mut self, (event, _share): Inbound) -> Result<(), RunError> {
+        match event {
+            PeerEvent::Message(verified) => {
+                // Proposals that waited for a validator while it was away say nothing of its clock.
+                if let Message::PrePrepare { proposal, vote } = verified.message()
+                    && self.replica.doing() == "active"
+                    && (vote.vote.epoch, vote.vote.view) == (self.replica.epoch(), self.replica.view())
+                {
+                    self.drift.hear(Time(proposal.time_ms), self.parts.clock.now());
+                }
+                match verified.message() {
+                    Message::Commit(vote) => self.parts.metrics.hear_commit(vote.seat),
+                    Message::Stored(batches) => self.parts.peers.withdraw(verified.from(), batches),
+                    _ => {}
+                }
+                let key = self.parts.key.public();
+                if let Some(promise) = foreign_promise(self.parts.votes.durable(), &key, verified.message()) {
+                    return Err(RunError::TwoVoices(format!(
+                        "{promise}, and its log does not know it: the log was put back to an older copy, or another \
+                         process has this key"
+                    )));
+                }
+                self.step(Input::Message(*verified));
+            }
+            PeerEvent::FutureEpoch(from) => self.step(Input::FutureEpoch(from)),
+            PeerEvent::Refused(from) => {
+                if let Some(seat) = self.replica.set().seat_of(&from) {
+                    self.parts.metrics.refuse(seat);
+                }
+            }
+            PeerEvent::OwnKey(from) => {
+                let why = format!("another process, at {from}, has this validator's key");
+                return Err(RunError::TwoVoices(why));
+            }
+            PeerEvent::Twin(peer) => return self.named_twin(peer),
+        }
+        Ok(())
+    }
+
+    /// A peer says that another process with this key is connected to it. One correct peer that goes on
+    /// saying so is enough, and F may lie.
+    fn named_twin(&mut self, peer: PublicKey) -> Result<(), RunError> {
+        let now = Instant::now();
+        self.twins.retain(|_, (_, last)| now.duration_since(*last) < TWIN_FOR);
+        self.twins.entry(peer).or_insert((now, now)).1 = now;
+        let lasting = self.twins.values().filter(|(first, last)| last.duration_since(*first) >= TWIN_LASTS);
+        if lasting.count() > self.replica.set().faulty() {
+            let why = "another process with this validator's key is connected to the other validators";
+            return Err(RunError::TwoVoices(why.into()));
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,39 @@
+//! Transactions of a validator without a seat: a validator that has one takes them, since only its batches
+//! are proposed.
+//!
+//! A transaction that is lost on the way, with the validator that took it, is sent again by its sender.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use wmall_ledger::{Transaction, encode};
+
+use crate::network::{Peers, Request, Response};
+
+/// How long it takes at most, over all peers.
+pub(crate) const LIMIT: Duration = Duration::from_secs(20);
+
+/// Hands transactions to the first validator that takes them. Returns those that wait again.
+pub(crate) async fn relay(peers: Arc<Peers>, transactions: Vec<Transaction>) -> Vec<Transaction> {
+    let request = Request::Submit(transactions.iter().map(encode).collect());
+    let asked = async {
+        for peer in peers.connected() {
+            match peers.ask(&peer, &request).await {
+                Ok(Response::Submitted(again)) if again.iter().all(|waits| *waits) => {
+                    tracing::debug!("a validator has no room for transactions")
+                }
+                Ok(Response::Submitted(again)) if again.len() == transactions.len() => return Some(again),
+                Ok(_) => tracing::debug!("a validator has not said which transactions it takes"),
+                Err(why) => tracing::debug!(why, "a validator does not take transactions"),
+            }
+        }
+        None
+    };
+    match tokio::time::timeout(LIMIT, asked).await {
+        Ok(Some(again)) => {
+            let wait = transactions.into_iter().zip(again).filter(|(_, again)| *again);
+            wait.map(|(transaction, _)| transaction).collect()
+        }
+        _ => transactions,
+    }
+}

@@ -1,0 +1,152 @@
+//! The progress of the state: blocks that were executed, blocks and states that were fetched, and stable
+//! checkpoints. Consensus hears of each, and goes by the parameters that the state has.
+
+use std::collections::BTreeSet;
+
+use wmall_ledger::Reader;
+use wmall_rbft::{Certificate, Digest, Input, Sequence, SetChange, Time};
+
+use super::Engine;
+use crate::error::RunError;
+use crate::execution::ExecutedBlock;
+use crate::sync::Distance;
+
+impl Engine {
+    /// Checkpoints whose records are durable: their state may be written over the one of before, and without
+    /// an archive what is stable counts as archived.
+    pub(super) fn settle(&mut self) -> Result<(), RunError> {
+        while let Some((_, certificate)) = self.stable.pop_front_if(|(after, _)| *after <= self.durable) {
+            let sequence = certificate.vote.sequence;
+            self.parts.metrics.finalize(sequence);
+            self.parts.executor.make_stable(certificate);
+            self.allow_batches()?;
+            if self.parts.recovery.is_none() {
+                self.step(Input::Archived(sequence));
+            }
+        }
+        Ok(())
+    }
+
+    /// The first block of an epoch puts the parameters in force that the council has set.
+    pub(super) fn take_parameters(&mut self) -> Result<(), RunError> {
+        let epoch = self.parts.ledger.state().head().epoch;
+        if self.parameters_of != epoch {
+            let parameters = Reader(&*self.parts.ledger.state()).parameters()?;
+            self.bounds.change(self.parts.ledger.state().head().sequence, parameters.max_batches as usize);
+            self.parameters_of = epoch;
+            self.allow_batches()?;
+        }
+        Ok(())
+    }
+
+    /// Goes by the bounds of batches as they are at the stable checkpoint.
+    pub(super) fn allow_batches(&mut self) -> Result<(), RunError> {
+        let (ledger, peers) = (&self.parts.ledger, &self.parts.peers);
+        let stable = Sequence(ledger.heights().stable);
+        peers.rules().allow_batches(self.bounds.accepted(stable), self.bounds.accepted_bytes(stable));
+        let archive_bound = Reader(&*ledger.state()).parameters()?.archive_bound;
+        self.replica.set_parameters(self.bounds.proposed(stable), archive_bound);
+        Ok(())
+    }
+
+    /// The time of the state and the change of validators that is due by it. Consensus hears when it needs a
+    /// block next.
+    pub(super) fn take_change(&mut self) -> Result<(Time, Option<SetChange>), RunError> {
+        let state = self.parts.ledger.state();
+        let reader = Reader(&*state);
+        self.replica.set_wake_at(reader.wake_at()?);
+        let (seats, change) = (reader.seats()?, reader.change()?);
+        // With the epoch that it asked for, this validator has its own request behind it.
+        if seats.epoch >= self.replica.epoch() {
+            self.check_rejoining(change.as_ref())?;
+        }
+        Ok((state.head().time, change))
+    }
+
+    /// Only a validator that has lost its votes rejoins.
+    fn check_rejoining(&self, change: Option<&SetChange>) -> Result<(), RunError> {
+        let own = self.parts.key.public();
+        if change.is_some_and(|change| change.rejoins(&own)) && self.parts.votes.durable().amnesia.is_none() {
+            let why = "another process with this validator's key has lost its votes, and rejoins the chain";
+            return Err(RunError::TwoVoices(why.into()));
+        }
+        Ok(())
+    }
+
+    pub(super) fn executed(&mut self, block: ExecutedBlock) -> Result<(), RunError> {
+        self.take_parameters()?;
+        if block.is_fetched {
+            let held = block.batches.iter().filter(|batch| self.parts.batches.has(batch));
+            self.fetched.extend(held);
+            self.release(block);
+            return Ok(());
+        }
+        self.check_rejoining(block.change.as_ref())?;
+        self.early.insert(block.sequence, block);
+        self.tell_of_executed();
+        Ok(())
+    }
+
+    /// Tells consensus of executed blocks, in their order.
+    fn tell_of_executed(&mut self) {
+        while let Some(entry) = self.early.first_entry()
+            && *entry.key() <= self.replica.executed().next()
+        {
+            let block = entry.remove();
+            self.tell_of(block);
+        }
+    }
+
+    fn tell_of(&mut self, block: ExecutedBlock) {
+        let (sequence, state, change) = (block.sequence, block.state, block.change.clone());
+        self.parts.metrics.execute(sequence);
+        self.replica.set_wake_at(block.wake_at);
+        let done = self.release(block);
+        self.let_go(&done);
+        self.step(Input::Executed { sequence, state, change, done });
+    }
+
+    pub(super) fn synced(
+        &mut self,
+        certificate: Certificate,
+        outcome: Result<(), String>,
+    ) -> Result<(), RunError> {
+        self.syncing = None;
+        self.is_left_alone = outcome.is_err();
+        self.parts.syncer.status.record_progress(None);
+        if self.parts.ledger.restored() > certificate.vote.sequence {
+            return self.go_on_from_the_state();
+        }
+        if let Some(next) = self.to_sync.take().filter(|next| next.vote.sequence > certificate.vote.sequence)
+        {
+            self.sync(next, Distance::Far);
+        }
+        if let Err(why) = outcome {
+            // Consensus asks again.
+            tracing::info!(checkpoint = %certificate.vote.sequence, why, "failed to bring the state up to date");
+            return Ok(());
+        }
+        self.take_parameters()?;
+        let (now, change) = self.take_change()?;
+        if self.parts.ledger.restored() > self.replica.executed() {
+            self.forget_nonces();
+        }
+        let (fetched, mut open) = (std::mem::take(&mut self.fetched), BTreeSet::new());
+        // Read first: a batch that comes meanwhile is neither open nor done.
+        let all = self.parts.batches.all();
+        for digest in self.parts.batches.open_ones() {
+            self.pending.remove(&digest);
+            if !fetched.contains(&digest)
+                && let Some(held) = self.parts.batches.get(&digest)
+                && !self.enter(digest, &held, now)
+            {
+                open.insert(digest);
+            }
+        }
+        let done: Vec<Digest> = all.into_iter().filter(|digest| !open.contains(digest)).collect();
+        self.let_go(&done);
+        self.step(Input::StateSynced { certificate, change, done });
+        self.tell_of_executed();
+        Ok(())
+    }
+}

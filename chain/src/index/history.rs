@@ -1,0 +1,81 @@
+//! The history of an account or a topic, as users read and follow it.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use wmall_chain_api::{Bytes, EntryView, HistoryView, PlaceView, Subject};
+use wmall_ledger::{StateError, encode};
+use wmall_rbft::Sequence;
+use wmall_traces::Frame;
+
+use super::store::{Index, transactions};
+use crate::storage::reader::BlockReader;
+
+/// Between attempts to go on with an index.
+const PAUSE: Duration = Duration::from_secs(10);
+
+/// Has an index follow the chain until the process stops.
+pub(crate) async fn keep_index(index: Arc<Index>, reader: BlockReader) {
+    let _frame = Frame::enter("index");
+    let mut heights = reader.ledger.subscribe();
+    loop {
+        // Read anew each time: a state that is fetched leaves blocks out.
+        let executed = heights.borrow_and_update().executed;
+        if index.next() > executed {
+            if heights.changed().await.is_err() {
+                return;
+            }
+            continue;
+        }
+        let mut leaving = Vec::new();
+        for height in index.leaving(executed) {
+            match reader.read_in_background(Sequence(height)).await {
+                Ok(block) => leaving.extend(block),
+                // The archive may be away. Those that were read leave now, the others later.
+                Err(_) => break,
+            }
+        }
+        let (index, ledger) = (index.clone(), reader.ledger.clone());
+        let advance = move || index.advance(&ledger.blocks, executed, &leaving);
+        if let Ok(Err(error)) = tokio::task::spawn_blocking(advance).await {
+            tracing::error!(%error, "new transactions are not found by account and topic; it is tried again");
+            tokio::time::sleep(PAUSE).await;
+        }
+    }
+}
+
+impl Index {
+    /// Final transactions of a subject from a place on, at most so many.
+    pub(crate) async fn history(
+        self: Arc<Self>,
+        reader: &BlockReader,
+        (of, from): (Subject, PlaceView),
+        max: usize,
+    ) -> Result<HistoryView, StateError> {
+        let stable = reader.ledger.heights().stable;
+        // Looking through the index takes long enough to be in the way of other calls.
+        let found = reader.workers.users.run(move || self.places(&of, (from, stable), max)).await;
+        let (places, next) = found.map_err(|e| StateError(e.to_string()))??;
+        let mut entries = Vec::with_capacity(places.len());
+        // Those of one block stand together.
+        for places in places.chunk_by(|one, other| one.height == other.height) {
+            let height = places.first().map_or(0, |place| place.height);
+            let missing = || StateError(format!("block {height} is not here"));
+            let block = reader.read_block(Sequence(height)).await?.ok_or_else(missing)?;
+            let all = transactions(&block)?;
+            for place in places {
+                let at = place.index as usize;
+                let (transaction, receipt) = all.get(at).zip(block.receipts.get(at)).ok_or_else(missing)?;
+                entries.push(EntryView {
+                    place: *place,
+                    time_ms: block.header.time.0,
+                    id: receipt.id.into(),
+                    code: receipt.code,
+                    fee: receipt.fee,
+                    transaction: Bytes(encode(transaction)),
+                });
+            }
+        }
+        Ok(HistoryView { entries, next })
+    }
+}

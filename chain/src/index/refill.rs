@@ -1,0 +1,88 @@
+//! Extends the transaction index backwards until it covers `rpc.index_blocks` blocks.
+//!
+//! An index starts at the first local block, so it is short after a validator was rebuilt from a snapshot, or
+//! after `rpc.index_blocks` was raised. Older blocks come from the archive, a whole segment at a time.
+
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::Duration;
+
+use wmall_archive::StoredBlock;
+use wmall_ledger::StateError;
+use wmall_rbft::Sequence;
+
+use super::store::Index;
+use crate::storage::reader::BlockReader;
+
+/// The pause while the index is complete, and after an error.
+const IDLE: Duration = Duration::from_secs(1);
+const RETRY: Duration = Duration::from_secs(5);
+
+/// Runs until the validator stops.
+pub(crate) async fn refill_index(index: Arc<Index>, blocks: BlockReader) {
+    let mut is_failing = false;
+    loop {
+        let lacking = index.lacking(blocks.ledger.heights().executed);
+        if lacking.is_empty() {
+            tokio::time::sleep(IDLE).await;
+            continue;
+        }
+        let refilled = refill(&index, &blocks, lacking).await;
+        if let Err(error) = &refilled {
+            if !is_failing {
+                tracing::warn!(%error, first = index.first(), "cannot refill the index; retrying");
+            }
+            tokio::time::sleep(RETRY).await;
+        }
+        is_failing = refilled.is_err();
+    }
+}
+
+/// Indexes the newest of the lacking blocks: a whole segment if it can, otherwise one block.
+async fn refill(index: &Arc<Index>, blocks: &BlockReader, lacking: Range<u64>) -> Result<(), StateError> {
+    let newest = Sequence(lacking.end - 1);
+    if newest < blocks.ledger.blocks.first() {
+        match refill_segment(index, blocks, lacking.clone()).await {
+            Ok(true) => return Ok(()),
+            Ok(false) => {}
+            Err(error) => tracing::debug!(%error, "cannot index a whole segment"),
+        }
+    }
+    let block = blocks.read_in_background(newest).await?;
+    prepend(index, newest.0..lacking.end, block.into_iter().map(Ok)).await
+}
+
+/// Returns false if the catalog has no segment with the newest lacking block.
+async fn refill_segment(
+    index: &Arc<Index>,
+    blocks: &BlockReader,
+    lacking: Range<u64>,
+) -> Result<bool, StateError> {
+    let failed = |error: &dyn std::fmt::Display| StateError(error.to_string());
+    let Some(pruned) = &blocks.pruned else { return Ok(false) };
+    let opened =
+        pruned.open_segment(Sequence(lacking.end - 1), &blocks.ledger.directory.join("refill.segment")).await;
+    let Some(mut reader) = opened? else { return Ok(false) };
+    let (first, ledger) = (lacking.start.max(reader.start().first.0), blocks.ledger.clone());
+    if first >= lacking.end {
+        return Ok(false);
+    }
+    let verify = move |block: StoredBlock| {
+        let height = block.header.sequence;
+        let is_final = ledger.blocks.is_hash_of(height, &block.header.hash())?;
+        is_final.then_some(block).ok_or_else(|| StateError(format!("the archive has another block {height}")))
+    };
+    let blocks = std::iter::from_fn(move || reader.next_block().map_err(|e| failed(&e)).transpose());
+    let blocks = blocks.skip_while(move |block| block.as_ref().is_ok_and(|b| b.header.sequence.0 < first));
+    prepend(index, first..lacking.end, blocks.map(move |block| verify(block?))).await.map(|()| true)
+}
+
+async fn prepend(
+    index: &Arc<Index>,
+    heights: Range<u64>,
+    blocks: impl Iterator<Item = Result<StoredBlock, StateError>> + Send + 'static,
+) -> Result<(), StateError> {
+    let index = index.clone();
+    let prepended = tokio::task::spawn_blocking(move || index.prepend(heights, blocks)).await;
+    prepended.map_err(|error| StateError(error.to_string()))?
+}

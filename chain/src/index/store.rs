@@ -1,0 +1,416 @@
+//! An index over the transactions of the last blocks, by id, by account and by topic: a view over the block
+//! log, a moment behind it.
+//!
+//! It is kept where the operator asks for it (`rpc.index_blocks`), and holds entries of so many blocks. If it
+//! is lost or damaged it is built anew. Deliberately absent: anything that the chain goes by.
+
+use std::ops::Range;
+use std::path::Path;
+use std::sync::{Mutex, PoisonError};
+
+use bincode::{Decode, Encode};
+use tokio::sync::watch;
+use wmall_archive::StoredBlock;
+use wmall_chain_api::{PlaceView, Subject};
+use wmall_kv::{Changes, Store, StoreError};
+use wmall_ledger::{AccountId, StateError, Transaction, TransactionId, decode, encode, read_batch};
+use wmall_rbft::Sequence;
+use wmall_runtime::view::{Buffered, LsmStore, OnDisk};
+
+use crate::storage::block_log::BlockLog;
+
+/// The place of a transaction that has a receipt.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct ReceiptPosition {
+    pub(crate) height: u64,
+    /// Its number among the receipts of the block.
+    pub(crate) index: u32,
+    pub(crate) code: u16,
+    pub(crate) fee: u64,
+}
+
+/// Keys: transactions by id, places by account and by topic, and the blocks that are in it.
+const TRANSACTIONS: u8 = b't';
+const ACCOUNTS: u8 = b'A';
+const TOPICS: u8 = b'r';
+const BLOCKS: &[u8] = b"B";
+/// The same keys of format 2, which indexed accounts by their whole id. A release that finds no range under its
+/// own key rebuilds the index.
+const FORMER_ACCOUNTS: u8 = b'a';
+const FORMER_BLOCKS: &[u8] = b"b";
+/// Keys that are migrated together.
+const MIGRATED_KEYS: usize = 10_000;
+/// Blocks that are entered in one go.
+const AT_ONCE: u64 = 32;
+
+/// The index.
+pub(crate) struct Index {
+    store: Box<dyn Store>,
+    /// Blocks that it has entries of, at most.
+    max: u64,
+    /// The first block that it has, and the first that it does not have yet.
+    blocks: watch::Sender<(u64, u64)>,
+    /// Held while the range of blocks changes, at either end.
+    writing: Mutex<()>,
+}
+
+fn failed(error: &dyn std::fmt::Display) -> StateError {
+    StateError(format!("the index can't be used: {error}"))
+}
+
+fn transaction_key(id: &TransactionId) -> Vec<u8> {
+    [&[TRANSACTIONS][..], &id.0].concat()
+}
+
+/// The prefix of a subject's keys. Topics have any length, so their hash stands for them.
+fn subject_key(subject: &Subject) -> Vec<u8> {
+    match subject {
+        // The state identifies an account by this prefix, and the index must agree with the state.
+        Subject::Account(id) => [&[ACCOUNTS][..], &AccountId(id.0).prefix()].concat(),
+        Subject::Topic(topic) => [&[TOPICS][..], blake3::hash(topic.as_bytes()).as_bytes()].concat(),
+    }
+}
+
+fn place_key(subject: &Subject, place: PlaceView) -> Vec<u8> {
+    let mut key = subject_key(subject);
+    key.extend(place.height.to_be_bytes());
+    key.extend(place.index.to_be_bytes());
+    key
+}
+
+fn place_of(key: &[u8]) -> Option<PlaceView> {
+    let (rest, index) = key.split_last_chunk::<4>()?;
+    let (_, height) = rest.split_last_chunk::<8>()?;
+    Some(PlaceView { height: u64::from_be_bytes(*height), index: u32::from_be_bytes(*index) })
+}
+
+/// The transactions of a block that have a receipt, in its order.
+pub(crate) fn transactions(block: &StoredBlock) -> Result<Vec<Transaction>, StateError> {
+    let mut all = Vec::new();
+    for batch in &block.batches {
+        all.extend(read_batch(&batch.payload).map_err(|e| failed(&e))?);
+    }
+    // Those without one were passed over. Most blocks have none, and then no id has to be computed.
+    if all.len() > block.receipts.len() {
+        let mut receipts = block.receipts.iter().peekable();
+        all.retain(|transaction| receipts.next_if(|r| r.id == transaction.unsigned.id()).is_some());
+    }
+    Ok(all)
+}
+
+/// A key with its value.
+type Entry = (Vec<u8>, Vec<u8>);
+
+/// The entries of a block.
+fn entries(block: &StoredBlock) -> Result<Vec<Entry>, StateError> {
+    let (height, mut all) = (block.header.sequence.0, Vec::new());
+    let pairs = transactions(block)?;
+    for (index, (transaction, receipt)) in (0..).zip(pairs.iter().zip(&block.receipts)) {
+        let place = ReceiptPosition { height, index, code: receipt.code, fee: receipt.fee };
+        all.push((transaction_key(&receipt.id), encode(&place)));
+        let accounts = wmall_chain_runtime::accounts(&transaction.unsigned).into_iter();
+        let accounts = accounts.map(|account| Subject::Account(account.into()));
+        let topics = receipt.events.iter().map(|event| Subject::Topic(event.topic.clone()));
+        let at = PlaceView { height, index };
+        all.extend(accounts.chain(topics).map(|subject| (place_key(&subject, at), Vec::new())));
+    }
+    Ok(all)
+}
+
+/// Rewrites the account keys of a format 2 index. It continues where it stopped if it is interrupted.
+fn migrate(store: &dyn Store) -> Result<(), StoreError> {
+    let Some(blocks) = store.get(FORMER_BLOCKS)? else { return Ok(()) };
+    let mut after = None;
+    loop {
+        let page = store.scan(&[FORMER_ACCOUNTS], after.as_deref(), MIGRATED_KEYS)?;
+        let Some((last, _)) = page.last() else { break };
+        after = Some(last.clone());
+        let mut changes = Changes::new();
+        for (key, value) in page {
+            if let Some((prefix, place)) = key.get(1..17).zip(key.get(33..)) {
+                changes.insert([&[ACCOUNTS], prefix, place].concat(), Some(value));
+            }
+            changes.insert(key, None);
+        }
+        store.apply(&changes)?;
+    }
+    store.apply(&Changes::from([(FORMER_BLOCKS.to_vec(), None), (BLOCKS.to_vec(), Some(blocks))]))
+}
+
+impl Index {
+    /// Opens the index, or begins a new one.
+    pub(crate) fn open(directory: &Path, max: u64) -> Result<Self, StateError> {
+        let path = directory.join("transactions");
+        let store = LsmStore::open_trusted(&path).map_or_else(|| LsmStore::create_anew(&path), Ok);
+        let store = Buffered::new(store.map_err(|e| failed(&e))?);
+        migrate(&store).map_err(|e| failed(&e))?;
+        let known = store.get(BLOCKS).map_err(|e| failed(&e))?;
+        let blocks = known.and_then(|bytes| decode(&bytes).ok()).filter(|(first, next)| first <= next);
+        let blocks = blocks.unwrap_or((1, 1));
+        Ok(Self {
+            store: Box::new(store),
+            max,
+            blocks: watch::Sender::new(blocks),
+            writing: Mutex::default(),
+        })
+    }
+
+    /// The first block that it has.
+    pub(crate) fn first(&self) -> u64 {
+        self.blocks.borrow().0
+    }
+
+    /// The first block that it does not have yet.
+    pub(crate) fn next(&self) -> u64 {
+        self.blocks.borrow().1
+    }
+
+    /// Blocks that are too many by now: it takes them to find their entries.
+    pub(crate) fn leaving(&self, executed: u64) -> Range<u64> {
+        let (first, next) = *self.blocks.borrow();
+        let oldest = (executed + 1).saturating_sub(self.max);
+        first..oldest.clamp(first, next.min(first.saturating_add(2 * AT_ONCE)))
+    }
+
+    /// Enters the next blocks, and removes those that leave. Readers hear of a block's end before its entries
+    /// go, and of a new block after its entries have come, so none of them misses one in silence.
+    pub(crate) fn advance(
+        &self,
+        blocks: &BlockLog,
+        executed: u64,
+        leaving: &[StoredBlock],
+    ) -> Result<(), StateError> {
+        let _writing = self.writing.lock().unwrap_or_else(PoisonError::into_inner);
+        let (mut first, mut next) = *self.blocks.borrow();
+        let oldest = (executed + 1).saturating_sub(self.max).max(blocks.first().0);
+        let mut changes = Changes::new();
+        if next < oldest {
+            // Nothing in it is new enough, or a state that was fetched has left a gap.
+            (first, next) = (oldest, oldest);
+            self.blocks.send_replace((first, next));
+            self.store.clear().map_err(|e| failed(&e))?;
+        } else {
+            // A refill may have lowered the first block since the caller chose these.
+            let expected = first..;
+            for (block, _) in
+                leaving.iter().zip(expected).take_while(|(b, height)| b.header.sequence.0 == *height)
+            {
+                changes.extend(entries(block)?.into_iter().map(|(key, _)| (key, None)));
+                first = block.header.sequence.0 + 1;
+            }
+        }
+        // A state that was fetched may be ahead of what the caller knows.
+        let end = (executed + 1).min(next.saturating_add(AT_ONCE)).max(next);
+        for height in next..end {
+            let block = blocks.read(Sequence(height))?;
+            let block = block.ok_or_else(|| failed(&format!("block {height} is not here")))?;
+            changes.extend(entries(&block)?.into_iter().map(|(key, value)| (key, Some(value))));
+        }
+        changes.insert(BLOCKS.to_vec(), Some(encode(&(first, end))));
+        self.blocks.send_replace((first, next));
+        self.store.apply(&changes).map_err(|e| failed(&e))?;
+        self.blocks.send_replace((first, end));
+        Ok(())
+    }
+
+    /// Returns the blocks below the first indexed one that the index should also have.
+    pub(crate) fn lacking(&self, executed: u64) -> Range<u64> {
+        (executed + 1).saturating_sub(self.max).max(1)..self.first()
+    }
+
+    /// Indexes the consecutive blocks of `heights`, which end right before the first indexed block. Readers see
+    /// none of them until all are indexed.
+    pub(crate) fn prepend(
+        &self,
+        heights: Range<u64>,
+        mut blocks: impl Iterator<Item = Result<StoredBlock, StateError>>,
+    ) -> Result<(), StateError> {
+        let _writing = self.writing.lock().unwrap_or_else(PoisonError::into_inner);
+        let (first, next) = *self.blocks.borrow();
+        if heights.end != first {
+            return Ok(());
+        }
+        for height in heights.clone() {
+            let block = blocks.next().transpose()?.filter(|block| block.header.sequence.0 == height);
+            let block = block.ok_or_else(|| failed(&format!("block {height} is missing")))?;
+            let changes = entries(&block)?.into_iter().map(|(key, value)| (key, Some(value)));
+            self.store.apply(&changes.collect()).map_err(|e| failed(&e))?;
+        }
+        let range = Changes::from([(BLOCKS.to_vec(), Some(encode(&(heights.start, next))))]);
+        self.store.apply(&range).map_err(|e| failed(&e))?;
+        self.blocks.send_replace((heights.start, next));
+        Ok(())
+    }
+
+    /// The place of a transaction, if its block is in the index.
+    pub(crate) fn place(&self, id: &TransactionId) -> Option<ReceiptPosition> {
+        let bytes = self.store.get(&transaction_key(id)).ok()??;
+        decode(&bytes).ok()
+    }
+
+    /// Places of a subject's transactions from one on, at most so many, in blocks up to a height. With them
+    /// the place where the next ones begin.
+    pub(crate) fn places(
+        &self,
+        subject: &Subject,
+        (from, up_to): (PlaceView, u64),
+        max: usize,
+    ) -> Result<(Vec<PlaceView>, PlaceView), StateError> {
+        let up_to = up_to.min(self.next().saturating_sub(1));
+        let prefix = subject_key(subject);
+        // Keys behind this one are wanted, so it stands just before the first.
+        let before = match (from.height, from.index) {
+            (0, 0) => None,
+            (height, 0) => Some(PlaceView { height: height - 1, index: u32::MAX }),
+            (height, index) => Some(PlaceView { height, index: index - 1 }),
+        };
+        let after = before.map(|place| place_key(subject, place));
+        let found = self.store.scan(&prefix, after.as_deref(), max).map_err(|e| failed(&e))?;
+        // Read after the scan, since blocks may have left meanwhile.
+        let first = self.first();
+        if from.height < first && first > 1 {
+            return Err(StateError(format!("the index begins with block {first}")));
+        }
+        let is_full = found.len() == max;
+        let places = found.iter().filter_map(|(key, _)| place_of(key));
+        let places: Vec<PlaceView> = places.take_while(|place| place.height <= up_to).collect();
+        let behind = PlaceView { height: up_to + 1, index: 0 }.max(from);
+        let next = match places.last() {
+            Some(last) if is_full && places.len() == max => {
+                PlaceView { index: last.index.saturating_add(1), ..*last }
+            }
+            _ => behind,
+        };
+        Ok((places, next))
+    }
+
+    /// Returns once there may be more.
+    pub(crate) fn changes(&self) -> watch::Receiver<(u64, u64)> {
+        self.blocks.subscribe()
+    }
+
+    /// Writes it out, so that the next start has less to enter.
+    pub(crate) fn flush(&self) {
+        self.store.flush();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use wmall_archive::StoredBatch;
+    use wmall_chain_api::{Hex, KeyFile};
+    use wmall_chain_runtime::records::Record;
+    use wmall_journal::sim::SimDisk;
+    use wmall_ledger::{Event, Header, Receipt, Unsigned};
+    use wmall_rbft::{ChainId, Digest, Epoch, Time};
+
+    use super::*;
+
+    /// A block with a record of one account, under a topic of its own or of all.
+    fn block(chain: &ChainId, keys: &[KeyFile], height: u64) -> StoredBlock {
+        let key = &keys[height as usize % keys.len()];
+        let topic = if height.is_multiple_of(2) { "even" } else { "odd" };
+        let body = Record { topic: topic.into(), data: Vec::new() }.body();
+        let transaction = key.sign(Unsigned::new(chain, key.account(), height, 1000, body));
+        let id = transaction.unsigned.id();
+        let events = vec![Event { module: 2, topic: topic.into(), data: Vec::new() }];
+        let none = Digest([0; 32]);
+        StoredBlock {
+            proposed_ms: 1,
+            header: Header {
+                sequence: Sequence(height),
+                epoch: Epoch(0),
+                time: Time(height),
+                parent: none,
+                proposal: none,
+                count: 1,
+                transactions: none,
+                receipts: none,
+                writes: none,
+            },
+            batches: vec![StoredBatch { origin: key.public(), payload: encode(&vec![encode(&transaction)]) }],
+            receipts: vec![Receipt { id, code: 0, fee: 0, events }],
+        }
+    }
+
+    #[test]
+    fn format_2_index_is_migrated_and_finds_an_account_by_its_prefix() {
+        let directory = tempfile::tempdir().unwrap();
+        let (id, mut alias) = ([5; 32], [5; 32]);
+        alias[31] = 0;
+        let key = |id: [u8; 32], height: u64| [&b"a"[..], &id, &height.to_be_bytes(), &[0; 4]].concat();
+        let store = Buffered::new(LsmStore::create_anew(&directory.path().join("transactions")).unwrap());
+        let former =
+            [(key(id, 3), Vec::new()), (key(alias, 7), Vec::new()), (b"b".to_vec(), encode(&(1u64, 10u64)))];
+        store.apply(&former.into_iter().map(|(key, value)| (key, Some(value))).collect()).unwrap();
+        store.flush();
+        drop(store);
+
+        let index = Index::open(directory.path(), 100).unwrap();
+        let (places, _) = index.places(&Subject::Account(Hex(id)), (PlaceView::default(), 9), 10).unwrap();
+        assert_eq!(places.iter().map(|place| place.height).collect::<Vec<_>>(), [3, 7]);
+        assert_eq!((index.first(), index.next(), index.store.scan(b"a", None, 1).unwrap().len()), (1, 10, 0));
+    }
+
+    #[test]
+    fn the_last_blocks_are_found_by_id_account_and_topic() {
+        let (directory, chain) = (tempfile::tempdir().unwrap(), ChainId(Digest([7; 32])));
+        let keys: Vec<KeyFile> = (0..3).map(|_| KeyFile::generate().unwrap()).collect();
+        let blocks =
+            BlockLog::open(
+                directory.path(),
+                Arc::new(SimDisk::new()),
+                &chain,
+                || None::<std::iter::Empty<_>>,
+            )
+            .unwrap();
+        let all: Vec<StoredBlock> = (1..=300).map(|height| block(&chain, &keys, height)).collect();
+        let catch_up = |index: &Index, to: u64| {
+            while index.blocks.borrow().1 <= to {
+                let leaving = index.leaving(to).map(|height| blocks.read(Sequence(height)).unwrap().unwrap());
+                index.advance(&blocks, to, &leaving.collect::<Vec<_>>()).unwrap();
+            }
+        };
+        let heights = |index: &Index, subject: &Subject, from: u64| -> Vec<u64> {
+            let (mut found, mut next) = (Vec::new(), PlaceView { height: from, index: 0 });
+            while next.height <= 290 {
+                let (places, after) = index.places(subject, (next, 290), 7).unwrap();
+                assert!(after > next, "it goes on");
+                found.extend(places.iter().map(|place| place.height));
+                next = after;
+            }
+            found
+        };
+        all.iter().for_each(|block| blocks.finish(blocks.begin(block).unwrap()).unwrap());
+        let account = Subject::Account(Hex::from(keys[1].account()));
+        let (even, mine): (Vec<u64>, Vec<u64>) =
+            ((201..=290).filter(|h| h % 2 == 0).collect(), (201..=290).filter(|h| h % 3 == 1).collect());
+        for steps in [vec![50, 60, 180, 300], vec![300]] {
+            let _ = std::fs::remove_dir_all(directory.path().join("transactions"));
+            let index = Index::open(directory.path(), 100).unwrap();
+            steps.iter().for_each(|to| catch_up(&index, *to));
+            assert_eq!(heights(&index, &Subject::Topic("even".into()), 201), even);
+            assert_eq!(heights(&index, &account, 201), mine);
+            assert!(index.places(&account, (PlaceView::default(), 290), 7).is_err(), "the first are gone");
+            assert_eq!(index.place(&all[250].receipts[0].id).map(|place| place.height), Some(251));
+            assert_eq!(index.place(&all[150].receipts[0].id), None);
+            // An id, an account and a topic for each block, and the bounds.
+            assert_eq!(index.store.scan(&[], None, usize::MAX).unwrap().len(), 3 * 100 + 1);
+        }
+        // A state is fetched while the index is behind: the log goes on far ahead of what its keeper has
+        // read.
+        std::fs::remove_dir_all(directory.path().join("transactions")).unwrap();
+        let index = Index::open(directory.path(), 100).unwrap();
+        catch_up(&index, 50);
+        blocks.prune(Sequence(250)).unwrap();
+        index.advance(&blocks, 60, &[]).unwrap();
+        assert!(index.leaving(60).is_empty());
+        catch_up(&index, 300);
+        assert_eq!(heights(&index, &account, 251), mine.into_iter().filter(|h| *h > 250).collect::<Vec<_>>());
+        // It has begun anew, and fails before it has a block: a reader hears that the former ones are gone.
+        index.advance(&blocks, 1000, &[]).unwrap_err();
+        assert!(index.places(&account, (PlaceView { height: 260, index: 0 }, 290), 7).is_err());
+    }
+}

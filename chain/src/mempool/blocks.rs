@@ -1,0 +1,134 @@
+//! Keeps the mempool in step with executed blocks.
+
+use std::collections::BTreeSet;
+
+use wmall_chain_runtime::Modules;
+use wmall_ledger::{AccountId, Receipt, Skipped, Transaction, TransactionId, Unsigned, would_skip};
+use wmall_rbft::{PublicKey, Sequence, Time};
+
+use super::Mempool;
+use crate::storage::ledger::Lane;
+
+/// A transaction that took no effect and has used no nonce.
+#[derive(Debug)]
+pub(crate) struct SkippedTransaction {
+    /// The validator that had it in its batch.
+    pub(crate) origin: PublicKey,
+    pub(crate) transaction: Transaction,
+    pub(crate) id: TransactionId,
+    pub(crate) why: Skipped,
+}
+
+impl SkippedTransaction {
+    /// Whether an earlier nonce of its lane is missing, so that it can execute later.
+    pub(crate) fn is_early(&self) -> bool {
+        matches!(self.why, Skipped::Gap { .. })
+    }
+}
+
+impl Mempool {
+    /// Records the transactions of a block. Call it before the state shows their nonces as used.
+    pub(crate) fn begin_block(&self, height: Sequence, receipts: &[Receipt]) {
+        self.tracker().begin(height.0, receipts.iter().map(|receipt| receipt.id).collect());
+    }
+
+    /// Records the receipts of a block that is durable.
+    pub(crate) fn record_block(&self, height: Sequence, time: Time, receipts: &[Receipt]) {
+        self.tracker().add((height.0, time), receipts);
+    }
+
+    /// Records that a snapshot has replaced the state, so that the receipts of some blocks are unknown.
+    pub(crate) fn skip_blocks(&self) {
+        self.tracker().skip_blocks();
+    }
+
+    /// Removes the transactions whose nonces a block has used, and requeues those of the validator `own` that
+    /// the block skipped for a missing nonce. `lanes` has the next nonce of each lane that advanced.
+    pub(crate) fn apply_block(
+        &self,
+        own: &PublicKey,
+        time: Time,
+        lanes: &[(Lane, u64)],
+        skipped: Vec<SkippedTransaction>,
+    ) {
+        self.record_dropped(own, &skipped);
+        // Only the validator that admitted a transaction retries it.
+        let again: Vec<SkippedTransaction> =
+            skipped.into_iter().filter(|passed| passed.origin == *own).collect();
+        // Read errors are ignored here: an unreadable state stops the executor.
+        let free = |passed: &SkippedTransaction| {
+            let unsigned = &passed.transaction.unsigned;
+            let lane = (unsigned.sender, unsigned.lane);
+            let next = self.ledger.next_nonce(&lane).ok();
+            next.filter(|next| *next <= unsigned.nonce).map(|next| (lane, unsigned.nonce, next))
+        };
+        let free: Vec<(Lane, u64, u64)> = again.iter().filter_map(free).collect();
+        let mut pool = self.pool();
+        lanes.iter().for_each(|(lane, next)| pool.advance(lane, *next));
+        free.iter().for_each(|(lane, nonce, next)| pool.fall_back(lane, *nonce, *next));
+        for SkippedTransaction { transaction, .. } in again.into_iter().filter(|passed| passed.is_early()) {
+            if transaction.unsigned.valid_until_ms > time.0 {
+                pool.put_back(transaction);
+            }
+        }
+        if pool.has_ready() {
+            self.wake();
+        }
+        drop(pool);
+        let mut tracker = self.tracker();
+        lanes.iter().for_each(|(lane, next)| tracker.drop_replaced(*lane, *next));
+        drop(tracker);
+        self.check_again(lanes.iter().map(|((sender, _), _)| *sender), time);
+    }
+
+    /// Tells the tracker which transactions a block has skipped permanently.
+    fn record_dropped(&self, own: &PublicKey, skipped: &[SkippedTransaction]) {
+        for passed in skipped.iter().filter(|passed| !passed.is_early()) {
+            if passed.origin == *own {
+                self.tracker().drop_pending(&passed.id, passed.why.into());
+            }
+            let unsigned = &passed.transaction.unsigned;
+            // If the nonce is used, this may be a copy of a transaction that executed long ago.
+            if self
+                .ledger
+                .next_nonce(&(unsigned.sender, unsigned.lane))
+                .is_ok_and(|next| next <= unsigned.nonce)
+            {
+                self.tracker().record_dropped(passed.id, passed.why.into(), unsigned.valid_until_ms);
+            }
+        }
+    }
+
+    /// Checks the next transactions of accounts again: a block may have spent their money, or changed their
+    /// keys. Those that a block would pass over now leave the pool.
+    fn check_again(&self, senders: impl Iterator<Item = AccountId>, now: Time) {
+        // No lock is held while another is waited for.
+        let pool = self.pool();
+        let waiting: BTreeSet<AccountId> =
+            senders.filter(|sender| pool.firsts_of(*sender).next().is_some()).collect();
+        let firsts: Vec<Transaction> =
+            waiting.into_iter().flat_map(|sender| pool.firsts_of(sender)).cloned().collect();
+        drop(pool);
+        let state = self.ledger.state();
+        let skipped = |waiting: Transaction| {
+            let why = state.with_next_rules(|state| would_skip(&Modules, state, &waiting, now)).ok()??;
+            Some((waiting.unsigned, why))
+        };
+        let void: Vec<(Unsigned, Skipped)> = firsts.into_iter().filter_map(skipped).collect();
+        drop(state);
+        for (unsigned, why) in void {
+            self.pool().remove(&(unsigned.sender, unsigned.lane), unsigned.nonce);
+            self.tracker().drop_pending(&unsigned.id(), why.into());
+        }
+    }
+
+    /// Reads the nonce of every lane again, after a snapshot has replaced the state.
+    pub(crate) fn reload_nonces(&self) {
+        let lanes = self.pool().lanes();
+        // Read errors are ignored here: an unreadable state stops the executor.
+        let next = |lane: Lane| Some((lane, self.ledger.next_nonce(&lane).ok()?));
+        let used: Vec<(Lane, u64)> = lanes.into_iter().filter_map(next).collect();
+        let mut pool = self.pool();
+        used.iter().for_each(|(lane, next)| pool.advance(lane, *next));
+    }
+}

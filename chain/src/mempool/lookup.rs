@@ -1,0 +1,61 @@
+//! Finds out what has become of a transaction, from everything that this validator holds.
+
+use wmall_chain_api::{LookupView, Stage, TransactionState};
+use wmall_ledger::{StateError, TransactionId};
+
+use super::Mempool;
+use super::tracker::Dropped;
+
+fn view(state: TransactionState, valid_until_ms: Option<u64>) -> LookupView {
+    LookupView { state, reason: None, valid_until_ms }
+}
+
+impl Mempool {
+    /// Returns the state of a transaction. May read batches from disk.
+    pub(crate) fn lookup(&self, id: &TransactionId) -> Result<LookupView, StateError> {
+        let pending = self.tracker().pending(id);
+        if let Some((lane, nonce, _)) = pending {
+            // The tracker learns of a block before the state does, so it is asked second.
+            if self.ledger.next_nonce(&lane)? > nonce && !self.tracker().is_used(id) {
+                self.tracker().drop_pending(id, Dropped::Replaced);
+            }
+        }
+        // A transaction moves from pending to placed, so this order cannot miss it in between.
+        let (pending, dropped, is_executed) = {
+            let tracker = self.tracker();
+            (tracker.pending(id), tracker.dropped(id), tracker.is_used(id))
+        };
+        match self.find(id).map(|(found, _)| found.stage) {
+            Some(Stage::Final) => return Ok(view(TransactionState::Final, None)),
+            Some(Stage::Ordered) => return Ok(view(TransactionState::Ordered, None)),
+            _ if pending.is_some() || is_executed => {
+                return Ok(view(TransactionState::Pending, pending.map(|(.., until)| until)));
+            }
+            _ => {}
+        }
+        Ok(match dropped {
+            Some((Dropped::Expired, until)) => view(TransactionState::Expired, Some(until)),
+            Some((why, until)) => {
+                LookupView { reason: Some(why.to_string()), ..view(TransactionState::Dropped, Some(until)) }
+            }
+            None => self.lookup_in_batches(id)?,
+        })
+    }
+
+    /// Stored batches of any validator can still execute, even after their origin has restarted or failed.
+    fn lookup_in_batches(&self, id: &TransactionId) -> Result<LookupView, StateError> {
+        let Some(unsigned) = self.batches.find_open(id) else {
+            return Ok(view(TransactionState::Unknown, None));
+        };
+        let time = self.ledger.state().head().time;
+        let is_nonce_used = self.ledger.next_nonce(&(unsigned.sender, unsigned.lane))? > unsigned.nonce;
+        let state = match is_nonce_used {
+            true if self.tracker().is_used(id) => TransactionState::Pending,
+            // The transaction itself may have used the nonce, in a block that is no longer tracked.
+            true => TransactionState::Unknown,
+            false if unsigned.valid_until_ms < time.0 => TransactionState::Expired,
+            false => TransactionState::Pending,
+        };
+        Ok(view(state, Some(unsigned.valid_until_ms)))
+    }
+}

@@ -1,0 +1,143 @@
+//! The mempool: admits transactions, keeps them until they are in a batch, and tracks what becomes of them.
+//!
+//! `admission.rs` decides what enters, `pool.rs` orders what waits, and `tracker.rs` answers clients' questions
+//! about a transaction. The pool's lock, the tracker's lock and the state's lock are never held together.
+
+mod admission;
+mod blocks;
+mod lookup;
+mod pool;
+mod reservations;
+mod tracker;
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use tokio::sync::Notify;
+use tokio::sync::futures::Notified;
+use wmall_ledger::Transaction;
+use wmall_rbft::Time;
+
+use crate::clock::Clock;
+use crate::index::Index;
+use crate::status::ConsensusStatus;
+use crate::storage::batch_log::BatchLog;
+use crate::storage::ledger::Ledger;
+use pool::Pool;
+use tracker::Tracker;
+
+pub(crate) use self::admission::RESERVED;
+pub(crate) use self::blocks::SkippedTransaction;
+pub(crate) use self::pool::Source;
+
+pub(crate) struct Mempool {
+    pool: Mutex<Pool>,
+    tracker: Mutex<Tracker>,
+    /// Notified when the pool has transactions for a batch.
+    ready: Notify,
+    /// Notified when admitted transactions have become durable in a batch.
+    stored: Notify,
+    index: Option<Arc<Index>>,
+    batches: Arc<BatchLog>,
+    ledger: Arc<Ledger>,
+    consensus: Arc<ConsensusStatus>,
+    clock: Arc<Clock>,
+}
+
+impl Mempool {
+    /// Creates an empty mempool for at most `capacity` transactions.
+    pub(crate) fn new(
+        capacity: usize,
+        ledger: Arc<Ledger>,
+        batches: Arc<BatchLog>,
+        index: Option<Arc<Index>>,
+        consensus: Arc<ConsensusStatus>,
+        clock: Arc<Clock>,
+    ) -> Self {
+        let (tracker, ready, stored) = Default::default();
+        let pool = Mutex::new(Pool::new(capacity));
+        Self { pool, tracker, ready, stored, index, batches, ledger, consensus, clock }
+    }
+
+    fn pool(&self) -> MutexGuard<'_, Pool> {
+        self.pool.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn tracker(&self) -> MutexGuard<'_, Tracker> {
+        self.tracker.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns the number of waiting transactions.
+    pub(crate) fn len(&self) -> usize {
+        self.pool().len()
+    }
+
+    /// Returns the used and the total capacity.
+    pub(crate) fn usage(&self) -> (u64, u64) {
+        self.pool().room()
+    }
+
+    /// Whether transactions wait that a block could execute. Those after a missing nonce do not count.
+    pub(crate) fn has_ready(&self) -> bool {
+        self.pool().has_ready()
+    }
+
+    /// Waits until transactions may have become ready.
+    pub(crate) async fn ready(&self) {
+        self.ready.notified().await;
+    }
+
+    /// Wakes the task that waits in [`Self::ready`].
+    pub(crate) fn wake(&self) {
+        self.ready.notify_one();
+    }
+
+    /// Completes when the next batch of this validator is durable.
+    pub(crate) fn next_stored(&self) -> Notified<'_> {
+        self.stored.notified()
+    }
+
+    /// Removes ready transactions of at most `max_bytes` for a batch.
+    pub(crate) fn take_batch(&self, max_bytes: usize) -> Vec<Transaction> {
+        let now = self.ledger.state().head().time;
+        let mut pool = self.pool();
+        let transactions = pool.take(max_bytes, now);
+        if pool.has_ready() {
+            self.wake();
+        }
+        transactions
+    }
+
+    /// Returns transactions to the pool that were taken and did not get into a block.
+    pub(crate) fn put_back(&self, transactions: impl IntoIterator<Item = Transaction>) {
+        let mut pool = self.pool();
+        transactions.into_iter().for_each(|transaction| pool.put_back(transaction));
+    }
+
+    /// Records that transactions were relayed to another validator.
+    pub(crate) fn hand_over(&self, transactions: &[Transaction]) {
+        let mut pool = self.pool();
+        for Transaction { unsigned, .. } in transactions {
+            pool.hand_over(&(unsigned.sender, unsigned.lane), unsigned.nonce);
+        }
+    }
+
+    /// Adds a system transaction of this validator, without the checks of admission.
+    pub(crate) fn add_duty(&self, transaction: Transaction, next_nonce: u64) {
+        self.pool().add_duty(transaction, next_nonce);
+        self.wake();
+    }
+
+    /// Records that a batch with these admitted transactions is durable.
+    pub(crate) fn record_stored(&self, transactions: &[Transaction]) {
+        let mut tracker = self.tracker();
+        transactions.iter().for_each(|transaction| tracker.record_stored(&transaction.unsigned));
+        drop(tracker);
+        self.stored.notify_waiters();
+    }
+
+    /// Drops the transactions that expired before `cutoff`.
+    pub(crate) fn expire(&self, cutoff: Time, now: Time) {
+        let expired = self.pool().expire(cutoff);
+        expired.iter().for_each(|id| self.tracker().drop_void(id, now));
+    }
+}

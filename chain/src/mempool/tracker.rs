@@ -1,0 +1,214 @@
+//! Tracks transactions for clients: those that this validator admitted until they are in a block, those of
+//! recent blocks, and those that were recently dropped.
+
+use std::collections::{BTreeSet, HashMap, VecDeque};
+
+use wmall_chain_api::Stage;
+use wmall_ledger::{Receipt, Skipped, TransactionId, Unsigned};
+use wmall_rbft::Time;
+
+use super::reservations::{Claim, Overdrawn, Reservations};
+use crate::index::ReceiptPosition;
+use crate::storage::ledger::Lane;
+
+/// Transactions of blocks that are remembered. Older ones are found by their block only.
+const MOST: usize = 200_000;
+/// Dropped transactions that are remembered.
+const MAX_DROPPED: usize = 50_000;
+
+/// Why a transaction will not execute unless it is submitted again.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum Dropped {
+    #[error("it expired before it was executed")]
+    Expired,
+    #[error("another transaction used its nonce")]
+    Replaced,
+    #[error("the pool was full, and it was waiting for an earlier nonce")]
+    Evicted,
+    #[error("{0}")]
+    Skipped(Skipped),
+}
+
+impl From<Skipped> for Dropped {
+    fn from(why: Skipped) -> Self {
+        match why {
+            Skipped::Expired => Self::Expired,
+            Skipped::Used => Self::Replaced,
+            why => Self::Skipped(why),
+        }
+    }
+}
+
+/// A transaction that this validator admitted and that is not in a block yet.
+#[derive(Debug)]
+struct Waiting {
+    /// [`Stage::Pending`] or [`Stage::Stored`].
+    stage: Stage,
+    valid_until_ms: u64,
+    lane: Lane,
+    nonce: u64,
+    claims: Vec<Claim>,
+    /// Whether a snapshot has skipped blocks since admission. The transaction may be in one of them.
+    has_missed_blocks: bool,
+}
+
+/// The table.
+#[derive(Debug, Default)]
+pub(crate) struct Tracker {
+    own: HashMap<TransactionId, Waiting>,
+    /// The same transactions by expiry time.
+    ends: BTreeSet<(u64, TransactionId)>,
+    reservations: Reservations,
+    /// The transactions that have claims, by lane and nonce.
+    claimants: BTreeSet<(Lane, u64, TransactionId)>,
+    /// The reason and the expiry time of each dropped transaction.
+    dropped: HashMap<TransactionId, (Dropped, u64)>,
+    /// Their ids, oldest first.
+    drop_order: VecDeque<TransactionId>,
+    placed: HashMap<TransactionId, ReceiptPosition>,
+    /// The oldest first.
+    order: VecDeque<TransactionId>,
+    /// Those of blocks that are executed and not durable yet, by height.
+    writing: VecDeque<(u64, Vec<TransactionId>)>,
+}
+
+impl Tracker {
+    /// Records that a transaction is in one of this validator's batches on disk.
+    pub(crate) fn record_stored(&mut self, transaction: &Unsigned) {
+        let id = transaction.id();
+        if !self.own.contains_key(&id) && !self.is_used(&id) {
+            self.enter(id, transaction, Vec::new());
+        }
+        self.own.entry(id).and_modify(|waiting| waiting.stage = Stage::Stored);
+    }
+
+    fn enter(&mut self, id: TransactionId, transaction: &Unsigned, claims: Vec<Claim>) {
+        let &Unsigned { sender, lane, nonce, valid_until_ms, .. } = transaction;
+        let (stage, lane) = (Stage::Pending, (sender, lane));
+        if !claims.is_empty() {
+            self.claimants.insert((lane, nonce, id));
+        }
+        self.own.insert(id, Waiting { stage, valid_until_ms, lane, nonce, claims, has_missed_blocks: false });
+        self.ends.insert((valid_until_ms, id));
+    }
+
+    /// Records a new transaction as pending and reserves its claims. Returns false if it is pending already.
+    pub(crate) fn admit(
+        &mut self,
+        transaction: &Unsigned,
+        id: &TransactionId,
+        claims: Vec<Claim>,
+    ) -> Result<bool, Overdrawn> {
+        if self.own.contains_key(id) {
+            return Ok(false);
+        }
+        self.reservations.reserve(&claims)?;
+        self.dropped.remove(id);
+        self.enter(*id, transaction, claims);
+        Ok(true)
+    }
+
+    fn remove(&mut self, id: &TransactionId) -> Option<Waiting> {
+        let waiting = self.own.remove(id)?;
+        self.ends.remove(&(waiting.valid_until_ms, *id));
+        self.claimants.remove(&(waiting.lane, waiting.nonce, *id));
+        self.reservations.release(&waiting.claims);
+        Some(waiting)
+    }
+
+    /// Forgets a pending transaction without recording a reason.
+    pub(crate) fn forget(&mut self, id: &TransactionId) {
+        self.remove(id);
+    }
+
+    /// Drops a pending transaction and remembers why.
+    pub(crate) fn drop_pending(&mut self, id: &TransactionId, why: Dropped) {
+        if let Some(waiting) = self.remove(id).filter(|waiting| !waiting.has_missed_blocks) {
+            self.record_dropped(*id, why, waiting.valid_until_ms);
+        }
+    }
+
+    /// Drops a transaction that left the pool because it expired before `now` or its nonce was used.
+    pub(crate) fn drop_void(&mut self, id: &TransactionId, now: Time) {
+        let has_expired = self.own.get(id).is_some_and(|waiting| waiting.valid_until_ms < now.0);
+        self.drop_pending(id, if has_expired { Dropped::Expired } else { Dropped::Replaced });
+    }
+
+    /// Releases the claims of transactions that have lost their nonce. No block may ever name their batches.
+    pub(crate) fn drop_replaced(&mut self, lane: Lane, next_nonce: u64) {
+        let lowest = TransactionId([0; 32]);
+        let passed = self.claimants.range((lane, 0, lowest)..(lane, next_nonce, lowest));
+        let replaced: Vec<TransactionId> =
+            passed.map(|(.., id)| *id).filter(|id| !self.is_used(id)).collect();
+        replaced.iter().for_each(|id| self.drop_pending(id, Dropped::Replaced));
+    }
+
+    /// Remembers why a transaction had no effect.
+    pub(crate) fn record_dropped(&mut self, id: TransactionId, why: Dropped, valid_until_ms: u64) {
+        if self.dropped.insert(id, (why, valid_until_ms)).is_none() {
+            self.drop_order.push_back(id);
+        }
+        if self.drop_order.len() > MAX_DROPPED
+            && let Some(oldest) = self.drop_order.pop_front()
+        {
+            self.dropped.remove(&oldest);
+        }
+    }
+
+    /// Records that a snapshot replaced the state, so that pending transactions may have executed unseen.
+    pub(crate) fn skip_blocks(&mut self) {
+        self.own.values_mut().for_each(|waiting| waiting.has_missed_blocks = true);
+    }
+
+    /// Returns the reason and the expiry time of a dropped transaction.
+    pub(crate) fn dropped(&self, id: &TransactionId) -> Option<(Dropped, u64)> {
+        self.dropped.get(id).copied()
+    }
+
+    /// Returns the lane, nonce and expiry time of a pending transaction.
+    pub(crate) fn pending(&self, id: &TransactionId) -> Option<(Lane, u64, u64)> {
+        self.own.get(id).map(|waiting| (waiting.lane, waiting.nonce, waiting.valid_until_ms))
+    }
+
+    /// A block with these transactions is executed, and on its way to the disk.
+    pub(crate) fn begin(&mut self, height: u64, transactions: Vec<TransactionId>) {
+        self.writing.push_back((height, transactions));
+    }
+
+    /// Whether a transaction has used its nonce in one of the last blocks.
+    pub(crate) fn is_used(&self, id: &TransactionId) -> bool {
+        self.placed.contains_key(id) || self.writing.iter().any(|(_, writing)| writing.contains(id))
+    }
+
+    /// A block of this time is durable. Transactions that are over are forgotten.
+    pub(crate) fn add(&mut self, (height, time): (u64, Time), receipts: &[Receipt]) {
+        while self.writing.pop_front_if(|(writing, _)| *writing <= height).is_some() {}
+        let valid = self.ends.split_off(&(time.0, TransactionId([0; 32])));
+        for (_, id) in std::mem::replace(&mut self.ends, valid) {
+            self.drop_pending(&id, Dropped::Expired);
+        }
+        for (index, receipt) in (0..).zip(receipts) {
+            self.forget(&receipt.id);
+            self.dropped.remove(&receipt.id);
+            let place = ReceiptPosition { height, index, code: receipt.code, fee: receipt.fee };
+            if self.placed.insert(receipt.id, place).is_none() {
+                self.order.push_back(receipt.id);
+            }
+        }
+        while self.order.len() > MOST {
+            if let Some(oldest) = self.order.pop_front() {
+                self.placed.remove(&oldest);
+            }
+        }
+    }
+
+    /// Its place in the chain, if it has one and is remembered.
+    pub(crate) fn place(&self, id: &TransactionId) -> Option<ReceiptPosition> {
+        self.placed.get(id).copied()
+    }
+
+    /// How far a transaction of a user has come that is in no block yet.
+    pub(crate) fn own(&self, id: &TransactionId) -> Option<Stage> {
+        self.own.get(id).map(|waiting| waiting.stage)
+    }
+}

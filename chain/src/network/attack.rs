@@ -1,0 +1,107 @@
+//! A validator that does all that it can against others, for tests and benchmarks: two votes for one place,
+//! rubbish, messages of the greatest length, whole or without an end, and questions and batches without
+//! number.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use bytes::Bytes;
+use tokio::task::JoinSet;
+use wmall_chain_api::KeyFile;
+use wmall_ledger::{Body, Genesis, Unsigned, join_batch};
+use wmall_rbft::{
+    Batch, Digest, Epoch, MAX_MESSAGE, Message, NewView, Seat, Sequence, ValidatorSet, View, ViewChange,
+    Vote, VoteKind,
+};
+
+use super::hello::Introduction;
+use super::socket::Socket;
+use super::wire::{Class, Request, ask, write_frame};
+
+/// Attacks these validators of a chain's first epoch in the name of this key, until the future is dropped.
+pub async fn attack(
+    genesis: &Genesis,
+    key: &KeyFile,
+    victims: &[SocketAddr],
+) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
+    let chain = genesis.id();
+    let set = ValidatorSet::new(Epoch(0), genesis.validators.iter().map(|v| v.key).collect())?;
+    let seat = set.seat_of(&key.public()).ok_or("the key has no seat")?;
+    let vote = |digest: u8| {
+        let (kind, digest) = (VoteKind::Commit, Digest([digest; 32]));
+        let vote = Vote { epoch: Epoch(0), kind, view: View(0), sequence: Sequence(8), digest };
+        Message::Commit(vote.sign(&chain, seat, &key.signer())).encode()
+    };
+    let (votes, view) = ([vote(1), vote(2)], longest_view(seat));
+    let socket = Socket::bind(([127, 0, 0, 1], 0).into())?;
+    let mut attacks = JoinSet::new();
+    for victim in victims {
+        let own = Introduction { chain, key: key.clone(), process: [9; 16] };
+        attacks.spawn(attack_one(socket.clone(), own, *victim, votes.clone(), view.clone()));
+    }
+    while attacks.join_next().await.is_some() {}
+    Ok(())
+}
+
+/// A new view that is as long as a message may be. It decodes, and proves nothing.
+fn longest_view(seat: Seat) -> Bytes {
+    let (epoch, view, signature) = (Epoch(0), View(1), [0; 64]);
+    let change = ViewChange { epoch, view, stable: None, prepared: Vec::new(), seat, signature };
+    let changes = vec![change.clone(); MAX_MESSAGE / Message::ViewChange(change).encode().len()];
+    Message::NewView(NewView { epoch, view, changes, signature }).encode().into()
+}
+
+/// A batch in good form, whose transaction ended long ago.
+fn stale_batch(Introduction { chain, key, .. }: &Introduction, nonce: u64) -> Vec<u8> {
+    let body = Body { module: u16::MAX, payload: vec![7; 60 << 10] };
+    let payload = join_batch(&[key.sign(Unsigned::new(chain, key.account(), nonce, 0, body))]);
+    Message::encode_batch(&Batch::sign(chain, key.public(), payload, &key.signer()))
+}
+
+async fn attack_one(socket: Socket, own: Introduction, victim: SocketAddr, votes: [Vec<u8>; 2], view: Bytes) {
+    for round in 0u64.. {
+        let Ok(connecting) = socket.connect(victim) else { return };
+        let Ok(connection) = connecting.await else { continue };
+        if own.dial(&connection).await.is_err() {
+            continue;
+        }
+        let open = async |class: Class| {
+            let mut stream = connection.open_uni().await.ok()?;
+            stream.write_all(&[class as u8]).await.ok()?;
+            Some(stream)
+        };
+        let Some(mut stream) = open(Class::Votes).await else { continue };
+        for vote in &votes {
+            let _ = write_frame(&mut stream, vote.clone()).await;
+        }
+        match round % 5 {
+            // Rubbish, until it is cut off.
+            0 => while write_frame(&mut stream, vec![7; 1000]).await.is_ok() {},
+            // The longest message that there may be, slowly and never whole.
+            1 => {
+                let _ = stream.write_all(&(32u32 << 20).to_le_bytes()).await;
+                let _ = stream.write_all(&vec![1; 31 << 20]).await;
+                tokio::time::sleep(Duration::from_millis(200)).await;
+            }
+            2 => {
+                let _ = write_frame(&mut stream, view.clone()).await;
+                tokio::time::sleep(Duration::from_millis(200)).await;
+            }
+            3 => {
+                let Some(mut stream) = open(Class::Batches).await else { continue };
+                for nonce in 0..200 {
+                    let _ = write_frame(&mut stream, stale_batch(&own, round << 8 | nonce)).await;
+                }
+            }
+            // All blocks, over and over.
+            _ => {
+                for _ in 0..200 {
+                    let request = Request::Blocks { from: 1, checkpoint: Sequence(10) };
+                    let Ok(stream) = connection.open_bi().await else { break };
+                    let _ = ask(stream, &request).await;
+                }
+            }
+        }
+        connection.close(0u32.into(), b"");
+    }
+}

@@ -1,0 +1,106 @@
+//! Decides which peers may connect without being validators, and which of them may relay transactions.
+
+use std::sync::{Arc, Mutex, PoisonError};
+
+use wmall_chain_api::Hex;
+use wmall_ledger::Reader;
+use wmall_rbft::PublicKey;
+
+use super::NetworkHandles;
+use crate::config::FollowersConfig;
+
+/// What a peer may do.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Access {
+    None,
+    Read,
+    ReadAndRelay,
+}
+
+/// The current `[followers]` settings. The default allows no follower.
+#[derive(Debug, Default)]
+pub(crate) struct Followers {
+    config: Mutex<FollowersConfig>,
+    /// Whether RPC clients need tokens, which a relay would bypass.
+    has_rpc_tokens: bool,
+}
+
+impl Followers {
+    /// Creates the policy, and has it follow changes by SIGHUP and `wmall node set`.
+    pub(crate) fn live(config: &FollowersConfig, has_rpc_tokens: bool) -> Arc<Self> {
+        let followers = Arc::new(Self { config: Mutex::new(config.clone()), has_rpc_tokens });
+        let changed = followers.clone();
+        wmall_runtime::live::offer(
+            "followers",
+            &["allow", "open"],
+            config,
+            move |config: &FollowersConfig| {
+                changed.config.lock().unwrap_or_else(PoisonError::into_inner).clone_from(config);
+                Ok(())
+            },
+        );
+        followers
+    }
+
+    /// Whether unlisted peers may read.
+    pub(crate) fn is_open(&self) -> bool {
+        self.config.lock().unwrap_or_else(PoisonError::into_inner).open
+    }
+
+    /// Returns what the peer with this key may do now.
+    pub(super) fn access(&self, key: &PublicKey, handles: &NetworkHandles) -> Access {
+        let is_listed = self.config.lock().unwrap_or_else(PoisonError::into_inner).allow.contains(&Hex(*key));
+        match self.is_open() {
+            _ if is_listed || is_validator(key, handles) => Access::ReadAndRelay,
+            true if self.has_rpc_tokens => Access::Read,
+            true => Access::ReadAndRelay,
+            false => Access::None,
+        }
+    }
+}
+
+/// Whether a key belongs to a validator of this epoch or the next one.
+///
+/// A removed validator counts for one more window of blocks, so that it can learn of its removal and hand over
+/// its pending transactions.
+fn is_validator(key: &PublicKey, handles: &NetworkHandles) -> bool {
+    let sets = handles.rules.sets();
+    let mut newest = sets.iter().collect::<Vec<_>>().into_iter().rev();
+    if newest.next().is_some_and(|set| set.seat_of(key).is_some()) {
+        return true;
+    }
+    let state = handles.ledger.state();
+    let is_next =
+        Reader(&*state).seats().is_ok_and(|seats| seats.next.is_some_and(|next| next.keys.contains(key)));
+    let just_left = newest.next().filter(|set| set.seat_of(key).is_some()).is_some_and(|set| {
+        let end =
+            state.end_of(set.epoch()).ok().flatten().and_then(|bytes| wmall_ledger::decode(&bytes).ok());
+        end.is_none_or(|end: wmall_ledger::CertifiedCheckpoint| {
+            state.head().sequence < end.checkpoint.sequence.plus(handles.ledger.config.window())
+        })
+    });
+    is_next || just_left
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::tests::Chain;
+
+    #[test]
+    fn unlisted_peer_never_relays_past_rpc_tokens() {
+        let chain = Chain::new(4);
+        let (handles, validator) = (chain.parts_of(0).network(), chain.genesis.validators[1].key);
+        let access = |open, has_rpc_tokens| {
+            let config = Mutex::new(FollowersConfig { allow: vec![Hex([1; 32])], open });
+            let followers = Followers { config, has_rpc_tokens };
+            assert_eq!(
+                [validator, [1; 32]].map(|key| followers.access(&key, &handles)),
+                [Access::ReadAndRelay; 2]
+            );
+            followers.access(&[2; 32], &handles)
+        };
+        assert_eq!([access(false, false), access(false, true)], [Access::None; 2]);
+        assert_eq!([access(true, false), access(true, true)], [Access::ReadAndRelay, Access::Read]);
+    }
+}

@@ -1,0 +1,49 @@
+//! A validator that lies, floods and asks without end: the others go on, and its two votes are noted on the
+//! chain.
+
+use std::sync::Arc;
+
+use wmall_chain_api::{ChainApiClient, KeyFile, PlaceView, Subject};
+
+use super::Peers;
+use super::attack::attack;
+use super::hello::Introduction;
+use super::inbox::{PeerEvent, queues};
+use crate::tests::Chain;
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_hostile_validator_changes_nothing_and_is_noted() {
+    let mut chain = Chain::new(4);
+    (0..3).for_each(|i| chain.start(i));
+    let key = KeyFile::load(&chain.configs[3].raw.key).unwrap();
+    let victims: Vec<_> = chain.configs[..3].iter().map(|config| config.raw.listen).collect();
+    let genesis = chain.genesis.clone();
+    let attack = tokio::spawn(async move { attack(&genesis, &key, &victims).await.unwrap() });
+    for round in 0..5 {
+        chain.put(round as usize % 3, round * 10..round * 10 + 10).await;
+    }
+    let (client, topic) = (chain.client(0).await, Subject::Topic("equivocation".into()));
+    let noted = client.history(topic, PlaceView::default(), 10).await.unwrap().entries;
+    assert!(!noted.is_empty(), "two votes for one place are not on the chain");
+    attack.abort();
+    for i in 0..3 {
+        chain.stop(i).await;
+    }
+}
+
+/// Any validator can have another one dial itself: it announces that one's address as its own.
+#[tokio::test]
+async fn a_validator_that_dials_itself_is_no_second_process_with_its_key() {
+    let chain = Chain::new(4);
+    let (raw, (to_engine, mut heard)) = (&chain.configs[0].raw, queues());
+    let key = KeyFile::load(&raw.key).unwrap();
+    let peers = Peers::bind(raw.listen, key, chain.parts_of(0).network(), to_engine, Arc::default()).unwrap();
+    tokio::spawn(peers.clone().serve());
+    for (process, is_second) in [(peers.own.process, false), ([7; 16], true)] {
+        let connection = peers.socket.connect(raw.listen).unwrap().await.unwrap();
+        // The other end may close before its own words have arrived.
+        let _ = Introduction { process, ..peers.own.clone() }.dial(&connection).await;
+        connection.closed().await;
+        assert_eq!(matches!(heard.votes.try_recv(), Ok((PeerEvent::OwnKey(_), _))), is_second);
+    }
+}

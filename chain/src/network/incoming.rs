@@ -1,0 +1,280 @@
+//! Connections that peers make to this validator: who may, and what is read on them.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use quinn::{Connection, RecvStream};
+use tokio::sync::Semaphore;
+use wmall_chain_api::Hex;
+use wmall_ledger::split_batch;
+use wmall_rbft::{Message, PublicKey, Rejected, Rules, verify};
+use wmall_transport::source;
+
+use super::followers::Access;
+use super::hello::Peer;
+use super::inbox::PeerEvent;
+use super::link::FOLLOWER_QUEUE_BYTES;
+use super::vote_queue::USUAL;
+use super::wire::{Class, FrameError, NOT_ALLOWED, read_message};
+use super::{NetworkHandles, Peers, Reached, lock};
+use crate::signatures::check_each;
+use crate::workers::Share;
+
+/// Between messages of a peer without a seat: it has questions, which cost more to answer than to ask.
+const FOLLOWER_PAUSE: Duration = Duration::from_millis(20);
+/// Bytes of a message that is checked where it is read: its few signatures cost less than another thread.
+const SHORT: usize = 256;
+/// Messages that are no good before a peer is cut off.
+const MOST_REJECTED: u32 = 64;
+/// The interval between checks that a connected peer is still allowed.
+const ACCESS_CHECK: Duration = Duration::from_secs(1);
+
+impl Peers {
+    /// Reads what a peer sends on the connection that it made.
+    pub(super) async fn read_from(self: &Arc<Self>, connection: &Connection, peer: Peer) {
+        let Peer { key, process } = peer;
+        if key == self.own.key.public() {
+            // A validator dials itself when another one announces its address, by mistake or to stop it.
+            if process != self.own.process {
+                let from = connection.remote_address().to_string();
+                let _ = self.heard.votes.send((PeerEvent::OwnKey(from), None)).await;
+            }
+            return;
+        }
+        if self.followers.access(&key, &self.handles) == Access::None {
+            tracing::warn!(key = %Hex(key), "rejected a peer that is neither a validator nor in `followers.allow`");
+            return connection.close(NOT_ALLOWED, b"");
+        }
+        let from = source(connection.remote_address().ip());
+        let admitted = lock(&self.callers).admit((peer, from), |key| self.has_seat(key));
+        let caller = match admitted {
+            Ok(caller) => caller,
+            Err(reason) => return connection.close(reason, b""),
+        };
+        // A peer that is not dialled, for want of a seat in this epoch, is answered where it came from.
+        let is_member = self.is_member(&key);
+        let visitor = (!is_member).then(|| {
+            let link = Arc::new(self.new_link(key, FOLLOWER_QUEUE_BYTES));
+            let reached = Reached { link: link.clone(), addresses: None, task: None };
+            let mut links = lock(&self.links);
+            // An older connection of it may linger, on which nothing arrives any more.
+            if links.get(&key).is_none_or(|known| known.addresses.is_none()) {
+                links.insert(key, reached);
+            }
+            link
+        });
+        let answering = async {
+            match &visitor {
+                Some(link) => link.send_on(connection).await,
+                None => drop(connection.closed().await),
+            }
+        };
+        tokio::select! {
+            () = answering => {}
+            () = self.read_streams(connection, (key, &caller.share)) => {}
+            // It comes again, and is answered another way.
+            () = self.change_of(&key, is_member) => {}
+            () = caller.evicted.cancelled() => {}
+            () = self.loss_of_access(&key) => connection.close(NOT_ALLOWED, b""),
+        }
+        if let Some(link) = visitor {
+            let mut links = lock(&self.links);
+            if links.get(&key).is_some_and(|reached| Arc::ptr_eq(&reached.link, &link)) {
+                links.remove(&key);
+            }
+        }
+    }
+
+    /// Returns once a peer is no longer a validator or an allowed follower.
+    async fn loss_of_access(&self, key: &PublicKey) {
+        while self.followers.access(key, &self.handles) != Access::None {
+            tokio::time::sleep(ACCESS_CHECK).await;
+        }
+    }
+
+    pub(super) async fn read_streams(
+        self: &Arc<Self>,
+        connection: &Connection,
+        (from, share): (PublicKey, &Share),
+    ) {
+        let (mut tasks, turn) = (tokio::task::JoinSet::new(), Arc::new(tokio::sync::Mutex::new(())));
+        let address = source(connection.remote_address().ip());
+        loop {
+            let (this, turn, share) = (self.clone(), turn.clone(), share.clone());
+            tokio::select! {
+                stream = connection.accept_uni() => {
+                    let Ok(stream) = stream else { return };
+                    tasks.spawn(async move { this.read_messages(stream, (from, share)).await });
+                }
+                stream = connection.accept_bi() => {
+                    let Ok(stream) = stream else { return };
+                    tasks.spawn(async move {
+                        this.answer((&from, address), stream, &turn).await;
+                        Ok(())
+                    });
+                }
+                // A peer that sends what is no good is cut off.
+                Some(ended) = tasks.join_next() => {
+                    let Ok(Err::<(), String>(why)) = ended else { continue };
+                    tracing::warn!(from = %connection.remote_address(), why, "a validator is cut off");
+                    return;
+                }
+            }
+        }
+    }
+
+    async fn read_messages(
+        &self,
+        mut stream: RecvStream,
+        (from, share): (PublicKey, Share),
+    ) -> Result<(), String> {
+        let mut class = [0u8; 1];
+        if stream.read_exact(&mut class).await.is_err() {
+            return Ok(());
+        }
+        let class = Class::of(class[0]).ok_or("a stream of an unknown class")?;
+        // Bytes of this stream that may wait for the engine. One message may be longer.
+        let window = self.socket.window() as usize;
+        let (mut rejected, room) = (0, Arc::new(Semaphore::new(window)));
+        loop {
+            let bytes = match read_message(&mut stream, (class, self.has_seat(&from))).await {
+                Ok(bytes) => bytes,
+                Err(FrameError::Ended) => return Ok(()),
+                Err(error) => return Err(error.to_string()),
+            };
+            let queue = match class {
+                _ if !self.has_seat(&from) => {
+                    tokio::time::sleep(FOLLOWER_PAUSE).await;
+                    &self.heard.followers
+                }
+                Class::Votes => &self.heard.votes,
+                Class::Batches => &self.heard.batches,
+            };
+            let length = u32::try_from(bytes.len().min(window)).unwrap_or(u32::MAX);
+            let waiting = room.clone().acquire_many_owned(length).await.map_err(|e| e.to_string())?;
+            let heard = match self.check_in_turn((from, class, &share), bytes).await {
+                Ok(heard) => heard,
+                Err(why) => {
+                    rejected += 1;
+                    tracing::debug!(why, "a message is refused");
+                    if rejected > MOST_REJECTED {
+                        return Err(why);
+                    }
+                    PeerEvent::Refused(from)
+                }
+            };
+            if queue.send((heard, Some(waiting))).await.is_err() {
+                return Ok(());
+            }
+        }
+    }
+
+    /// Checks a message on the threads of its kind. A stream has one message at a time in their line, and of
+    /// long messages a peer has one.
+    async fn check_in_turn(
+        &self,
+        (from, class, share): (PublicKey, Class, &Share),
+        bytes: Vec<u8>,
+    ) -> Result<PeerEvent, String> {
+        let (handles, workers, length) = (self.handles.clone(), &self.handles.workers, bytes.len());
+        let work = move || check(&handles, (from, class), &bytes);
+        let checked = match class {
+            _ if length <= SHORT => return work(),
+            _ if !self.has_seat(&from) => share.cover(workers.followers.run(work)).await,
+            Class::Batches => workers.batches.run(work).await,
+            Class::Votes if length <= USUAL => workers.votes.run(work).await,
+            Class::Votes => share.cover(workers.views.run(work)).await,
+        };
+        checked.map_err(|e| e.to_string())?
+    }
+}
+
+/// Checks a message, and the transactions of a batch: so a committed block needs no signature checks again.
+fn check(
+    handles: &NetworkHandles,
+    (from, class): (PublicKey, Class),
+    bytes: &[u8],
+) -> Result<PeerEvent, String> {
+    let message = Message::decode(bytes).map_err(|e| e.to_string())?;
+    // Among votes a batch would overtake them, and pass the bound of what is on its way to the disk.
+    if matches!(message, Message::Batch(_)) != (class == Class::Batches) {
+        return Err("a message on a stream of another class".into());
+    }
+    let sets = handles.rules.sets();
+    let rules = Rules {
+        chain: &handles.ledger.chain,
+        sets: &sets,
+        checker: &handles.rules.signatures,
+        max_batches: handles.rules.max_batches(),
+        window: handles.ledger.config.window(),
+    };
+    let verified = match verify(rules, from, message) {
+        Ok(verified) => verified,
+        Err(Rejected::UnknownEpoch(_)) => return Ok(PeerEvent::FutureEpoch(from)),
+        Err(why) => return Err(why.to_string()),
+    };
+    if let Some((digest, batch)) = verified.batch() {
+        // A block must stay short enough to be written down, whichever validators made its batches.
+        let max = handles.rules.max_batch_bytes();
+        if batch.payload.len() > max {
+            return Err(format!("a batch of {} bytes, where {max} are the most", batch.payload.len()));
+        }
+        // One that is on disk was checked when it came first; it may come from several peers.
+        if !handles.batches.has(&digest) {
+            let transactions = split_batch(&batch.payload).map_err(|e| e.to_string())?;
+            let mut checked = check_each(&handles.ledger.chain, &transactions).into_iter();
+            checked.try_for_each(|found| found.map(|_| ())).map_err(|e| e.to_string())?;
+        }
+    }
+    Ok(PeerEvent::Message(Box::new(verified)))
+}
+
+#[cfg(test)]
+mod tests {
+    use wmall_chain_api::KeyFile;
+    use wmall_ledger::{Transaction, Unsigned, join_batch};
+    use wmall_rbft::Batch;
+
+    use super::*;
+    use crate::tests::Chain;
+
+    /// The order of the group of ed25519: with it added, the second half of a signature is as good to some.
+    const ORDER: [u8; 16] =
+        [0xed, 0xd3, 0xf5, 0x5c, 0x1a, 0x63, 0x12, 0x58, 0xd6, 0x9c, 0xf7, 0xa2, 0xde, 0xf9, 0xde, 0x14];
+
+    /// Blocks are executed without a look at signatures, so a bad one must not come so far.
+    #[test]
+    fn a_batch_with_one_bad_transaction_is_refused() {
+        let chain = Chain::new(4);
+        let (handles, id) = (chain.parts_of(0).network(), chain.genesis.id());
+        let (peer, user) = (KeyFile::load(&chain.configs[1].raw.key).unwrap(), KeyFile::generate().unwrap());
+        let body = || wmall_ledger::Body { module: 2, payload: vec![1] };
+        let sign = |nonce| user.sign(Unsigned::new(&id, user.account(), nonce, 1 << 60, body()));
+        let heard = |payload: Vec<u8>| {
+            let batch = Batch::sign(&id, peer.public(), payload, &peer.signer());
+            let bytes = Message::Batch(batch).encode();
+            let among_votes = check(&handles, (peer.public(), Class::Votes), &bytes).map(drop);
+            assert!(among_votes.unwrap_err().contains("another class"));
+            check(&handles, (peer.public(), Class::Batches), &bytes).map(drop)
+        };
+        let good: Vec<Transaction> = (0..3).map(sign).collect();
+        assert_eq!(heard(join_batch(&good)), Ok(()));
+        let with = |change: &dyn Fn(&mut Transaction)| {
+            let mut all = good.clone();
+            change(&mut all[1]);
+            heard(join_batch(&all)).unwrap_err()
+        };
+        assert!(with(&|t| t.unsigned.nonce = 9).contains("signature"));
+        assert!(with(&|t| t.signatures.clear()).contains("signatures"));
+        let malleated = with(&|t| {
+            let (mut carry, second) = (0, &mut t.signatures[0].signature[32..]);
+            for (at, byte) in second.iter_mut().enumerate() {
+                let order = ORDER.get(at).copied().unwrap_or(if at == 31 { 0x10 } else { 0 });
+                let sum = u16::from(*byte) + u16::from(order) + carry;
+                (*byte, carry) = (sum as u8, sum >> 8);
+            }
+        });
+        assert!(malleated.contains("signature"), "{malleated}");
+        assert!(heard(b"no transactions".to_vec()).is_err());
+    }
+}

@@ -1,0 +1,70 @@
+//! Reads the requests of peers, schedules them on worker threads, and paces the responses.
+
+use std::net::IpAddr;
+
+use quinn::{RecvStream, SendStream};
+use tokio::sync::Mutex;
+use wmall_chain_api::Hex;
+use wmall_ledger::encode;
+use wmall_rbft::PublicKey;
+
+use super::followers::Access;
+use super::wire::{Class, Request, read_request, write_frame};
+use super::{Peers, REQUEST_TIMEOUT};
+
+/// Behind the priorities of all classes of messages.
+const LAST: i32 = -(Class::ALL.len() as i32);
+
+impl Peers {
+    pub(super) async fn answer(
+        &self,
+        (from, address): (&PublicKey, IpAddr),
+        (mut send, mut receive): (SendStream, RecvStream),
+        turn: &Mutex<()>,
+    ) {
+        // One question at a time is in memory for each connection, and its answer.
+        let _turn = turn.lock().await;
+        let answered = async {
+            let Ok(request) = read_request(&mut receive).await else { return };
+            if matches!(request, Request::Submit(_))
+                && self.followers.access(from, &self.handles) < Access::ReadAndRelay
+            {
+                return tracing::warn!(key = %Hex(*from), "rejected transactions from a peer that is not in `followers.allow`");
+            }
+            // Votes and batches overtake blocks and snapshots on the way.
+            let _ = send.set_priority(LAST);
+            let Some(bytes) = self.make_response(request, (!self.is_member(from)).then_some(address)).await
+            else {
+                return;
+            };
+            if write_frame(&mut send, bytes).await.is_ok() {
+                let _ = send.finish();
+                let _ = send.stopped().await;
+            }
+        };
+        let _ = tokio::time::timeout(REQUEST_TIMEOUT, answered).await;
+    }
+
+    /// The bytes of an answer. `stranger` is the source address of a peer without a seat.
+    async fn make_response(&self, request: Request, follower: Option<IpAddr>) -> Option<Vec<u8>> {
+        let has_transactions = matches!(request, Request::Submit(_));
+        let is_long = matches!(request, Request::Blocks { .. } | Request::File { .. });
+        let respond = self.handles.respond.clone();
+        #[cfg(any(test, feature = "testing"))]
+        let directory = self.handles.ledger.directory.clone();
+        let make = move || {
+            let response = respond(request, follower.is_some());
+            #[cfg(any(test, feature = "testing"))]
+            let response = super::lying::twist(&directory, response);
+            encode(&response)
+        };
+        let workers = &self.handles.workers;
+        let pool = if follower.is_some() && !is_long { &workers.followers } else { &workers.reads };
+        let response = async { pool.run(make).await.ok() };
+        match follower {
+            Some(_) if has_transactions => self.follower_limits.check(response).await,
+            Some(address) if is_long => self.follower_limits.pace((address, REQUEST_TIMEOUT), response).await,
+            _ => response.await,
+        }
+    }
+}

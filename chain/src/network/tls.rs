@@ -1,0 +1,104 @@
+//! TLS between validators. Certificates are made for each process and prove nothing: who a peer is, its
+//! consensus key says, by a signature over what both ends of this one connection have derived (`hello.rs`).
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use quinn::crypto::rustls::{QuicClientConfig, QuicServerConfig};
+use quinn::{ClientConfig, IdleTimeout, ServerConfig, TransportConfig, VarInt};
+use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
+use rustls::crypto::aws_lc_rs::default_provider;
+use rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer, ServerName, UnixTime};
+use rustls::{DigitallySignedStruct, SignatureScheme};
+
+use super::budget::MAX_WINDOW;
+use super::wire::Class;
+
+/// Version of the protocol between validators.
+const ALPN: &[u8] = b"wmall-chain/1";
+pub(super) const SERVER_NAME: &str = "validator";
+/// A peer that says nothing for so long is gone.
+const IDLE: Duration = Duration::from_secs(4);
+const KEEP_ALIVE: Duration = Duration::from_secs(1);
+/// Questions that a peer may have open.
+const QUESTIONS: u32 = 16;
+
+/// Takes every certificate.
+#[derive(Debug)]
+struct Any;
+
+impl ServerCertVerifier for Any {
+    fn verify_server_cert(
+        &self,
+        _: &CertificateDer<'_>,
+        _: &[CertificateDer<'_>],
+        _: &ServerName<'_>,
+        _: &[u8],
+        _: UnixTime,
+    ) -> Result<ServerCertVerified, rustls::Error> {
+        Ok(ServerCertVerified::assertion())
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        _: &[u8],
+        _: &CertificateDer<'_>,
+        _: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        Err(rustls::Error::General("TLS 1.3 only".into()))
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signed: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        let algorithms = default_provider().signature_verification_algorithms;
+        rustls::crypto::verify_tls13_signature(message, certificate, signed, &algorithms)
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        default_provider().signature_verification_algorithms.supported_schemes()
+    }
+}
+
+/// The bounds of a connection, with the bytes that may be in transit in each direction.
+pub(super) fn transport(send: u32, receive: u32) -> TransportConfig {
+    let mut config = TransportConfig::default();
+    config
+        .max_concurrent_uni_streams(VarInt::from_u32(Class::ALL.len() as u32))
+        .max_concurrent_bidi_streams(VarInt::from_u32(QUESTIONS))
+        .receive_window(VarInt::from_u32(2 * receive))
+        .send_window(u64::from(send))
+        .stream_receive_window(VarInt::from_u32(receive))
+        .datagram_receive_buffer_size(None)
+        .keep_alive_interval(Some(KEEP_ALIVE))
+        .max_idle_timeout(IdleTimeout::try_from(IDLE).ok());
+    config
+}
+
+fn text(error: impl ToString) -> String {
+    error.to_string()
+}
+
+/// The settings of both sides, without those of the way to a peer.
+pub(super) fn configs() -> Result<(ServerConfig, ClientConfig), String> {
+    let own = rcgen::generate_simple_self_signed(vec![SERVER_NAME.into()]).map_err(text)?;
+    let key = PrivatePkcs8KeyDer::from(own.signing_key.serialize_der());
+    let provider = Arc::new(default_provider());
+    let tls13 = &[&rustls::version::TLS13];
+    let server = rustls::ServerConfig::builder_with_provider(provider.clone());
+    let server = server.with_protocol_versions(tls13).map_err(text)?.with_no_client_auth();
+    let mut server = server.with_single_cert(vec![own.cert.der().clone()], key.into()).map_err(text)?;
+    server.alpn_protocols = vec![ALPN.to_vec()];
+    let client = rustls::ClientConfig::builder_with_provider(provider);
+    let client = client.with_protocol_versions(tls13).map_err(text)?;
+    let client = client.dangerous().with_custom_certificate_verifier(Arc::new(Any));
+    let mut client = client.with_no_client_auth();
+    client.alpn_protocols = vec![ALPN.to_vec()];
+    let mut server = ServerConfig::with_crypto(Arc::new(QuicServerConfig::try_from(server).map_err(text)?));
+    server.transport_config(Arc::new(transport(MAX_WINDOW, MAX_WINDOW)));
+    let client = QuicClientConfig::try_from(client).map_err(text)?;
+    Ok((server, ClientConfig::new(Arc::new(client))))
+}

@@ -1,0 +1,171 @@
+//! The messages other than batches that are to go to one peer. Owned by its link.
+//!
+//! Any of them may be lost, since consensus says again twice a second what seems to be missing. So the oldest
+//! go when the queue is full. Views and PQC answers have hundreds of kilobytes under load, and their copies
+//! would leave a slow peer no time for anything else: a new one takes the place of the one that waits, and
+//! the same one goes more rarely (docs/adr/0050).
+
+use std::collections::{BTreeMap, VecDeque};
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use wmall_rbft::Message;
+
+/// Bytes within which proposals, certificates and lists of digests stay. Any other message is a long one.
+pub(super) const USUAL: usize = 16 << 10;
+/// How long a long message counts as on its way: at first, and after doubling with each copy. The longest is
+/// half of a new view's first deadline, so a replica that has missed the view asks again in time.
+const FIRST_HOLD: Duration = Duration::from_secs(1);
+const LONGEST_HOLD: Duration = Duration::from_secs(2);
+
+/// Kinds of messages of which the newest is all that a peer needs.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Kind {
+    ViewChange,
+    NewView,
+    Negotiated,
+    Pqc,
+}
+
+/// An encoded message.
+#[derive(Debug, Clone)]
+pub(crate) struct Outgoing {
+    bytes: Bytes,
+    /// Only of a long message of such a kind.
+    name: Option<(Kind, blake3::Hash)>,
+}
+
+impl Outgoing {
+    fn new(bytes: Vec<u8>, kind: Option<Kind>) -> Self {
+        let name = kind.filter(|_| bytes.len() > USUAL).map(|kind| (kind, blake3::hash(&bytes)));
+        Self { bytes: bytes.into(), name }
+    }
+
+    fn kind(&self) -> Option<Kind> {
+        self.name.map(|(kind, _)| kind)
+    }
+}
+
+impl From<&Message> for Outgoing {
+    fn from(message: &Message) -> Self {
+        let kind = match message {
+            Message::ViewChange(_) => Some(Kind::ViewChange),
+            Message::NewView(_) => Some(Kind::NewView),
+            Message::Negotiated { .. } => Some(Kind::Negotiated),
+            Message::Pqc(_) => Some(Kind::Pqc),
+            _ => None,
+        };
+        Self::new(message.encode(), kind)
+    }
+}
+
+/// The last long message of a kind that was sent.
+struct Sent {
+    hash: blake3::Hash,
+    at: Instant,
+    hold: Duration,
+}
+
+/// The queue.
+pub(super) struct VoteQueue {
+    messages: VecDeque<Outgoing>,
+    bytes: usize,
+    /// Bytes that may wait. One message may be longer.
+    max_bytes: usize,
+    sent: BTreeMap<Kind, Sent>,
+}
+
+impl VoteQueue {
+    pub(super) fn new(max_bytes: usize) -> Self {
+        Self { messages: VecDeque::new(), bytes: 0, max_bytes, sent: BTreeMap::new() }
+    }
+
+    /// Adds a message, unless it is a long one that is on its way.
+    pub(super) fn push(&mut self, message: Outgoing, now: Instant) {
+        if self.sent_before(&message).is_some_and(|sent| now < sent.at + sent.hold) {
+            return;
+        }
+        self.bytes += message.bytes.len();
+        let kind = message.kind();
+        match kind.and_then(|_| self.messages.iter_mut().rev().find(|waiting| waiting.kind() == kind)) {
+            Some(former) => self.bytes -= std::mem::replace(former, message).bytes.len(),
+            None => self.messages.push_back(message),
+        }
+        while self.bytes > self.max_bytes && self.messages.len() > 1 {
+            self.take_oldest();
+        }
+    }
+
+    /// The next message to send. It is on its way from now on.
+    pub(super) fn pop(&mut self, now: Instant) -> Option<Bytes> {
+        let message = self.take_oldest()?;
+        if let Some((kind, hash)) = message.name {
+            let hold = self.sent_before(&message).map_or(FIRST_HOLD, |sent| LONGEST_HOLD.min(2 * sent.hold));
+            self.sent.insert(kind, Sent { hash, at: now, hold });
+        }
+        Some(message.bytes)
+    }
+
+    /// Forgets which messages are on their way: they may have been lost with a connection.
+    pub(super) fn forget_sent(&mut self) {
+        self.sent.clear();
+    }
+
+    fn sent_before(&self, message: &Outgoing) -> Option<&Sent> {
+        let (kind, hash) = message.name?;
+        self.sent.get(&kind).filter(|sent| sent.hash == hash)
+    }
+
+    fn take_oldest(&mut self) -> Option<Outgoing> {
+        self.messages.pop_front().inspect(|message| self.bytes -= message.bytes.len())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn long(byte: u8, kind: Kind) -> Outgoing {
+        Outgoing::new(vec![byte; USUAL + usize::from(byte)], Some(kind))
+    }
+
+    fn plain(byte: u8, length: usize) -> Outgoing {
+        Outgoing::new(vec![byte; length], None)
+    }
+
+    /// The first byte of each message that comes out of a queue which was given these.
+    fn sent(queue: &mut VoteQueue, messages: &[Outgoing], now: Instant) -> Vec<u8> {
+        messages.iter().for_each(|message| queue.push(message.clone(), now));
+        let sent = std::iter::from_fn(|| queue.pop(now)).map(|bytes| bytes[0]).collect();
+        assert_eq!(queue.bytes, 0);
+        sent
+    }
+
+    #[test]
+    fn a_slow_peer_gets_the_newest_long_message_of_each_kind_and_every_vote() {
+        let pqc = |byte| long(byte, Kind::Pqc);
+        let messages = [plain(1, 5), pqc(2), plain(3, 5), long(4, Kind::NewView), pqc(5), pqc(6)];
+        assert_eq!(sent(&mut VoteQueue::new(3 * USUAL), &messages, Instant::now()), [1, 6, 3, 4]);
+    }
+
+    #[test]
+    fn the_same_long_message_goes_more_rarely_and_another_one_at_once() {
+        let (mut queue, start) = (VoteQueue::new(3 * USUAL), Instant::now());
+        let at = |second| start + Duration::from_secs(second);
+        let wish = |byte| [long(byte, Kind::ViewChange)];
+        let is_sent = |second: &u64| sent(&mut queue, &wish(1), at(*second)) == [1];
+        assert_eq!((0..8).filter(is_sent).collect::<Vec<_>>(), [0, 1, 3, 5, 7]);
+        assert_eq!(sent(&mut queue, &wish(2), at(7)), [2]);
+        queue.forget_sent();
+        assert_eq!(sent(&mut queue, &wish(2), at(7)), [2], "a new connection has brought nothing yet");
+        let short = Outgoing::new(vec![3; USUAL], Some(Kind::ViewChange));
+        assert_eq!(sent(&mut queue, &[short.clone(), short], at(7)), [3, 3]);
+    }
+
+    #[test]
+    fn the_oldest_go_from_a_full_queue_and_one_message_always_fits() {
+        let (mut queue, now) = (VoteQueue::new(10), Instant::now());
+        assert_eq!(sent(&mut queue, &[plain(1, 5), plain(2, 5), plain(3, 5)], now), [2, 3]);
+        assert_eq!(sent(&mut queue, &[plain(1, 5), plain(2, 99)], now), [2]);
+    }
+}

@@ -1,0 +1,48 @@
+//! Finds what would keep a validator from starting, without changing anything.
+
+use wmall_chain_api::{GenesisFiles, KeyFile};
+use wmall_client::ClientConfig;
+use wmall_ledger::Genesis;
+use wmall_runtime::listeners;
+use wmall_transport::Identity;
+
+use super::init::Born;
+use crate::config::Config;
+use crate::error::RunError;
+use crate::rpc::Access;
+
+/// Checks the files and addresses that the configuration names. Returns whether the validator is initialised.
+///
+/// The validator may be running, so locks and ports that are in use are no error.
+pub fn check(config: &Config) -> Result<bool, Box<dyn std::error::Error>> {
+    let raw = &config.raw;
+    listeners::check([("listen", Some(raw.listen))])?;
+    listeners::check([
+        ("rpc.listen", raw.rpc.as_ref().map(|rpc| rpc.listen)),
+        ("ops.listen", raw.ops.as_ref().map(|ops| ops.listen)),
+    ])?;
+    raw.ops.iter().try_for_each(|ops| ops.check_files())?;
+    if let Some(access) = raw.rpc.as_ref().and_then(|rpc| rpc.access.as_ref()) {
+        Access::load(access).map_err(RunError::Access)?;
+    }
+    let genesis = GenesisFiles::new(&raw.genesis).load()?;
+    if let Some(store) = archive_store(config, &genesis)? {
+        Identity::load(&store.identity_dir)?.check_key()?;
+    }
+    let is_initialised = Born::exists(&raw.data_dir);
+    // `validator init` creates a missing key.
+    if is_initialised || raw.key.exists() {
+        let key = KeyFile::load(&raw.key)?;
+        is_initialised.then(|| Born::read(&raw.data_dir, &key, &genesis.id())).transpose()?;
+    }
+    Ok(is_initialised)
+}
+
+/// Loads the configuration of the store's client. It must be given exactly if the chain has an archive.
+pub(crate) fn archive_store(config: &Config, genesis: &Genesis) -> Result<Option<ClientConfig>, RunError> {
+    match (&genesis.archive, &config.raw.archive) {
+        (Some(_), None) => Err(RunError::NoStore),
+        (None, Some(_)) => Err(RunError::NoArchive),
+        (_, path) => Ok(path.as_deref().map(ClientConfig::load_for_store).transpose()?),
+    }
+}

@@ -1,0 +1,64 @@
+//! Watches the validator's own status, measures stalls, and logs each problem when it begins and ends.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use wmall_chain_api::StatusView;
+
+use crate::rpc::Api;
+
+const INTERVAL: Duration = Duration::from_secs(1);
+/// Checks without a quorum before the halt is logged. Peers need a moment to connect after a start.
+const GRACE_CHECKS: u32 = 5;
+
+/// A problem's log message, and its details while it lasts.
+type Problem = (&'static str, Option<String>);
+
+/// Runs until the validator stops.
+pub(crate) async fn monitor(api: Api) {
+    let (mut height, mut without_quorum) = (0, 0u32);
+    let mut active = BTreeSet::new();
+    loop {
+        tokio::time::sleep(INTERVAL).await;
+        let status = api.view();
+        let is_full = status.disk.is_some_and(|disk| disk.full);
+        let is_waiting = api.wants_block() && !is_full && status.seat.is_some();
+        api.set_stalled(is_waiting && status.height == height);
+        height = status.height;
+        without_quorum =
+            if status.connected < status.quorum() { without_quorum.saturating_add(1) } else { 0 };
+        for (problem, details) in problems(&status, without_quorum > GRACE_CHECKS) {
+            match details {
+                Some(details) if active.insert(problem) => tracing::warn!(details, "{problem}"),
+                None if active.remove(problem) => tracing::info!("resolved: {problem}"),
+                _ => {}
+            }
+        }
+    }
+}
+
+fn problems(status: &StatusView, lacks_quorum: bool) -> [Problem; 7] {
+    let halt = if lacks_quorum {
+        let (connected, size, quorum) = (status.connected, status.validators, status.quorum());
+        Some(format!("{connected} of {size} validators are connected, and a quorum is {quorum}"))
+    } else if status.state == "waiting" {
+        Some("it waits for the archive".into())
+    } else {
+        status.is_stalled().then(|| format!("no block has followed block {} for 30 s", status.height))
+    };
+    let free = |is: fn(&wmall_chain_api::DiskView) -> bool| {
+        status.disk.filter(is).map(|disk| format!("{} MiB are free", disk.free_bytes >> 20))
+    };
+    let archive = status.archive.clone().unwrap_or_default();
+    let ahead = status.is_chain_time_ahead().then(|| format!("by {} s", status.chain_time_ahead_ms / 1000));
+    let wait = status.rejoin.map(|rejoin| rejoin.wait_ms).filter(|wait_ms| *wait_ms > 0);
+    [
+        ("the chain is halted", halt),
+        ("the disk is nearly full; transactions are rejected", free(|disk| disk.full)),
+        ("disk space is low; no snapshots are taken", free(|disk| disk.low)),
+        ("the chain's time is ahead of the wall clock", ahead),
+        ("this validator waits for its turn to rejoin", wait.map(|ms| format!("{} s left", ms / 1000))),
+        ("the archive has a gap", archive.gap),
+        ("the archive is too weak; blocks are not pruned", archive.weakness),
+    ]
+}

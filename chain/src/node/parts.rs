@@ -1,0 +1,94 @@
+//! Wires the parts of a validator together. Each part receives only the handles that it needs.
+
+use std::sync::Arc;
+
+use crate::archive::{ArchiveContext, ArchiveStatus};
+use crate::clock::Clock;
+use crate::execution::{Executor, Extender, RecentBlocks};
+use crate::index::Index;
+use crate::mempool::Mempool;
+use crate::network::{MessageRules, NetworkHandles, Peers};
+use crate::rpc::RpcHandles;
+use crate::status::ConsensusStatus;
+use crate::storage::batch_log::BatchLog;
+use crate::storage::ledger::Ledger;
+use crate::storage::reader::{BlockReader, PrunedBlocks};
+use crate::sync::{Server, SyncStatus, Syncer};
+use crate::workers::Workers;
+
+/// The parts that exist once the data directory is open. Only start-up code and tests see all of them.
+pub(crate) struct Parts {
+    pub(crate) mempool: Arc<Mempool>,
+    /// `None` if `rpc.index_blocks` is 0.
+    pub(crate) index: Option<Arc<Index>>,
+    pub(crate) batches: Arc<BatchLog>,
+    pub(crate) ledger: Arc<Ledger>,
+    pub(crate) rules: Arc<MessageRules>,
+    pub(crate) recent: Arc<RecentBlocks>,
+    pub(crate) consensus: Arc<ConsensusStatus>,
+    pub(crate) archive: Arc<ArchiveStatus>,
+    pub(crate) sync: Arc<SyncStatus>,
+    pub(crate) clock: Arc<Clock>,
+    pub(crate) workers: Arc<Workers>,
+}
+
+impl Parts {
+    pub(crate) fn extender(&self) -> Extender {
+        Extender { ledger: self.ledger.clone(), mempool: self.mempool.clone(), recent: self.recent.clone() }
+    }
+
+    pub(crate) fn network(&self) -> NetworkHandles {
+        let server = Server {
+            mempool: self.mempool.clone(),
+            ledger: self.ledger.clone(),
+            consensus: self.consensus.clone(),
+            archive: self.archive.clone(),
+        };
+        NetworkHandles {
+            rules: self.rules.clone(),
+            respond: Arc::new(move |request, is_follower| server.respond(request, is_follower)),
+            batches: self.batches.clone(),
+            ledger: self.ledger.clone(),
+            workers: self.workers.clone(),
+        }
+    }
+
+    pub(crate) fn reader(&self, pruned: Option<Arc<dyn PrunedBlocks>>) -> BlockReader {
+        BlockReader { ledger: self.ledger.clone(), workers: self.workers.clone(), pruned }
+    }
+
+    pub(crate) fn archive_context(&self) -> ArchiveContext {
+        ArchiveContext {
+            ledger: self.ledger.clone(),
+            consensus: self.consensus.clone(),
+            status: self.archive.clone(),
+        }
+    }
+
+    pub(crate) fn syncer(&self, peers: Arc<Peers>, executor: Executor) -> Syncer {
+        Syncer {
+            ledger: self.ledger.clone(),
+            peers,
+            executor,
+            consensus: self.consensus.clone(),
+            status: self.sync.clone(),
+            restoring: tokio::sync::Mutex::default(),
+        }
+    }
+
+    pub(crate) fn rpc(&self, peers: Arc<Peers>, reader: BlockReader) -> RpcHandles {
+        RpcHandles {
+            mempool: self.mempool.clone(),
+            index: self.index.clone(),
+            peers,
+            reader,
+            ledger: self.ledger.clone(),
+            recent: self.recent.clone(),
+            consensus: self.consensus.clone(),
+            archive: self.archive.clone(),
+            sync: self.sync.clone(),
+            clock: self.clock.clone(),
+            workers: self.workers.clone(),
+        }
+    }
+}

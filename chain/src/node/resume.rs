@@ -1,0 +1,54 @@
+//! `wmall validator resume`: restarts consensus from a final block after too many validators lost their votes.
+//!
+//! Rejoining needs a quorum that still has its votes. Without one, every member runs this command with the
+//! same height. It discards the votes, batches and transaction index above that block, so all validators
+//! continue as if nothing had been proposed after it. A block above that height that was final, but reached
+//! neither the archive nor a surviving validator, is lost, and another block takes its place.
+
+use std::io::ErrorKind;
+
+use wmall_chain_api::{GenesisFiles, KeyFile};
+use wmall_ledger::Reader;
+use wmall_runtime::FolderLock;
+
+use super::start::{Opened, open, real_disks};
+use crate::config::Config;
+use crate::error::RunError;
+
+/// Prepares a stopped validator to vote again after block `height`.
+///
+/// # Errors
+///
+/// Changes nothing and fails if the validator is running, has recorded a fork, or has another last final block.
+pub fn resume(config: &Config, height: u64) -> Result<(), RunError> {
+    let directory = &config.raw.data_dir;
+    let _lock = FolderLock::acquire(directory)?;
+    let (key, genesis) = (KeyFile::load(&config.raw.key)?, GenesisFiles::new(&config.raw.genesis).load()?);
+    let Opened { parts, mut votes, .. } = open(config, &real_disks(directory), &key, &genesis)?;
+    if let Some(fork) = parts.ledger.fork() {
+        return Err(RunError::Resume(format!("the chain has forked: {fork}")));
+    }
+    let last = votes.durable().low().0;
+    if last != height {
+        return Err(RunError::Resume(format!("this validator's last final block is {last}, not {height}")));
+    }
+    let seats = Reader(&*parts.ledger.state()).seats()?;
+    let accepted = seats.next.filter(|_| seats.epoch == votes.durable().set.epoch());
+    let own = accepted.and_then(|next| next.rejoined.into_iter().find(|(who, _)| *who == key.public()));
+    drop(parts);
+    // The batches hold rejoin requests, which would stop their validators if they executed now.
+    for name in ["batches", "transactions"] {
+        match std::fs::remove_dir_all(directory.join(name)) {
+            Err(error) if error.kind() != ErrorKind::NotFound => {
+                return Err(RunError::Resume(format!(
+                    "cannot remove {}/{name}: {error}",
+                    directory.display()
+                )));
+            }
+            _ => {}
+        }
+    }
+    let synced = std::fs::File::open(directory).and_then(|directory| directory.sync_all());
+    synced.map_err(|error| RunError::Resume(format!("cannot sync {}: {error}", directory.display())))?;
+    votes.discard_votes(own.map(|(_, nonce)| nonce))
+}

@@ -1,0 +1,181 @@
+//! Running a validator: its parts, connected, until it is to stop.
+
+use std::sync::{Arc, Weak};
+
+use tokio::sync::{mpsc, oneshot};
+use wmall_chain_api::{GenesisFiles, KeyFile};
+use wmall_client::ClientConfig;
+use wmall_rbft::Rbft;
+use wmall_runtime::control::Control;
+use wmall_runtime::metrics::Metrics;
+use wmall_runtime::ops::Telemetry;
+use wmall_runtime::{FolderLock, Running, Shutdown, supervisor};
+
+use super::check::archive_store;
+use super::monitor::monitor;
+use super::ops::{ROLE, ValidatorOps};
+use super::parts::Parts;
+use super::snapshot::answers;
+use super::start::{Disks, Opened, open, real_disks};
+use crate::archive::{ArchiveReader, ArchiveSettings, Catalog, archive, archive_snapshots, outgrown};
+use crate::config::{Config, FollowersConfig};
+use crate::consensus::{Engine, EngineMetrics, EngineParts, Events, LocalEvent};
+use crate::error::RunError;
+use crate::execution::Executor;
+use crate::index::{keep_index, refill_index};
+use crate::network::{Followers, Peers, queues};
+use crate::rpc;
+use crate::storage::reader::BlockReader;
+use crate::sync::Recovery;
+
+/// Runs until a stop is asked for. The error tells why it can't go on.
+///
+/// Its future is boxed, so that it is compiled here and not again in each program that runs one.
+pub fn run(config: Config, shutdown: Shutdown) -> Running<RunError> {
+    let disks = real_disks(&config.raw.data_dir);
+    Box::pin(run_on(config, disks, shutdown, oneshot::channel().0))
+}
+
+/// Runs a validator whose logs are on other disks than its folder's. Tests and benchmarks get its parts
+/// through `inside`.
+pub(crate) async fn run_on(
+    config: Config,
+    disks: Disks,
+    shutdown: Shutdown,
+    inside: oneshot::Sender<Weak<Parts>>,
+) -> Result<(), RunError> {
+    let key = KeyFile::load(&config.raw.key)?;
+    let genesis = GenesisFiles::new(&config.raw.genesis).load()?;
+    let (rule, time) = (genesis.archive, genesis.time);
+    let store = archive_store(&config, &genesis)?;
+    let _lock = FolderLock::acquire(&config.raw.data_dir)?;
+    let control = Control::bind(&config.raw.data_dir).map_err(RunError::Control)?;
+    let (own_key, settings) = (key.clone(), config.clone());
+    // A replay may take a while.
+    let opened = tokio::task::spawn_blocking(move || open(&settings, &disks, &own_key, &genesis)).await;
+    let Opened { parts, votes, config: parameters, is_closed } =
+        opened.map_err(|_| RunError::Ended("opening the folder"))??;
+    let _ = inside.send(Arc::downgrade(&parts));
+
+    let (own, own_events) = mpsc::unbounded_channel();
+    let (to_engine, heard) = queues();
+    let (address, chain) = (config.raw.listen, parts.ledger.chain);
+    let peers = Peers::bind(address, key.clone(), parts.network(), to_engine, followers(&config, is_closed));
+    let peers = peers.map_err(|why| RunError::Listen { address, why })?;
+    let report = own.clone();
+    // A send fails only if the engine has stopped.
+    let report = move |block| drop(report.send(LocalEvent::Executed(block)));
+    let executor = Executor::start(parts.extender(), parts.batches.clone(), report);
+    let executor = executor.map_err(|_| RunError::Ended("the executor"))?;
+    let durable = votes.durable().clone();
+    let archived = durable.archived;
+    let replica = Rbft::new(chain, parameters, (key.public(), Box::new(key.signer()) as Box<_>), durable)?;
+    let (reader, catalog) = open_reader(&parts, rule.and(store.as_ref()))?;
+
+    let metrics = Metrics::of_process(ROLE)?;
+    let name = config.raw.name.clone();
+    let api = rpc::Api::new(&config.raw, key.public(), parts.rpc(peers.clone(), reader.clone()));
+    if let Some(rpc) = &config.raw.rpc {
+        rpc::serve(rpc, api.clone(), &metrics, shutdown.clone()).await?;
+    }
+    let ops = ValidatorOps::new(api.clone(), &metrics, store.as_ref())?;
+    let engine_metrics = EngineMetrics::new(&metrics)?;
+    let telemetry = Telemetry::new(ops, metrics);
+    api.show(&telemetry);
+    telemetry.clone().serve(config.raw.ops.clone(), shutdown.clone()).await?;
+    tracing::info!(%name, listen = %address, chain = %chain.0, "validator up");
+    supervisor::ready();
+    let serving = tokio::spawn(peers.clone().serve());
+    let mut tasks = tokio::task::JoinSet::new();
+    tasks.spawn(control.serve(answers(executor.clone())));
+    let outgrown = outgrown(store.clone(), &name);
+    // Without an archive, the closure drops `found`, which lets consensus start.
+    let (found, newer_certificates) = oneshot::channel();
+    let recovery = rule.zip(store).zip(catalog).map(|((rule, store), catalog)| {
+        let (peers, clock, reader, index) =
+            (peers.clone(), parts.clock.clone(), reader.clone(), parts.index.clone());
+        let settings = ArchiveSettings {
+            rule,
+            time,
+            store,
+            peers,
+            clock,
+            reader,
+            index,
+            archived,
+            catalog,
+            newer_certificates: found,
+        };
+        start_archive(&parts, own.clone(), settings, &mut tasks)
+    });
+    let engine = EngineParts {
+        ledger: parts.ledger.clone(),
+        batches: parts.batches.clone(),
+        mempool: parts.mempool.clone(),
+        clock: parts.clock.clone(),
+        status: parts.consensus.clone(),
+        archive: parts.archive.clone(),
+        syncer: Arc::new(parts.syncer(peers.clone(), executor.clone())),
+        key,
+        votes,
+        executor,
+        peers: peers.clone(),
+        recovery,
+        own,
+        advertise: config.raw.advertise.as_ref().map(ToString::to_string),
+        moved: config.raw.moved.clone(),
+        metrics: engine_metrics,
+    };
+    let events = Events { own: own_events, heard, newer_certificates };
+    if let Some(index) = &parts.index {
+        tasks.spawn(keep_index(index.clone(), reader.clone()));
+        tasks.spawn(refill_index(index.clone(), reader));
+    }
+    tasks.spawn(monitor(api));
+    let outcome = tokio::select! {
+        outcome = Engine::new(engine, replica).run(events, shutdown.clone()) => outcome,
+        refused = outgrown => Err(RunError::OtherRelease(refused)),
+    };
+    // Answers to users and operators end with the engine.
+    shutdown.request();
+    serving.abort();
+    tasks.abort_all();
+    peers.close().await;
+    parts.ledger.flush().await;
+    parts.index.iter().for_each(|index| index.flush());
+    outcome
+}
+
+/// Returns the follower policy. `is_closed` applies if the configuration has no `[followers]` section.
+fn followers(config: &Config, is_closed: bool) -> Arc<Followers> {
+    let unset = FollowersConfig { allow: Vec::new(), open: !is_closed };
+    let has_rpc_tokens = config.raw.rpc.as_ref().is_some_and(|rpc| rpc.access.is_some());
+    Followers::live(config.raw.followers.as_ref().unwrap_or(&unset), has_rpc_tokens)
+}
+
+/// Returns the reader of executed blocks and, if the chain is archived in `store`, the catalog of its segments.
+fn open_reader(
+    parts: &Parts,
+    store: Option<&ClientConfig>,
+) -> Result<(BlockReader, Option<Arc<Catalog>>), RunError> {
+    let Some(store) = store else { return Ok((parts.reader(None), None)) };
+    let catalog = Catalog::open(&parts.ledger.directory);
+    let catalog = Arc::new(catalog.map_err(|e| RunError::Folders(format!("the segment catalog: {e}")))?);
+    let pruned = ArchiveReader::new(store.clone(), parts.ledger.chain, catalog.clone());
+    Ok((parts.reader(Some(Arc::new(pruned))), Some(catalog)))
+}
+
+/// Starts the tasks that write and maintain the archive, and returns the handle for catching up from it.
+fn start_archive(
+    parts: &Parts,
+    own: mpsc::UnboundedSender<LocalEvent>,
+    settings: ArchiveSettings,
+    tasks: &mut tokio::task::JoinSet<()>,
+) -> Arc<Recovery> {
+    let recovery = Recovery::new((settings.rule, settings.store.clone()), &parts.ledger);
+    // A send fails only if the engine has stopped.
+    let notify = Arc::new(move |event| drop(own.send(LocalEvent::Archive(event))));
+    tasks.spawn(archive_snapshots(parts.archive_context(), settings.store.clone()));
+    tasks.spawn(archive(parts.archive_context(), notify, settings));
+    Arc::new(recovery)
+}

@@ -1,0 +1,247 @@
+//! From a validator's folder to its parts: logs, state and blocks, as consensus begins with them.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use wmall_chain_api::KeyFile;
+use wmall_journal::{Disk, RealDisk};
+use wmall_ledger::{Genesis, LightClient, Reader};
+use wmall_rbft::{ChainId, Durable, Epoch, Nonce, Record, Sequence, ValidatorSet};
+use wmall_runtime::TimedDisk;
+use wmall_runtime::view::OnDisk;
+use wmall_runtime::view::{Buffered, LsmStore};
+
+use super::init::{Born, put_votes_aside};
+use super::parts::Parts;
+use crate::clock::Clock;
+use crate::config::Config;
+use crate::consensus::adopt;
+use crate::error::RunError;
+use crate::execution::Extender;
+use crate::index::Index;
+use crate::mempool::Mempool;
+use crate::network::MessageRules;
+use crate::status::ConsensusStatus;
+use crate::storage::batch_log::BatchLog;
+use crate::storage::block_log::{BlockLog, log_error};
+use crate::storage::ledger::Ledger;
+use crate::storage::snapshots::{Inherited, Snapshots};
+use crate::storage::state::LedgerState;
+use crate::storage::vote_log::{self, Held, VoteLog};
+
+/// The last blocks whose transactions are found again at start, and the most bytes that are read for them.
+const RECALLED_BLOCKS: usize = 1000;
+const RECALLED_BYTES: usize = 64 << 20;
+
+/// The logs and the state of a validator.
+pub(crate) struct Opened {
+    pub(crate) parts: Arc<Parts>,
+    pub(crate) votes: VoteLog,
+    /// By the parameters that are in force.
+    pub(crate) config: wmall_rbft::Config,
+    /// Whether unlisted followers are rejected when the configuration has no `[followers]` section.
+    pub(crate) is_closed: bool,
+}
+
+/// Opens the disk of a log, by the log's name.
+pub(crate) type Disks = Arc<dyn Fn(&'static str) -> std::io::Result<Arc<dyn Disk>> + Send + Sync>;
+
+/// Each log in a folder of its own, below that of the validator. Batches and blocks leave room for votes: on
+/// a full disk the validator stops at one of those, and can start again.
+pub(crate) fn real_disks(directory: &Path) -> Disks {
+    let directory = directory.to_path_buf();
+    Arc::new(move |log| {
+        let reserve = if log == vote_log::DIRECTORY { 0 } else { vote_log::RESERVE_BYTES };
+        Ok(Arc::new(TimedDisk::new(RealDisk::open(directory.join(log))?.keeping_free(reserve), log)))
+    })
+}
+
+/// Opens the folder, and brings the state to where consensus begins.
+pub(crate) fn open(
+    config: &Config,
+    disks: &Disks,
+    key: &KeyFile,
+    genesis: &Genesis,
+) -> Result<Opened, RunError> {
+    let disk = |log| disks(log).map_err(|e| log_error(log, e.into()));
+    let (directory, chain) = (&config.raw.data_dir, genesis.id());
+    let mut born = Born::read(directory, key, &chain)?;
+    let keys = genesis.validators.iter().map(|validator| validator.key).collect();
+    let first = ValidatorSet::new(Epoch(0), keys).map_err(wmall_ledger::BadGenesis::from);
+    let first = first.map_err(wmall_chain_api::GenesisError::from)?;
+    let (mut votes, is_empty) = open_votes(directory, &disk, (&chain, &born), &first)?;
+    if is_empty && born.is_fresh() {
+        // A log that holds something was not lost, though the chain may be silent for long yet.
+        votes.append_and_wait(&[Record::Archived(Sequence(0))])?;
+    }
+    let fresh = born.begin(directory, &chain)?;
+    if is_empty && !fresh {
+        tracing::warn!("this validator does not know its old votes; it stays silent until it has rejoined");
+        let nonce = Nonce(u64::from_le_bytes(wmall_runtime::random::bytes()));
+        votes.append_and_wait(&[Record::Amnesia(nonce)])?;
+    }
+    let every = genesis.archive.unwrap_or_default().snapshot_blocks;
+    let snapshots = Snapshots::open(&directory.join("snapshots"), every);
+    let snapshots = Arc::new(snapshots.map_err(|e| RunError::Folders(e.to_string()))?);
+    let history = || snapshots.newest_history();
+    let blocks = BlockLog::open(directory, disk("blocks")?, &chain, history)?;
+    let batches = Arc::new(BatchLog::open(disk("batches")?, &chain)?);
+    let inherited = Inherited::find(genesis, &config.raw.genesis);
+    let inherited = inherited.map_err(|e| RunError::Folders(e.to_string()))?;
+    let state = open_state(directory, (genesis, inherited.as_ref()), (votes.durable(), &snapshots), &blocks)?;
+    adopt(&mut votes, &state)?;
+    let head = state.head();
+    // A kill may have come between the state of a snapshot and the log that begins behind it, or before that
+    // state was built.
+    if let Some(snapshot) = snapshots.at(head.sequence)
+        && !blocks.reaches(head.sequence)?
+    {
+        snapshots.begin_log(&snapshot, &blocks).map_err(|e| RunError::Folders(e.to_string()))?;
+    }
+    let durable = votes.durable();
+    let parameters = Reader(&state).parameters()?;
+    let max = config.raw.rpc.as_ref().map_or(0, |rpc| rpc.index_blocks);
+    let index = if max > 0 { Some(Arc::new(Index::open(directory, max)?)) } else { None };
+    let client = LightClient::new(genesis).map_err(wmall_ledger::BadGenesis::from);
+    let client = client.map_err(wmall_chain_api::GenesisError::from)?;
+    let ledger = Ledger::new(directory, (client, parameters.config()), state, blocks, snapshots);
+    let ledger = Arc::new(ledger.map_err(|e| RunError::Folders(format!("{}: {e}", directory.display())))?);
+    let (consensus, clock) = (Arc::<ConsensusStatus>::default(), Arc::new(Clock::new()));
+    let capacity = config.raw.pool_transactions;
+    let mempool = Mempool::new(
+        capacity,
+        ledger.clone(),
+        batches.clone(),
+        index.clone(),
+        consensus.clone(),
+        clock.clone(),
+    );
+    let extender = Extender { ledger, mempool: Arc::new(mempool), recent: Arc::default() };
+    recall(&extender.ledger, &extender.mempool);
+    replay(&extender, durable)?;
+    let Extender { ledger, mempool, recent } = extender;
+    // The council may have changed the parameters in the replayed blocks.
+    let parameters = Reader(&*ledger.state()).parameters()?;
+    let rules = Arc::new(MessageRules::new(durable.sets.clone(), parameters.max_batches as usize));
+    let (archive, sync, workers) = Default::default();
+    let parts =
+        Parts { mempool, index, batches, ledger, rules, recent, consensus, archive, sync, clock, workers };
+    Ok(Opened { parts: Arc::new(parts), votes, config: parameters.config(), is_closed: born.is_closed() })
+}
+
+/// A log of votes that is damaged, or was brought here, is as good as none: the validator has forgotten.
+/// Returns the log, and whether it is empty.
+fn open_votes(
+    directory: &Path,
+    disk: &dyn Fn(&'static str) -> Result<Arc<dyn Disk>, RunError>,
+    (chain, born): (&ChainId, &Born),
+    first: &ValidatorSet,
+) -> Result<(VoteLog, bool), RunError> {
+    let open = || VoteLog::open(disk(vote_log::DIRECTORY)?, (chain, born.key()), first);
+    match open() {
+        Err(RunError::Log { source: wmall_journal::OpenError::Corrupt { position, why }, .. }) => {
+            tracing::error!(?position, why, "the log of votes is damaged");
+        }
+        Ok((_, Held::Foreign)) => tracing::error!("the log of votes is another validator's"),
+        Ok((_, Held::Own)) if !born.may_have_votes() => {
+            tracing::error!("the log of votes is older than its folder, and may lack the last ones");
+        }
+        opened => return opened.map(|(log, held)| (log, held == Held::Nothing)),
+    }
+    put_votes_aside(directory).map_err(|e| RunError::Folders(format!("{}: {e}", directory.display())))?;
+    Ok((open()?.0, true))
+}
+
+/// The state as the view has it; else that of the newest snapshot, or that of the genesis. One that is ahead
+/// of the votes has to be that of a certified checkpoint, from which consensus can go on. The view is written
+/// out now and then: after a kill it may be behind the first block that is still here.
+fn open_state(
+    directory: &Path,
+    (genesis, inherited): (&Genesis, Option<&Inherited>),
+    (durable, snapshots): (&Durable, &Snapshots),
+    blocks: &BlockLog,
+) -> Result<LedgerState, RunError> {
+    let path = directory.join("state");
+    let inherit = |state: &_| inherited.map_or(Ok(()), |inherited| inherited.build(state));
+    if let Some(store) = LsmStore::open_trusted(&path) {
+        match LedgerState::open(Box::new(Buffered::write_back(store)), genesis, inherit) {
+            // The folder was empty, or not there.
+            Ok(state) if state.head().sequence == Sequence(0) && snapshots.newest().is_some() => {
+                tracing::info!("the state is not here; it is built anew from a snapshot");
+            }
+            Ok(state) if state.head().sequence.next() < blocks.first() => {
+                tracing::info!("the state is older than the blocks here; it is built anew from a snapshot");
+            }
+            Ok(state) if state.head().sequence <= durable.low() || state.is_certified() => return Ok(state),
+            Ok(_) => tracing::info!("the state is ahead of the votes; it is built anew from the blocks"),
+            Err(error) => tracing::warn!(%error, "the state is built anew from the blocks"),
+        }
+    }
+    let store = Box::new(Buffered::write_back(LsmStore::create_anew(&path)?));
+    let mut state = LedgerState::open(store, genesis, inherit)?;
+    for snapshot in snapshots.all().into_iter().rev() {
+        match snapshots.load(&snapshot, &mut state) {
+            Ok(()) => break,
+            Err(error) => {
+                let height = snapshot.index.sequence;
+                tracing::warn!(%error, %height, "failed to load a snapshot");
+                // A full disk says nothing of the snapshot.
+                snapshots
+                    .check_room()
+                    .map_err(|full| RunError::Folders(format!("no room for the state: {full}")))?;
+                snapshots.forget(height).map_err(|e| RunError::Folders(e.to_string()))?;
+            }
+        }
+    }
+    Ok(state)
+}
+
+/// Finds the transactions of the last blocks again: users whose connection broke ask for them, and would else
+/// be told that their nonces are used.
+fn recall(ledger: &Ledger, mempool: &Mempool) {
+    let (mut recalled, mut bytes) = (Vec::new(), 0);
+    let mut height = ledger.state().head().sequence;
+    while height > Sequence(0) && recalled.len() < RECALLED_BLOCKS && bytes < RECALLED_BYTES {
+        // A block that can't be read is no reason not to start: this is for the users' comfort alone.
+        let Ok(Some(block)) = ledger.blocks.read(height) else { break };
+        bytes += block.payload_bytes();
+        recalled.push((height, block.header.time, block.receipts));
+        height = Sequence(height.0 - 1);
+    }
+    recalled
+        .into_iter()
+        .rev()
+        .for_each(|(height, time, receipts)| mempool.record_block(height, time, &receipts));
+}
+
+/// Brings the state to the stable checkpoint by the block log: consensus begins there.
+fn replay(extender: &Extender, durable: &Durable) -> Result<(), RunError> {
+    let (ledger, low) = (&extender.ledger, durable.low());
+    loop {
+        let next = ledger.state().head().sequence.next();
+        if next > low {
+            break;
+        }
+        let Some(block) = ledger.blocks.read(next)? else {
+            return Err(RunError::Folders(format!(
+                "the block log ends before block {next}, and the votes go by block {low}; \
+                 `wmall validator init --rejoin` begins anew with the blocks of the others"
+            )));
+        };
+        extender.conclude(extender.replay_block(block)?)?;
+        if extender.must_settle(next) {
+            ledger.state_mut().settle()?;
+        }
+        // The checkpoint that ended an epoch proves who validates in the next one, to clients and to new
+        // validators.
+        if let Some(ended) = durable.ended.values().find(|ended| ended.vote.sequence == next) {
+            ledger.state_mut().make_stable(ended)?;
+        }
+    }
+    if let Some(stable) = &durable.stable {
+        ledger.state_mut().make_stable(stable)?;
+    }
+    let executed = low.max(Sequence(0)).0;
+    ledger.announce(|heights| (heights.executed, heights.stable) = (executed, executed));
+    Ok(())
+}

@@ -1,0 +1,77 @@
+//! The state of consensus as the other parts see it. Only the consensus driver writes it.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Mutex, PoisonError};
+
+use wmall_rbft::Sequence;
+
+use crate::storage::ledger::Ledger;
+
+/// The state of consensus after its last step.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct ConsensusReport {
+    pub(crate) view: u64,
+    pub(crate) epoch: u64,
+    /// This validator's index in the validator set, or `None` for a follower.
+    pub(crate) seat: Option<u16>,
+    /// The number of validators.
+    pub(crate) size: usize,
+    /// The height up to which consensus regards the chain as archived.
+    pub(crate) persisted: u64,
+    /// The `state` that the status reports, such as `active`.
+    pub(crate) doing: &'static str,
+    /// Whether the validator has lost its votes and has not rejoined yet.
+    pub(crate) has_lost_votes: bool,
+    /// Batches of this validator that are in no executed block yet.
+    pub(crate) open_batches: usize,
+    /// Milliseconds by which this validator's clock was ahead of the primary's in recent proposals. Negative
+    /// if it was behind.
+    pub(crate) ahead_ms: i64,
+}
+
+#[derive(Default)]
+pub(crate) struct ConsensusStatus {
+    report: Mutex<ConsensusReport>,
+    /// The height to reach before voting, or 0.
+    adopting: AtomicU64,
+}
+
+impl ConsensusStatus {
+    pub(crate) fn report(&self) -> ConsensusReport {
+        self.report.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    pub(crate) fn publish(&self, report: ConsensusReport) {
+        *self.report.lock().unwrap_or_else(PoisonError::into_inner) = report;
+    }
+
+    /// Whether this validator is in the validator set, so that its batches are proposed.
+    pub(crate) fn has_seat(&self) -> bool {
+        self.report().seat.is_some()
+    }
+
+    /// Whether no quorum of peers has responded yet.
+    pub(crate) fn is_isolated(&self) -> bool {
+        matches!(self.report().doing, "" | "negotiating" | "locating")
+    }
+
+    /// Whether a quorum has certified a state or a history that differs from the ledger's.
+    pub(crate) fn is_diverged(&self, ledger: &Ledger) -> bool {
+        ledger.fork().is_some() || self.report().doing == "diverged"
+    }
+
+    /// Returns the height up to which consensus regards the chain as archived.
+    pub(crate) fn persisted(&self) -> Sequence {
+        Sequence(self.report().persisted)
+    }
+
+    /// Returns the height that the validator must reach before it votes.
+    pub(crate) fn adopting(&self) -> Option<u64> {
+        Some(self.adopting.load(Ordering::Relaxed)).filter(|height| *height > 0)
+    }
+
+    /// Sets or clears the height that the validator must reach before it votes.
+    pub(crate) fn set_adopting(&self, height: Option<Sequence>) {
+        self.adopting.store(height.map_or(0, |height| height.0), Ordering::Relaxed);
+    }
+}

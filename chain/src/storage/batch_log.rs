@@ -1,0 +1,377 @@
+//! Batches of transactions on disk: stored before this validator votes for a block with them, and removed
+//! once consensus lets them go and their blocks are durable.
+//!
+//! A batch is open while a transaction of it may still take effect. Open ones are in memory as well, up to
+//! [`MEMORY_BYTES`]: a validator that is behind has thousands. The others wait for their blocks to be
+//! archived, which may take as long as the store is away. They are read again where a peer or a block asks
+//! for them.
+//!
+//! A segment of the journal goes when no batch in it is wanted any more. After a restart the others come
+//! back, and consensus lets them go again.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+
+use bytes::Bytes;
+use wmall_journal::{AppendError, Disk, Journal, Position, Record};
+use wmall_ledger::{Malformed, Transaction, TransactionId, Unsigned, decode, encode, read_batch};
+use wmall_proto::exact::lower;
+use wmall_rbft::{Batch, ChainId, Digest, Message};
+
+use super::block_log::{log_error, options};
+use crate::error::RunError;
+
+/// Journal kind of a batch. Its meta is the digest.
+const BATCH: u8 = 1;
+const SEGMENT_BYTES: u64 = 64 << 20;
+const QUEUE_BYTES: usize = 256 << 20;
+/// Bytes of open batches that stay in memory. With their decoded transactions they take twice as many.
+const MEMORY_BYTES: usize = 32 << 20;
+
+/// A batch, and its transactions.
+#[derive(Debug, Clone)]
+pub(crate) struct HeldBatch {
+    pub(crate) batch: Batch,
+    pub(crate) transactions: Vec<Transaction>,
+}
+
+impl HeldBatch {
+    /// Decodes a batch whose transactions were checked when it came.
+    pub(crate) fn new(batch: Batch) -> Result<Self, Malformed> {
+        let transactions = read_batch(&batch.payload)?;
+        Ok(Self { batch, transactions })
+    }
+}
+
+/// Where a batch is in the journal.
+#[derive(Debug, Clone, Copy)]
+struct Place {
+    segment: u64,
+    payload: u64,
+    length: usize,
+}
+
+/// A batch on disk, with its content as long as that is in memory.
+#[derive(Clone)]
+struct Stored {
+    place: Place,
+    is_open: bool,
+    content: Option<Arc<HeldBatch>>,
+    message: Weak<Vec<u8>>,
+    /// The first eight bytes of each transaction's id. Computed by the first search while the batch is open.
+    id_prefixes: Option<Arc<[u64]>>,
+}
+
+/// An encoded message that the streams to several peers hold.
+struct SharedMessage(Arc<Vec<u8>>);
+
+impl SharedMessage {
+    fn bytes(message: Arc<Vec<u8>>) -> Bytes {
+        Bytes::from_owner(Self(message))
+    }
+}
+
+impl AsRef<[u8]> for SharedMessage {
+    fn as_ref(&self) -> &[u8] {
+        &self.0
+    }
+}
+
+impl Stored {
+    fn new(place: Place, content: Option<Arc<HeldBatch>>) -> Self {
+        Self { place, is_open: content.is_some(), content, message: Weak::new(), id_prefixes: None }
+    }
+
+    fn bytes_in_memory(&self) -> usize {
+        self.content.as_ref().map_or(0, |_| self.place.length)
+    }
+}
+
+#[derive(Default)]
+struct Table {
+    /// The batches on disk.
+    stored: BTreeMap<Digest, Stored>,
+    /// Bytes of those whose content is in memory.
+    in_memory: usize,
+    /// Wanted batches by segment.
+    segments: BTreeMap<u64, usize>,
+    /// Counts batches on their way to the disk, by the segment that was the newest when they set out. They
+    /// may come to lie in it or in a later one.
+    storing: BTreeMap<u64, usize>,
+}
+
+/// The log.
+pub(crate) struct BatchLog {
+    journal: Journal,
+    table: Arc<Mutex<Table>>,
+}
+
+fn lock(table: &Mutex<Table>) -> MutexGuard<'_, Table> {
+    table.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl Table {
+    fn insert(&mut self, digest: Digest, stored: Stored) {
+        // One that was dropped, and came again, is in two segments; the later one counts.
+        self.remove(&digest);
+        self.in_memory += stored.bytes_in_memory();
+        *self.segments.entry(stored.place.segment).or_default() += 1;
+        self.stored.insert(digest, stored);
+    }
+
+    /// Opens a batch with its content, which stays in memory if there is room; or closes it.
+    fn set_content(&mut self, digest: &Digest, content: Option<Arc<HeldBatch>>) {
+        let Some(stored) = self.stored.get_mut(digest) else { return };
+        lower(&mut self.in_memory, stored.bytes_in_memory());
+        stored.is_open = content.is_some();
+        stored.id_prefixes.take_if(|_| content.is_none());
+        stored.content = content.filter(|_| self.in_memory + stored.place.length <= MEMORY_BYTES);
+        self.in_memory += stored.bytes_in_memory();
+    }
+
+    fn has_stored(&mut self, newest: u64) {
+        if let Some(count) = self.storing.get_mut(&newest) {
+            *count -= 1;
+            if *count == 0 {
+                self.storing.remove(&newest);
+            }
+        }
+    }
+
+    fn remove(&mut self, digest: &Digest) {
+        let Some(stored) = self.stored.remove(digest) else { return };
+        lower(&mut self.in_memory, stored.bytes_in_memory());
+        if let Some(wanted) = self.segments.get_mut(&stored.place.segment) {
+            lower(wanted, 1);
+        }
+    }
+}
+
+impl BatchLog {
+    /// Opens the log. The contents of its batches stay on disk.
+    pub(crate) fn open(disk: Arc<dyn Disk>, chain: &ChainId) -> Result<Self, RunError> {
+        let mut table = Table::default();
+        let options = options(chain, "batches", SEGMENT_BYTES, QUEUE_BYTES);
+        let journal = Journal::open(disk, options, |found| {
+            let digest = Digest(found.meta.try_into().map_err(|_| "no digest")?);
+            let (segment, payload) = (found.position.segment, found.payload_offset);
+            let place = Place { segment, payload, length: found.payload_length as usize };
+            table.insert(digest, Stored::new(place, None));
+            Ok(())
+        });
+        let journal = journal.map_err(|e| log_error("batches", e))?;
+        Ok(Self { journal, table: Arc::new(Mutex::new(table)) })
+    }
+
+    /// Stores a batch of this digest, whose transactions were checked; `done` is called once it is durable.
+    pub(crate) fn store(
+        &self,
+        digest: Digest,
+        batch: Batch,
+        done: impl FnOnce(Result<(), AppendError>) + Send + 'static,
+    ) {
+        let (table, meta, payload) = (self.table.clone(), digest.0.to_vec(), Bytes::from(encode(&batch)));
+        let length = payload.len();
+        // It is seldom read again.
+        let record = Record { kind: BATCH, meta, payload: vec![payload], cold: true, ..Record::default() };
+        let newest = self.newest();
+        *lock(&table).storing.entry(newest).or_default() += 1;
+        self.journal.append(vec![record], move |written| {
+            // Decoded here, on the journal's thread: consensus has better things to do.
+            let held = written.map(|positions| (positions.first().copied(), HeldBatch::new(batch)));
+            let outcome = held.map(|(position, held)| match held {
+                Ok(held) => {
+                    let position = position.unwrap_or(Position { segment: 0, offset: 0 });
+                    let payload = Journal::payload_offset(position, digest.0.len());
+                    let place = Place { segment: position.segment, payload, length };
+                    // The engine looks at it next, and then says whether it stays in memory.
+                    lock(&table).insert(digest, Stored::new(place, Some(Arc::new(held))));
+                }
+                Err(error) => tracing::error!(%error, "a batch that was checked can't be read"),
+            });
+            lock(&table).has_stored(newest);
+            done(outcome);
+        });
+    }
+
+    fn newest(&self) -> u64 {
+        self.journal.segments().last().copied().unwrap_or(0)
+    }
+
+    /// Whether a batch is on disk.
+    pub(crate) fn has(&self, digest: &Digest) -> bool {
+        lock(&self.table).stored.contains_key(digest)
+    }
+
+    /// A batch that is on disk, with its transactions.
+    pub(crate) fn get(&self, digest: &Digest) -> Option<Arc<HeldBatch>> {
+        let Stored { place, content, .. } = self.stored(digest)?;
+        // Its transactions were checked when it came.
+        content.or_else(|| HeldBatch::new(self.read(digest, place)?).ok().map(Arc::new))
+    }
+
+    /// A batch that is on disk, as the message that brings it to a peer.
+    pub(crate) fn message(&self, digest: &Digest) -> Option<Bytes> {
+        let from_disk = || Some(self.share(digest, &self.read(digest, self.stored(digest)?.place)?));
+        self.message_in_memory(digest).or_else(from_disk)
+    }
+
+    /// That message, if it takes no read of the disk.
+    pub(crate) fn message_in_memory(&self, digest: &Digest) -> Option<Bytes> {
+        let Stored { content, message, .. } = self.stored(digest)?;
+        message.upgrade().map(SharedMessage::bytes).or_else(|| Some(self.share(digest, &content?.batch)))
+    }
+
+    /// Encodes a message, which all peers share as long as it is on its way to one of them.
+    fn share(&self, digest: &Digest, batch: &Batch) -> Bytes {
+        let message = Arc::new(Message::encode_batch(batch));
+        if let Some(stored) = lock(&self.table).stored.get_mut(digest) {
+            stored.message = Arc::downgrade(&message);
+        }
+        SharedMessage::bytes(message)
+    }
+
+    /// The bytes that a batch has on disk.
+    pub(crate) fn length(&self, digest: &Digest) -> Option<usize> {
+        Some(self.stored(digest)?.place.length)
+    }
+
+    fn stored(&self, digest: &Digest) -> Option<Stored> {
+        lock(&self.table).stored.get(digest).cloned()
+    }
+
+    fn read(&self, digest: &Digest, Place { segment, payload, length }: Place) -> Option<Batch> {
+        let read = self.journal.read_vec(segment, payload, length).map_err(|e| e.to_string());
+        let batch = read.and_then(|bytes| decode::<Batch>(&bytes).map_err(|e| e.to_string()));
+        let batch = batch.and_then(|batch| match batch.digest() == *digest {
+            true => Ok(batch),
+            false => Err("its bytes are not those that were written".into()),
+        });
+        batch.inspect_err(|error| tracing::error!(error, batch = %digest, "a batch can't be read")).ok()
+    }
+
+    /// All batches on disk.
+    pub(crate) fn all(&self) -> Vec<Digest> {
+        lock(&self.table).stored.keys().copied().collect()
+    }
+
+    /// The batches of which a transaction may still take effect.
+    pub(crate) fn open_ones(&self) -> Vec<Digest> {
+        lock(&self.table)
+            .stored
+            .iter()
+            .filter(|(_, stored)| stored.is_open)
+            .map(|(digest, _)| *digest)
+            .collect()
+    }
+
+    /// Searches the open batches for a transaction.
+    pub(crate) fn find_open(&self, id: &TransactionId) -> Option<Unsigned> {
+        let prefix = |id: &TransactionId| id.0.first_chunk().map_or(0, |bytes| u64::from_le_bytes(*bytes));
+        self.open_ones().into_iter().find_map(|digest| {
+            let prefixes = self.stored(&digest)?.id_prefixes.or_else(|| {
+                let held = self.get(&digest)?;
+                let prefixes: Arc<[u64]> =
+                    held.transactions.iter().map(|t| prefix(&t.unsigned.id())).collect();
+                let mut table = lock(&self.table);
+                table.stored.get_mut(&digest).filter(|stored| stored.is_open)?.id_prefixes =
+                    Some(prefixes.clone());
+                Some(prefixes)
+            })?;
+            let held = prefixes.contains(&prefix(id)).then(|| self.get(&digest))??;
+            held.transactions.iter().map(|t| &t.unsigned).find(|unsigned| unsigned.id() == *id).cloned()
+        })
+    }
+
+    /// Notes that a batch is open, and keeps its content in memory if there is room.
+    pub(crate) fn load(&self, digest: &Digest, held: Arc<HeldBatch>) {
+        lock(&self.table).set_content(digest, Some(held));
+    }
+
+    /// Lets go of contents in memory: none of their transactions takes effect any more.
+    pub(crate) fn unload(&self, digests: &[Digest]) {
+        let mut table = lock(&self.table);
+        digests.iter().for_each(|digest| table.set_content(digest, None));
+    }
+
+    /// Lets batches go, and with the last one of a segment its file.
+    pub(crate) fn remove(&self, digests: &[Digest]) {
+        let mut table = lock(&self.table);
+        digests.iter().for_each(|digest| table.remove(digest));
+        let newest = self.newest();
+        let newest = table.storing.first_key_value().map_or(newest, |(oldest, _)| newest.min(*oldest));
+        let empty = table.segments.extract_if(.., |segment, wanted| *wanted == 0 && *segment < newest);
+        for (segment, _) in empty.collect::<Vec<_>>() {
+            if let Err(error) = self.journal.retire(segment) {
+                tracing::warn!(%error, "old batches can't be removed");
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use wmall_chain_api::KeyFile;
+    use wmall_chain_runtime::records::Record as UserRecord;
+    use wmall_journal::sim::SimDisk;
+    use wmall_ledger::{Unsigned, join_batch};
+
+    use super::*;
+
+    #[test]
+    fn open_batches_beyond_the_bound_are_on_disk_alone() {
+        let (chain, key) = (ChainId(Digest([3; 32])), KeyFile::generate().unwrap());
+        let log = BatchLog::open(Arc::new(SimDisk::new()), &chain).unwrap();
+        let add = |nonce| {
+            let body = wmall_ledger::Body { module: 9, payload: vec![7; MEMORY_BYTES / 4 - 1000] };
+            let payload = join_batch(&[key.sign(Unsigned::new(&chain, key.account(), nonce, 1000, body))]);
+            let batch = Batch::sign(&chain, key.public(), payload, &key.signer());
+            let (digest, (sender, stored)) = (batch.digest(), std::sync::mpsc::channel());
+            log.store(digest, batch, move |written| sender.send(written.is_ok()).unwrap());
+            assert!(stored.recv().unwrap());
+            log.load(&digest, log.get(&digest).unwrap());
+            digest
+        };
+        let is_in_memory = |digest| log.message_in_memory(&digest).is_some();
+        let all = [0, 1, 2, 3, 4].map(add);
+        assert_eq!((all.map(is_in_memory), log.open_ones().len()), ([true, true, true, true, false], 5));
+        assert_eq!(log.get(&all[4]).unwrap().transactions[0].unsigned.nonce, 4);
+        let (first, second) = (log.message(&all[4]).unwrap(), log.message_in_memory(&all[4]).unwrap());
+        assert_eq!(first.as_ptr(), second.as_ptr(), "two peers share one copy");
+        drop((first, second));
+        assert!(!is_in_memory(all[4]), "the copy goes with the last of them");
+        log.unload(&all[..1]);
+        log.remove(&all[1..2]);
+        assert_eq!([5, 6, 7].map(add).map(is_in_memory), [true, true, false]);
+    }
+
+    #[test]
+    fn a_batch_that_is_used_up_is_on_disk_alone() {
+        let (disk, chain, key) = (SimDisk::new(), ChainId(Digest([3; 32])), KeyFile::generate().unwrap());
+        let body = UserRecord { topic: "t".into(), data: vec![7; 1000] }.body();
+        let transaction = key.sign(Unsigned::new(&chain, key.account(), 0, 1000, body));
+        let payload = join_batch(std::slice::from_ref(&transaction));
+        let batch = Batch::sign(&chain, key.public(), payload, &key.signer());
+        let digest = batch.digest();
+        let log = BatchLog::open(Arc::new(disk.clone()), &chain).unwrap();
+        let (sender, stored) = std::sync::mpsc::channel();
+        log.store(digest, batch.clone(), move |written| sender.send(written.is_ok()).unwrap());
+        assert!(stored.recv().unwrap());
+        assert_eq!(log.open_ones().len(), 1);
+        log.unload(&[digest]);
+        assert!(log.open_ones().is_empty());
+        let is_whole = |log: &BatchLog| {
+            let held = log.get(&digest).unwrap();
+            held.batch == batch && held.transactions == [transaction.clone()]
+        };
+        assert!(is_whole(&log) && log.open_ones().is_empty(), "whoever reads it keeps nothing in memory");
+        drop(log);
+        let log = BatchLog::open(Arc::new(disk), &chain).unwrap();
+        assert_eq!((log.all(), log.open_ones().len()), (vec![digest], 0));
+        assert!(is_whole(&log));
+        log.load(&digest, log.get(&digest).unwrap());
+        assert_eq!(log.open_ones().len(), 1);
+        log.remove(&[digest]);
+        assert!(!log.has(&digest) && log.get(&digest).is_none());
+    }
+}

@@ -1,0 +1,440 @@
+//! The block log: every block in the form in which it will be archived, and an index over it.
+//!
+//! The journal is the truth, and the index a view: block by height, and the full subtrees of the tree over
+//! all block hashes, from which any block proves itself. Deliberately absent: certificates and views, which
+//! differ between validators.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::mpsc::{Receiver, channel};
+
+use bincode::{Decode, Encode};
+use bytes::Bytes;
+use wmall_archive::StoredBlock;
+use wmall_journal::{AppendError, Disk, Found, Journal, Options, Position, Record};
+use wmall_kv::{Changes, Store, StoreError};
+use wmall_ledger::{
+    Frontier, StateError, SubtreeId, Subtrees, TreeBuilder, decode, encode, frontier_at, grow, leaf,
+};
+use wmall_rbft::{ChainId, Digest, Sequence};
+use wmall_runtime::folder::write_durably;
+use wmall_runtime::view::OnDisk;
+use wmall_runtime::view::{Buffered, LsmStore};
+
+use crate::error::RunError;
+
+/// Journal kind of a block. Its meta is the height and the hash.
+const BLOCK: u8 = 1;
+const META: usize = 8 + 32;
+const SEGMENT_BYTES: u64 = 128 << 20;
+const QUEUE_BYTES: usize = 256 << 20;
+/// Keys of the index.
+const PLACES: u8 = b'b';
+const SUBTREES: u8 = b's';
+const REPLAY_FROM: &[u8] = b"r";
+/// Is there once the index has all that comes before the journal.
+const WHOLE: &[u8] = b"w";
+/// The file with the first block that is kept.
+const FIRST: &str = "first-block";
+/// Keys of the index that are read or written at once.
+const AT_ONCE: usize = 10_000;
+
+/// The place of a block in the journal.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
+struct BlockPosition {
+    segment: u64,
+    payload: u64,
+    length: u32,
+    hash: Digest,
+}
+
+/// A block on its way to the disk.
+pub(crate) struct Appending {
+    height: u64,
+    hash: Digest,
+    length: u32,
+    written: Written,
+}
+
+/// The outcome of a write.
+enum Written {
+    /// The log had the block already.
+    Known,
+    Awaited(Receiver<Result<Vec<Position>, AppendError>>),
+    Ended(Result<Vec<Position>, AppendError>),
+}
+
+impl Appending {
+    /// Whether it need not be waited for.
+    pub(crate) fn is_written(&mut self) -> bool {
+        if let Written::Awaited(written) = &self.written
+            && let Ok(outcome) = written.try_recv()
+        {
+            self.written = Written::Ended(outcome);
+        }
+        !matches!(self.written, Written::Awaited(_))
+    }
+}
+
+/// The log.
+pub(crate) struct BlockLog {
+    directory: PathBuf,
+    journal: Journal,
+    index: Box<dyn Store>,
+    /// The first block that is kept. Older ones may still be in the journal.
+    first: AtomicU64,
+}
+
+fn place_key(height: u64) -> Vec<u8> {
+    [&[PLACES][..], &height.to_be_bytes()].concat()
+}
+
+fn height_of(place_key: &[u8]) -> Option<Sequence> {
+    let (_, height) = place_key.split_last_chunk()?;
+    Some(Sequence(u64::from_be_bytes(*height)))
+}
+
+/// Enters the subtrees over these leaves.
+fn learn(index: &dyn Store, leaves: impl Iterator<Item = Digest>) -> Result<(), StoreError> {
+    let (mut builder, mut changes) = (TreeBuilder::default(), Changes::new());
+    for leaf in leaves {
+        builder.push(leaf, |id, root| {
+            changes.insert(subtree_key(id), Some(root.0.to_vec()));
+        });
+        if changes.len() >= AT_ONCE {
+            index.apply(&std::mem::take(&mut changes))?;
+        }
+    }
+    index.apply(&changes)
+}
+
+fn subtree_key((level, index): SubtreeId) -> Vec<u8> {
+    [&[SUBTREES, level][..], &index.to_be_bytes()].concat()
+}
+
+struct IndexSubtrees<'a> {
+    index: &'a dyn Store,
+    /// Changes that are not written yet.
+    changes: &'a Changes,
+}
+
+impl Subtrees for IndexSubtrees<'_> {
+    fn subtree(&self, id: SubtreeId) -> Result<Digest, StateError> {
+        let key = subtree_key(id);
+        let bytes = match self.changes.get(&key) {
+            Some(changed) => changed.clone(),
+            None => self.index.get(&key).map_err(|e| StateError(e.to_string()))?,
+        };
+        let root = bytes.and_then(|bytes| <[u8; 32]>::try_from(bytes).ok());
+        root.map(Digest).ok_or_else(|| StateError("the block index lacks a subtree".into()))
+    }
+}
+
+/// Notes a block, and that the replay may begin with it. One that is known already changes nothing.
+fn enter(
+    index: &dyn Store,
+    (height, place): (u64, BlockPosition),
+    position: Position,
+) -> Result<(), StoreError> {
+    let mut changes = Changes::new();
+    let add = |changes: &mut Changes, count: u64, hash: &Digest| {
+        let subtrees = IndexSubtrees { index, changes };
+        let full = grow(&subtrees, count, hash).map_err(|e| StoreError(e.to_string()))?;
+        changes.extend(full.into_iter().map(|(id, root)| (subtree_key(id), Some(root.0.to_vec()))));
+        Ok::<(), StoreError>(())
+    };
+    add(&mut changes, height, &place.hash)?;
+    changes.insert(place_key(height), Some(encode(&place)));
+    changes.insert(REPLAY_FROM.to_vec(), Some(encode(&(position.segment, position.offset))));
+    index.apply(&changes)
+}
+
+impl BlockLog {
+    /// Opens the log, and brings its index up to date, which is in the validator's folder. An index that is
+    /// made anew begins with the leaves of `history`: those of blocks that the log may have no more.
+    pub(crate) fn open<I: Iterator<Item = Digest>>(
+        directory: &Path,
+        disk: Arc<dyn Disk>,
+        chain: &ChainId,
+        history: impl FnOnce() -> Option<I>,
+    ) -> Result<Self, RunError> {
+        let unreadable = |e| RunError::Folders(format!("{}/{FIRST}: {e}", directory.display()));
+        let first = match std::fs::read_to_string(directory.join(FIRST)) {
+            Err(error) if error.kind() == std::io::ErrorKind::NotFound => 1,
+            read => {
+                read.map_err(unreadable)?.trim().parse().map_err(std::io::Error::other).map_err(unreadable)?
+            }
+        };
+        let view = directory.join("index");
+        let store = match LsmStore::open_trusted(&view) {
+            Some(store) => store,
+            None => LsmStore::create_anew(&view)?,
+        };
+        let index: Box<dyn Store> = Box::new(Buffered::new(store));
+        if index.get(WHOLE)?.is_none() {
+            index.clear()?;
+            history().map_or(Ok(()), |leaves| learn(&*index, leaves))?;
+            index.apply(&Changes::from([(WHOLE.to_vec(), Some(Vec::new()))]))?;
+            index.flush();
+        }
+        // The chain's id is number 0 of the tree.
+        let root = grow(&IndexSubtrees { index: &*index, changes: &Changes::new() }, 0, &chain.0)?;
+        index
+            .apply(&root.into_iter().map(|(id, root)| (subtree_key(id), Some(root.0.to_vec()))).collect())?;
+        let from: Option<(u64, u64)> = index.get(REPLAY_FROM)?.and_then(|bytes| decode(&bytes).ok());
+        let options = Options {
+            replay_from: from.map(|(segment, offset)| Position { segment, offset }),
+            ..options(chain, "blocks", SEGMENT_BYTES, QUEUE_BYTES)
+        };
+        let journal = Journal::open(disk, options, |found| {
+            let (height, place) = place_of(&found).ok_or("no block")?;
+            // The one before it found no room when both were written. It comes again, and this one behind it.
+            let before = index.get(&subtree_key((0, height.saturating_sub(1)))).map_err(|e| e.to_string())?;
+            if before.is_none() {
+                return Ok(());
+            }
+            enter(&*index, (height, place), found.position).map_err(|e| e.to_string())
+        });
+        let journal = journal.map_err(|e| log_error("blocks", e))?;
+        Ok(Self { directory: directory.to_path_buf(), journal, index, first: AtomicU64::new(first) })
+    }
+
+    /// Has the log go on behind a block that it does not have, by the leaves up to there. Older blocks are
+    /// let go of: between them and the next one others would be missing.
+    pub(crate) fn begin_behind(
+        &self,
+        last: Sequence,
+        leaves: impl Iterator<Item = Digest>,
+    ) -> Result<(), RunError> {
+        learn(&*self.index, leaves)?;
+        // The next block builds on them, and a journal that has it must find them after a kill.
+        self.index.flush();
+        self.index.failed().map_or(Ok(()), Err)?;
+        self.keep_from(last.next())
+    }
+
+    /// Notes durably that older blocks are not kept, and forgets where they are.
+    fn keep_from(&self, first: Sequence) -> Result<(), RunError> {
+        let text = format!("{}\n", first.0);
+        let noted = write_durably(&self.directory, FIRST, text.as_bytes(), 0o644);
+        noted.map_err(|e| RunError::Folders(format!("{}/{FIRST}: {e}", self.directory.display())))?;
+        self.first.store(first.0, Ordering::Relaxed);
+        loop {
+            let page = self.index.scan(&[PLACES], None, AT_ONCE)?.into_iter().map(|(key, _)| key);
+            let gone = page.take_while(|key| height_of(key).is_some_and(|height| height < first));
+            let gone: Changes = gone.map(|key| (key, None)).collect();
+            if gone.is_empty() {
+                return Ok(());
+            }
+            self.index.apply(&gone)?;
+        }
+    }
+
+    /// Hands out the leaves of the tree over the chain's id and all blocks up to this one.
+    pub(crate) fn each_leaf(
+        &self,
+        last: Sequence,
+        mut take: impl FnMut(Digest) -> std::io::Result<()>,
+    ) -> std::io::Result<()> {
+        let (mut after, mut left) = (None, last.0 + 1);
+        while left > 0 {
+            let page = self.index.scan(&[SUBTREES, 0], after.as_deref(), left.min(AT_ONCE as u64) as usize);
+            let page = page.map_err(std::io::Error::other)?;
+            after = page.last().map(|(key, _)| key.clone());
+            for (_, leaf) in &page {
+                let leaf = leaf.as_slice().try_into().map_err(std::io::Error::other)?;
+                take(Digest(leaf))?;
+            }
+            left -= page.len() as u64;
+            if page.is_empty() {
+                return Err(std::io::Error::other(format!("the index lacks {left} leaves")));
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether this is the hash of the block of a height, also of one that is not here any more.
+    pub(crate) fn is_hash_of(&self, height: Sequence, hash: &Digest) -> Result<bool, StateError> {
+        Ok(self.leaf(height)? == leaf(hash))
+    }
+
+    /// Returns a block's leaf in the history tree, even if the block has been pruned.
+    pub(crate) fn leaf(&self, height: Sequence) -> Result<Digest, StateError> {
+        IndexSubtrees { index: &*self.index, changes: &Changes::new() }.subtree((0, height.0))
+    }
+
+    /// The first block that is kept; all later ones are here.
+    pub(crate) fn first(&self) -> Sequence {
+        Sequence(self.first.load(Ordering::Relaxed))
+    }
+
+    /// Whether the log goes on behind this block: it has it, or has let go of it.
+    pub(crate) fn reaches(&self, height: Sequence) -> Result<bool, StoreError> {
+        Ok(height < self.first() || self.place(height.0)?.is_some())
+    }
+
+    /// Lets go of the blocks before this one. Their hashes stay, and with them their proofs.
+    pub(crate) fn prune(&self, before: Sequence) -> Result<(), RunError> {
+        let Some(place) = self.place(before.0)? else { return Ok(()) };
+        self.keep_from(before)?;
+        // The next start can't have the hashes of these from the journal any more.
+        self.index.flush();
+        self.index.failed().map_or(Ok(()), Err)?;
+        let retired = self.journal.retire_below(place.segment);
+        retired.map_err(|e| RunError::Write { log: "blocks", why: e.to_string() })
+    }
+
+    fn place(&self, height: u64) -> Result<Option<BlockPosition>, StoreError> {
+        if height < self.first().0 {
+            return Ok(None);
+        }
+        Ok(self.index.get(&place_key(height))?.and_then(|bytes| decode(&bytes).ok()))
+    }
+
+    /// The hash of a block.
+    pub(crate) fn hash(&self, height: u64) -> Result<Option<Digest>, StoreError> {
+        Ok(self.place(height)?.map(|place| place.hash))
+    }
+
+    /// Appends the block behind the last one. It is part of the log after [`Self::finish`]. One that is there
+    /// already, after a restart, is left as it is.
+    pub(crate) fn begin(&self, block: &StoredBlock) -> Result<Appending, RunError> {
+        let (height, hash) = (block.header.sequence.0, block.header.hash());
+        if self.hash(height)? == Some(hash) {
+            return Ok(Appending { height, hash, length: 0, written: Written::Known });
+        }
+        let payload = Bytes::from(encode(block));
+        let (length, meta) = (payload.len() as u32, [&height.to_le_bytes()[..], &hash.0].concat());
+        let record = Record { kind: BLOCK, meta, payload: vec![payload], ..Record::default() };
+        let (sender, written) = channel();
+        self.journal.append(vec![record], move |outcome| {
+            // A receiver that is gone has given up on the answer.
+            let _ = sender.send(outcome);
+        });
+        Ok(Appending { height, hash, length, written: Written::Awaited(written) })
+    }
+
+    /// Waits until a block is durable, and enters it in the index. Blocks have to be finished in their order.
+    pub(crate) fn finish(&self, appending: Appending) -> Result<(), RunError> {
+        let Appending { height, hash, length, written } = appending;
+        let outcome = match written {
+            Written::Known => return Ok(()),
+            Written::Awaited(written) => written.recv().unwrap_or(Err(AppendError::Closed)),
+            Written::Ended(outcome) => outcome,
+        };
+        let positions = outcome.map_err(|e| write_error("blocks", &e))?;
+        let Some(&position) = positions.first() else { return Ok(()) };
+        let payload = Journal::payload_offset(position, META);
+        let place = BlockPosition { segment: position.segment, payload, length, hash };
+        Ok(enter(&*self.index, (height, place), position)?)
+    }
+
+    /// Reads a block; none beyond the last.
+    pub(crate) fn read(&self, height: Sequence) -> Result<Option<StoredBlock>, StateError> {
+        let failed = |e: &dyn std::fmt::Display| StateError(format!("block {height}: {e}"));
+        let Some(place) = self.place(height.0).map_err(|e| failed(&e))? else { return Ok(None) };
+        let bytes = self.journal.read_vec(place.segment, place.payload, place.length as usize);
+        let block: StoredBlock = decode(&bytes.map_err(|e| failed(&e))?).map_err(|e| failed(&e))?;
+        if block.header.hash() != place.hash {
+            return Err(failed(&"its bytes are not those that were written"));
+        }
+        Ok(Some(block))
+    }
+
+    /// Returns the right edge of the history tree over the chain's id and all blocks before `height`.
+    pub(crate) fn frontier_before(&self, height: Sequence) -> Result<Frontier, StateError> {
+        frontier_at(&IndexSubtrees { index: &*self.index, changes: &Changes::new() }, height.0)
+    }
+
+    /// The way from a block's hash to the history root of a later checkpoint.
+    pub(crate) fn prove(&self, height: u64, checkpoint: Sequence) -> Result<Vec<Digest>, StateError> {
+        let subtrees = IndexSubtrees { index: &*self.index, changes: &Changes::new() };
+        wmall_ledger::prove_block(&subtrees, height, checkpoint.0 + 1)
+    }
+
+    /// Writes the index out, so that the next start has less to replay.
+    pub(crate) fn flush(&self) {
+        self.index.flush();
+    }
+}
+
+fn place_of(found: &Found<'_>) -> Option<(u64, BlockPosition)> {
+    let (height, hash) = found.meta.split_first_chunk::<8>()?;
+    let hash = Digest(hash.try_into().ok()?);
+    let (segment, payload, length) = (found.position.segment, found.payload_offset, found.payload_length);
+    (found.kind == BLOCK)
+        .then_some((u64::from_le_bytes(*height), BlockPosition { segment, payload, length, hash }))
+}
+
+/// Options of one of the validator's journals.
+pub(crate) fn options(chain: &ChainId, log: &str, segment_bytes: u64, queue_bytes: usize) -> Options {
+    let identity = blake3::hash(&[&chain.0.0[..], log.as_bytes()].concat());
+    let identity = identity.as_bytes().first_chunk().copied().unwrap_or_default();
+    Options {
+        identity,
+        nonce: |_| wmall_runtime::random::bytes(),
+        segment_bytes,
+        max_bytes: u64::MAX,
+        reserve_bytes: 0,
+        queue_bytes,
+        replay_from: None,
+        name: format!("{log}-log"),
+    }
+}
+
+pub(crate) fn log_error(log: &'static str, source: wmall_journal::OpenError) -> RunError {
+    RunError::Log { log, source }
+}
+
+pub(crate) fn write_error(log: &'static str, error: &AppendError) -> RunError {
+    RunError::Write { log, why: error.to_string() }
+}
+
+#[cfg(test)]
+mod tests {
+
+    use wmall_journal::sim::SimDisk;
+    use wmall_ledger::Header;
+
+    use wmall_rbft::{Epoch, Time};
+
+    use super::*;
+
+    fn block(height: u64) -> StoredBlock {
+        let none = Digest([0; 32]);
+        let header = Header {
+            sequence: Sequence(height),
+            epoch: Epoch(0),
+            time: Time(height),
+            parent: none,
+            proposal: none,
+            count: 0,
+            transactions: none,
+            receipts: none,
+            writes: none,
+        };
+        StoredBlock { proposed_ms: height, header, batches: Vec::new(), receipts: Vec::new() }
+    }
+
+    #[test]
+    fn blocks_behind_one_that_found_no_room_come_again_after_a_restart() {
+        let (directory, chain) = (tempfile::tempdir().unwrap(), ChainId(Digest([7; 32])));
+        let disk = SimDisk::new();
+        let open = || {
+            BlockLog::open(directory.path(), Arc::new(disk.clone()), &chain, || None::<std::iter::Empty<_>>)
+                .unwrap()
+        };
+        let write = |log: &BlockLog, height| log.finish(log.begin(&block(height)).unwrap()).unwrap();
+        let blocks = open();
+        (1..=2).for_each(|height| write(&blocks, height));
+        // The process stops when it hears of the third one, with these on the disk.
+        (4..=7).for_each(|height| drop(blocks.begin(&block(height)).unwrap()));
+        drop(blocks);
+        let blocks = open();
+        assert_eq!([2, 3, 4].map(|height| blocks.hash(height).unwrap().is_some()), [true, false, false]);
+        (3..=8).for_each(|height| write(&blocks, height));
+        drop(blocks);
+        assert_eq!(open().read(Sequence(8)).unwrap(), Some(block(8)));
+    }
+}

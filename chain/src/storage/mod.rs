@@ -1,0 +1,12 @@
+//! Everything that a validator keeps on disk: the logs of votes, batches and blocks, the state database, and
+//! snapshots.
+
+pub(crate) mod batch_log;
+pub(crate) mod block_log;
+pub(crate) mod file_id;
+pub(crate) mod ledger;
+pub(crate) mod reader;
+pub(crate) mod snapshots;
+pub(crate) mod state;
+pub(crate) mod upper_pages;
+pub(crate) mod vote_log;

@@ -1,0 +1,78 @@
+//! Taking a snapshot, while the chain goes on.
+
+use std::fs::File;
+use std::io::{BufWriter, Write};
+use std::sync::Arc;
+use std::thread::{Builder, ScopedJoinHandle};
+
+use wmall_archive::{CutPart, Leaf, PartCutter, SnapshotIndex, SnapshotPart, write_leaf};
+use wmall_ledger::{KeyRange, StateError, part_bits, range_root};
+
+use super::{LocalSnapshot, SnapshotError, Snapshots};
+use crate::storage::block_log::BlockLog;
+use crate::storage::state::FrozenState;
+
+/// Writes the state of a checkpoint to files, and keeps it. The roots are computed from the leaves: a damaged
+/// state makes no snapshot.
+pub(crate) fn take(
+    snapshots: &Arc<Snapshots>,
+    FrozenState { checkpoint, ends, leaves }: FrozenState,
+    blocks: &BlockLog,
+) -> Result<(), SnapshotError> {
+    let _open = snapshots.begin();
+    let count = checkpoint.checkpoint.leaves;
+    let cut = take_parts(snapshots, PartCutter::new(count, snapshots.part_bytes), leaves)?;
+    let (mut ranges, parts): (Vec<_>, Vec<_>) = cut.into_iter().unzip();
+    if parts.len() == 1 << part_bits(count) {
+        // No part was split, so the index keeps version 1, which older releases can read.
+        ranges.clear();
+    }
+    let sequence = checkpoint.checkpoint.sequence;
+    snapshots.check_room()?;
+    let path = snapshots.directory.join("history.new");
+    let mut out = BufWriter::new(File::create(&path)?);
+    blocks.each_leaf(sequence, |leaf| out.write_all(&leaf.0))?;
+    out.flush()?;
+    let index = SnapshotIndex { sequence, history: snapshots.keep(&path)?, parts, ranges };
+    index.check(&checkpoint.checkpoint)?;
+    snapshots.add(LocalSnapshot { index, checkpoint, ends })
+}
+
+/// Writes the parts. One is hashed and written while the leaves of the next are read, so two are in memory.
+fn take_parts(
+    snapshots: &Snapshots,
+    mut cutter: PartCutter,
+    leaves: impl Iterator<Item = Result<Vec<Leaf>, StateError>>,
+) -> Result<Vec<(KeyRange, SnapshotPart)>, SnapshotError> {
+    let keep = |(range, leaves): CutPart| {
+        std::thread::scope(|scope| {
+            let file = Builder::new().spawn_scoped(scope, || {
+                let mut bytes = Vec::new();
+                leaves.iter().for_each(|leaf| write_leaf(&mut bytes, leaf));
+                snapshots.keep_part(&bytes)
+            })?;
+            let root = range_root(&range, leaves.iter().map(|(key, value)| (key, value)));
+            let part = SnapshotPart { file: ended(file)?, root, leaves: leaves.len() as u64 };
+            Ok::<_, SnapshotError>((range, part))
+        })
+    };
+    std::thread::scope(|scope| {
+        let (mut parts, mut keeping) = (Vec::new(), None);
+        let mut finish = |part: CutPart| {
+            let keep = &keep;
+            parts.extend(keeping.take().map(ended).transpose()?);
+            keeping = Some(Builder::new().spawn_scoped(scope, move || keep(part))?);
+            Ok::<_, SnapshotError>(())
+        };
+        for page in leaves {
+            page?.into_iter().flat_map(|leaf| cutter.push(leaf)).try_for_each(&mut finish)?;
+        }
+        cutter.finish().into_iter().try_for_each(&mut finish)?;
+        parts.extend(keeping.map(ended).transpose()?);
+        Ok(parts)
+    })
+}
+
+fn ended<T>(thread: ScopedJoinHandle<'_, Result<T, SnapshotError>>) -> Result<T, SnapshotError> {
+    thread.join().unwrap_or_else(|_| Err(std::io::Error::other("writing a part has failed").into()))
+}

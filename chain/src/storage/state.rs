@@ -1,0 +1,382 @@
+//! The state of the chain. The pages of the last stable checkpoint are in a view on disk; the blocks above it
+//! change a layer in memory, one for each checkpoint to come. So the view is always that of a checkpoint that
+//! a quorum has signed, and can be built anew from the blocks.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use bincode::{Decode, Encode};
+use wmall_archive::Leaf;
+use wmall_kv::{Changes, Freeze, Store, StoreError};
+use wmall_ledger::{
+    AccountId, AccountProof, AssetId, CertifiedCheckpoint, Checkpoint, Genesis, Header, Holding, InEpoch,
+    Key, KeyProof, PageId, PagedState, Pages, State, StateError, Writes, decode, encode, page_leaves, update,
+};
+use wmall_rbft::{Certificate, Digest, Epoch, Sequence, Time};
+
+use super::upper_pages::UpperPages;
+use crate::error::RunError;
+
+/// Keys of the view: pages, the block that they are behind, the last checkpoint, and those that name the
+/// validators of a next epoch.
+const PAGES: u8 = b'p';
+const HEAD: &[u8] = b"H";
+/// The head as releases knew it that can't read pages with shortcuts. They find none, and build the state
+/// anew.
+const FORMER_HEAD: &[u8] = b"h";
+const STABLE: &[u8] = b"c";
+const EPOCHS: u8 = b'e';
+/// Former checkpoints that are kept in memory.
+const FORMER: usize = 64;
+
+/// The last block of a state.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct Head {
+    pub(crate) sequence: Sequence,
+    pub(crate) hash: Digest,
+    pub(crate) time: Time,
+    pub(crate) epoch: Epoch,
+}
+
+/// The pages that changed up to a checkpoint that is not stable yet.
+struct Layer {
+    head: Head,
+    checkpoint: Checkpoint,
+    pages: BTreeMap<PageId, Option<Vec<u8>>>,
+}
+
+/// The state.
+pub(crate) struct LedgerState {
+    store: Box<dyn Freeze>,
+    upper: UpperPages,
+    /// In the order of their checkpoints.
+    layers: VecDeque<Layer>,
+    /// Writes since the last of them.
+    recent: Writes,
+    head: Head,
+    stable: Option<CertifiedCheckpoint>,
+    /// Checkpoints that were stable before it, for peers that are told of one and ask a moment later.
+    former: VecDeque<Checkpoint>,
+}
+
+fn unreadable(error: StoreError) -> StateError {
+    StateError(error.to_string())
+}
+
+fn page_key(id: &PageId) -> Vec<u8> {
+    [&[PAGES][..], &encode(id)].concat()
+}
+
+fn to_changes(pages: BTreeMap<PageId, Option<Vec<u8>>>) -> Changes {
+    pages.into_iter().map(|(id, page)| (page_key(&id), page)).collect()
+}
+
+fn epoch_key(epoch: Epoch) -> Vec<u8> {
+    [&[EPOCHS][..], &epoch.0.to_be_bytes()].concat()
+}
+
+fn set_head(changes: &mut Changes, head: &Head) {
+    changes.insert(HEAD.to_vec(), Some(encode(head)));
+    changes.insert(FORMER_HEAD.to_vec(), None);
+}
+
+/// The pages on disk alone: those of the stable checkpoint.
+struct StablePages<'a>(&'a dyn Store);
+
+/// A stable state as it was at a moment, to be read while the chain goes on.
+pub(crate) struct FrozenState {
+    pub(crate) checkpoint: CertifiedCheckpoint,
+    /// The ends of the epochs before that of the checkpoint, in order.
+    pub(crate) ends: Vec<CertifiedCheckpoint>,
+    /// In the order of their keys, page by page.
+    pub(crate) leaves: Box<dyn Iterator<Item = Result<Vec<Leaf>, StateError>> + Send>,
+}
+
+/// A state that is being built from its leaves, beside the present one.
+pub(crate) struct NewState(Box<dyn Store>);
+
+impl NewState {
+    /// Adds leaves that are not there yet.
+    pub(crate) fn add(&self, leaves: Vec<Leaf>) -> Result<(), StateError> {
+        let writes: Writes = leaves.into_iter().map(|(key, value)| (key, Some(value))).collect();
+        let pages = update(&StablePages(&*self.0), &writes)?.pages;
+        self.0.apply_owned(to_changes(pages)).map_err(unreadable)
+    }
+}
+
+impl Pages for StablePages<'_> {
+    fn page(&self, id: &PageId) -> Result<Option<Vec<u8>>, StateError> {
+        self.0.get(&page_key(id)).map_err(unreadable)
+    }
+}
+
+impl Pages for LedgerState {
+    fn page(&self, id: &PageId) -> Result<Option<Vec<u8>>, StateError> {
+        match self.layers.iter().rev().find_map(|layer| layer.pages.get(id)) {
+            Some(page) => Ok(page.clone()),
+            None => self.upper.page(id, &StablePages(&*self.store)),
+        }
+    }
+}
+
+impl State for LedgerState {
+    fn get(&self, key: &Key) -> Result<Option<Vec<u8>>, StateError> {
+        match self.recent.get(key) {
+            Some(value) => Ok(value.clone()),
+            None => PagedState(self).get(key),
+        }
+    }
+}
+
+impl LedgerState {
+    /// Opens a view; an empty one begins with the genesis, over what `inherit` puts there first.
+    pub(crate) fn open(
+        store: Box<dyn Freeze>,
+        genesis: &Genesis,
+        inherit: impl FnOnce(&NewState) -> Result<(), StateError>,
+    ) -> Result<Self, RunError> {
+        let read = |key: &[u8]| store.get(key);
+        let damaged = |e: wmall_ledger::Malformed| StateError(e.to_string());
+        if let Some(head) = read(HEAD)?.map_or_else(|| read(FORMER_HEAD), |head| Ok(Some(head)))? {
+            let head = decode(&head).map_err(damaged)?;
+            let stable = read(STABLE)?.map(|bytes| decode(&bytes)).transpose().map_err(damaged)?;
+            return Ok(Self::new(store, head, stable));
+        }
+        let new = NewState(store.beside()?);
+        inherit(&new)?;
+        let before = StablePages(&*new.0);
+        let writes = genesis.writes(&PagedState(&before)).map_err(wmall_chain_api::GenesisError::from)?;
+        let pages = update(&before, &writes)?.pages;
+        let chain = genesis.id().0;
+        let head = Head { sequence: Sequence(0), hash: chain, time: genesis.time, epoch: Epoch(0) };
+        let mut changes = to_changes(pages);
+        set_head(&mut changes, &head);
+        new.0.apply_owned(changes)?;
+        drop(new);
+        store.swap_in()?;
+        store.tidy();
+        Ok(Self::new(store, head, None))
+    }
+
+    fn new(store: Box<dyn Freeze>, head: Head, stable: Option<CertifiedCheckpoint>) -> Self {
+        let (layers, former) = (VecDeque::new(), VecDeque::new());
+        Self { store, upper: UpperPages::default(), layers, recent: Writes::new(), head, stable, former }
+    }
+
+    /// The last block that is in it.
+    pub(crate) fn head(&self) -> &Head {
+        &self.head
+    }
+
+    /// The last checkpoint that is stable.
+    pub(crate) fn stable(&self) -> Option<&CertifiedCheckpoint> {
+        self.stable.as_ref()
+    }
+
+    /// Whether it is the state of a checkpoint that a quorum has signed, and of no later block.
+    pub(crate) fn is_certified(&self) -> bool {
+        self.stable.as_ref().is_some_and(|stable| stable.checkpoint.sequence == self.head.sequence)
+    }
+
+    /// The epoch of the next block.
+    pub(crate) fn next_block_epoch(&self) -> Epoch {
+        let has_ended =
+            self.is_certified() && self.stable().is_some_and(CertifiedCheckpoint::is_last_of_its_epoch);
+        Epoch(self.head.epoch.0 + u64::from(has_ended))
+    }
+
+    /// Calls `read` with the state as the next block will see it. After the last block of an epoch, that is
+    /// with the next epoch's fees and validators.
+    pub(crate) fn with_next_rules<T>(
+        &self,
+        read: impl FnOnce(&dyn State) -> Result<T, StateError>,
+    ) -> Result<T, StateError> {
+        let newest = self.layers.back().map(|layer| &layer.checkpoint);
+        let newest = newest.or(self.stable.as_ref().map(|stable| &stable.checkpoint));
+        let end = newest.and_then(|checkpoint| checkpoint.next.as_ref()).map(|(end, _)| *end);
+        if end == Some(self.head.sequence) {
+            read(&InEpoch::new(self, Epoch(self.head.epoch.0 + 1))?)
+        } else {
+            read(self)
+        }
+    }
+
+    /// The newest checkpoint of an epoch that names the validators of the next one.
+    pub(crate) fn end_of(&self, epoch: Epoch) -> Result<Option<Vec<u8>>, StateError> {
+        self.store.get(&epoch_key(epoch)).map_err(unreadable)
+    }
+
+    /// The newest checkpoints of all epochs that name the validators of the next one.
+    pub(crate) fn ends(&self) -> Result<Vec<CertifiedCheckpoint>, StateError> {
+        let ends = self.store.scan(&[EPOCHS], None, usize::MAX).map_err(unreadable)?;
+        let damaged = |e: wmall_ledger::Malformed| StateError(e.to_string());
+        ends.iter().map(|(_, bytes)| decode(bytes).map_err(damaged)).collect()
+    }
+
+    /// The state of the stable checkpoint. None before the first one.
+    pub(crate) fn freeze(&self) -> Result<Option<FrozenState>, StateError> {
+        let Some(checkpoint) = self.stable.clone() else { return Ok(None) };
+        let epoch = checkpoint.checkpoint.epoch;
+        let ends = self.ends()?.into_iter().filter(|end| end.checkpoint.epoch < epoch).collect();
+        let pages = self.store.freeze(&[PAGES]).map_err(unreadable)?;
+        let leaves = Box::new(pages.map(|page| page_leaves(&page.map_err(unreadable)?.1)));
+        Ok(Some(FrozenState { checkpoint, ends, leaves }))
+    }
+
+    /// An empty state beside this one.
+    pub(crate) fn begin_new(&self) -> Result<NewState, StateError> {
+        self.store.beside().map(NewState).map_err(unreadable)
+    }
+
+    /// Puts a state that was built in the place of this one: that of a certified checkpoint.
+    pub(crate) fn replace(
+        &mut self,
+        new: NewState,
+        (certified, ends): (&CertifiedCheckpoint, &[CertifiedCheckpoint]),
+    ) -> Result<(), StateError> {
+        let checkpoint = &certified.checkpoint;
+        if update(&StablePages(&*new.0), &Writes::new())?.root != checkpoint.state {
+            return Err(StateError(format!("the state is not that of checkpoint {}", checkpoint.sequence)));
+        }
+        let (sequence, hash) = (checkpoint.sequence, checkpoint.block);
+        let head = Head { sequence, hash, time: checkpoint.time, epoch: checkpoint.epoch };
+        let mut changes: Changes =
+            ends.iter().map(|end| (epoch_key(end.checkpoint.epoch), Some(encode(end)))).collect();
+        if checkpoint.next.is_some() {
+            changes.insert(epoch_key(checkpoint.epoch), Some(encode(certified)));
+        }
+        set_head(&mut changes, &head);
+        changes.insert(STABLE.to_vec(), Some(encode(certified)));
+        new.0.apply_owned(changes).map_err(unreadable)?;
+        drop(new);
+        self.store.swap_in().map_err(unreadable)?;
+        self.upper = UpperPages::default();
+        (self.head, self.stable) = (head, Some(certified.clone()));
+        (self.recent, self.layers, self.former) = (Writes::new(), VecDeque::new(), VecDeque::new());
+        Ok(())
+    }
+
+    /// Removes what a replaced state has left, which may take a while.
+    pub(crate) fn tidy(&self) {
+        self.store.tidy();
+    }
+
+    /// The body of a checkpoint: one that will be stable, one of the last that were, or the end of an epoch.
+    pub(crate) fn checkpoint(&self, sequence: Sequence) -> Result<Option<Checkpoint>, StateError> {
+        let above = self.layers.iter().map(|layer| &layer.checkpoint);
+        let stable = self.stable.iter().map(|stable| &stable.checkpoint);
+        if let Some(found) = above.chain(stable).chain(&self.former).find(|c| c.sequence == sequence) {
+            return Ok(Some(found.clone()));
+        }
+        Ok(self.ends()?.into_iter().map(|end| end.checkpoint).find(|c| c.sequence == sequence))
+    }
+
+    /// Adds a block's writes. Returns the digest that stands for the state behind it: at a boundary the
+    /// checkpoint's, elsewhere the block's hash.
+    pub(crate) fn add(
+        &mut self,
+        header: &Header,
+        writes: Writes,
+        boundary: bool,
+    ) -> Result<Digest, StateError> {
+        let Header { sequence, epoch, time, .. } = *header;
+        let hash = header.hash();
+        self.head = Head { sequence, hash, time, epoch };
+        self.recent.extend(writes);
+        if !boundary {
+            return Ok(hash);
+        }
+        let updated = update(self, &self.recent)?;
+        let checkpoint = Checkpoint::behind(header, self, (updated.root, updated.leaves))?;
+        let digest = checkpoint.digest();
+        self.recent.clear();
+        self.layers.push_back(Layer { head: self.head.clone(), checkpoint, pages: updated.pages });
+        Ok(digest)
+    }
+
+    /// Writes the pages of a checkpoint that has become stable, in one atomic step.
+    pub(crate) fn make_stable(&mut self, certificate: &Certificate) -> Result<(), StoreError> {
+        let sequence = certificate.vote.sequence;
+        let Some(last) = self.layers.iter().position(|layer| layer.head.sequence == sequence) else {
+            return Ok(());
+        };
+        let mut changes = Changes::new();
+        let mut newest = None;
+        // The process ends if they can't be written, so nothing asks for them any more.
+        for Layer { head, checkpoint, pages } in self.layers.drain(..=last) {
+            self.upper.note(&pages);
+            changes.append(&mut to_changes(pages));
+            newest = Some((head, checkpoint));
+        }
+        let Some((head, checkpoint)) = newest else { return Ok(()) };
+        let certified = CertifiedCheckpoint { checkpoint, certificate: certificate.clone() };
+        let bytes = encode(&certified);
+        set_head(&mut changes, &head);
+        if certified.checkpoint.next.is_some() {
+            changes.insert(epoch_key(certified.checkpoint.epoch), Some(bytes.clone()));
+        }
+        changes.insert(STABLE.to_vec(), Some(bytes));
+        self.store.apply_owned(changes)?;
+        self.former.extend(self.stable.replace(certified).map(|before| before.checkpoint));
+        let too_many = self.former.len().saturating_sub(FORMER);
+        self.former.drain(..too_many);
+        Ok(())
+    }
+
+    /// Writes the pages of checkpoints that are part of the chain and whose own certificates never came here:
+    /// while many blocks are fetched, memory must not hold them all.
+    pub(crate) fn settle(&mut self) -> Result<(), StoreError> {
+        // The newest may be the one whose certificate is about to come.
+        let Some(newest) = self.layers.pop_back() else { return Ok(()) };
+        let mut changes = Changes::new();
+        for Layer { head, pages, .. } in self.layers.drain(..) {
+            self.upper.note(&pages);
+            changes.append(&mut to_changes(pages));
+            set_head(&mut changes, &head);
+        }
+        self.store.apply_owned(changes)?;
+        self.layers = VecDeque::from([newest]);
+        Ok(())
+    }
+
+    /// Reads holdings of an account under the stable checkpoint, or in the genesis before there is one: at
+    /// most so many, behind that of one asset.
+    pub(crate) fn holdings(
+        &self,
+        account: &AccountId,
+        after: Option<AssetId>,
+        max: usize,
+    ) -> Result<Vec<Holding>, StateError> {
+        PagedState(&StablePages(&*self.store)).holdings(account, after, max)
+    }
+
+    /// Proves all that an account has under the stable checkpoint.
+    pub(crate) fn prove(&self, account: &AccountId) -> Result<AccountProof, StateError> {
+        PagedState(&StablePages(&*self.store)).prove(account)
+    }
+
+    /// Proves a page of at most `max` entries of an account under the stable checkpoint.
+    pub(crate) fn prove_page(
+        &self,
+        account: &AccountId,
+        from: Option<&Key>,
+        max: usize,
+    ) -> Result<AccountProof, StateError> {
+        PagedState(&StablePages(&*self.store)).prove_page(account, from, max)
+    }
+
+    /// Proves one entry of the stable checkpoint's state.
+    pub(crate) fn prove_key(&self, key: &Key) -> Result<KeyProof, StateError> {
+        PagedState(&StablePages(&*self.store)).prove_key(key)
+    }
+
+    /// Adds a leaf that no block has written, as a fault of memory would.
+    #[cfg(test)]
+    pub(crate) fn spoil(&mut self) {
+        self.recent.insert([7; 32], Some(vec![7]));
+    }
+
+    /// Writes the view out, so that the next start has less to replay.
+    pub(crate) fn flush(&self) {
+        self.store.flush();
+    }
+}

@@ -1,0 +1,56 @@
+//! Catching up: brings the ledger to a certified checkpoint with snapshots and blocks from the archive
+//! (`archive.rs`) and from peers (`peers.rs`), and serves peers that catch up (`serve.rs`).
+//!
+//! Neither source is trusted. Blocks from both pass `verifier.rs` before they are executed.
+
+mod archive;
+mod peers;
+mod progress;
+mod segments;
+mod serve;
+mod verifier;
+
+use std::sync::Arc;
+
+use wmall_rbft::Certificate;
+
+use crate::execution::Executor;
+use crate::network::Peers;
+use crate::status::ConsensusStatus;
+use crate::storage::ledger::Ledger;
+
+pub(crate) use self::archive::{Distance, Recovery};
+pub(crate) use self::progress::SyncStatus;
+pub(crate) use self::serve::Server;
+
+/// The handles that catching up needs, from either source.
+pub(crate) struct Syncer {
+    pub(crate) ledger: Arc<Ledger>,
+    pub(crate) peers: Arc<Peers>,
+    pub(crate) executor: Executor,
+    pub(crate) consensus: Arc<ConsensusStatus>,
+    pub(crate) status: Arc<SyncStatus>,
+    /// Held while a snapshot is fetched and restored, so that only one source does that at a time.
+    pub(crate) restoring: tokio::sync::Mutex<()>,
+}
+
+impl Syncer {
+    /// Brings the ledger to the checkpoint of `certificate`, and waits until its blocks are durable.
+    ///
+    /// The archive goes first if the checkpoint is at least `least` ahead. Peers deliver the rest.
+    pub(crate) async fn catch_up(
+        &self,
+        certificate: &Certificate,
+        archive: Option<&Recovery>,
+        least: Distance,
+    ) -> Result<(), String> {
+        if let Some(archive) = archive
+            && let Err(error) = archive.advance((certificate.vote.sequence, least), self).await
+        {
+            tracing::warn!(%error, "cannot catch up from the archive; requesting all blocks from peers");
+        }
+        peers::sync_to(certificate, self).await?;
+        // Consensus may discard its votes for these blocks, so the last of them must be durable first.
+        self.executor.replay(Vec::new()).await
+    }
+}

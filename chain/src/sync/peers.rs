@@ -1,0 +1,218 @@
+//! Bringing the state to a certified checkpoint by snapshots and blocks of peers.
+//!
+//! The checkpoint's body comes first and has the digest that a quorum signed. Then each part of the blocks is
+//! proven by the way from its last hash to the history root in that body, before any of it is executed. So a
+//! peer that lies costs one answer, and another one is asked.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use tokio::io::AsyncWriteExt;
+use wmall_chain_api::Hex;
+use wmall_rbft::{Certificate, PublicKey, Sequence};
+use wmall_traces::Frame;
+
+use super::Syncer;
+use super::progress::Progress;
+use super::verifier::{Rejection, TrustedCheckpoint};
+use crate::network::{Peers, Request, Response};
+use crate::storage::snapshots::{Fetching, NextFile};
+
+/// Rounds over all peers before it is given up; consensus asks again.
+const ROUNDS: usize = 20;
+const PAUSE: Duration = Duration::from_millis(250);
+/// How long the first peers are waited for. They refuse a validator while connections of its former process
+/// linger.
+const FIRST_PEERS: Duration = Duration::from_secs(10);
+/// A peer that sends slower than this, in bytes a second, is given up after a while.
+const LEAST_PACE: u64 = 128 << 10;
+const PATIENCE: Duration = Duration::from_secs(30);
+
+/// The bytes that a peer has sent, and how long they were waited for.
+#[derive(Default)]
+struct Pace {
+    waited: Duration,
+    bytes: u64,
+}
+
+impl Pace {
+    fn add(&mut self, waited: Duration, bytes: u64) {
+        (self.waited, self.bytes) = (self.waited + waited, self.bytes + bytes);
+    }
+
+    fn is_slow(&self) -> bool {
+        self.waited > PATIENCE && self.bytes / LEAST_PACE < self.waited.as_secs()
+    }
+}
+
+/// Fetches and executes all blocks up to a checkpoint.
+pub(crate) async fn sync_to(certificate: &Certificate, syncer: &Syncer) -> Result<(), String> {
+    let _frame = Frame::enter("fetching from peers");
+    let (Syncer { ledger, peers, .. }, wanted) = (syncer, certificate.vote.sequence);
+    let mut last = String::from("no validator is connected");
+    let mut failures: BTreeMap<PublicKey, u32> = BTreeMap::new();
+    for _ in 0..ROUNDS {
+        if ledger.state().head().sequence >= wanted {
+            return Ok(());
+        }
+        let mut connected = peers.connected();
+        // Those that were of no use come last.
+        connected.sort_by_key(|peer| failures.get(peer).copied());
+        for peer in connected {
+            if let Err(why) = restore_from(&peer, syncer).await {
+                tracing::warn!(peer = %Hex(peer), why, "failed to fetch a snapshot from another validator");
+                *failures.entry(peer).or_default() += 1;
+            }
+            if ledger.restored() > wanted {
+                return Ok(());
+            }
+            match sync_from(&peer, certificate, syncer).await {
+                Ok(()) if ledger.state().head().sequence >= wanted => return Ok(()),
+                Ok(()) => {}
+                Err(why) => {
+                    tracing::warn!(peer = %Hex(peer), why, "failed to fetch blocks from another validator");
+                    last = why;
+                    *failures.entry(peer).or_default() += 1;
+                }
+            }
+        }
+        tokio::time::sleep(PAUSE).await;
+    }
+    Err(last)
+}
+
+/// Writes a file of a snapshot that a peer has.
+async fn fetch_file(peer: &PublicKey, peers: &Peers, next: &NextFile, pace: &mut Pace) -> Result<(), String> {
+    let mut out = tokio::fs::File::create(&next.path).await.map_err(|e| e.to_string())?;
+    let mut offset = 0;
+    loop {
+        let asked = Instant::now();
+        let Response::File(bytes) = peers.ask(peer, &Request::File { file: next.file, offset }).await? else {
+            return Err("the peer does not have the file".into());
+        };
+        if bytes.is_empty() {
+            return out.flush().await.map_err(|e| e.to_string());
+        }
+        offset += bytes.len() as u64;
+        pace.add(asked.elapsed(), bytes.len() as u64);
+        if pace.is_slow() {
+            return Err("the peer is too slow".into());
+        }
+        if offset > next.max {
+            return Err("the file is too long".into());
+        }
+        out.write_all(&bytes).await.map_err(|e| e.to_string())?;
+    }
+}
+
+/// Fetches the next file of a snapshot from a peer, and checks it.
+async fn fetch_next(
+    peer: &PublicKey,
+    peers: &Peers,
+    (next, fetching): (&NextFile, &mut Fetching),
+    pace: &mut Pace,
+) -> Result<(), String> {
+    if let Err(why) = fetch_file(peer, peers, next, pace).await {
+        let _ = tokio::fs::remove_file(&next.path).await;
+        return Err(why);
+    }
+    fetching.written().await
+}
+
+/// Fetches the next file of a snapshot from the first peer that has it. A validator that has just begun waits
+/// for the first ones a little.
+pub(crate) async fn fetch_from_any(
+    peers: &Peers,
+    (next, fetching): (&NextFile, &mut Fetching),
+) -> Result<(), String> {
+    let begun = Instant::now();
+    while peers.connected().is_empty() && begun.elapsed() < FIRST_PEERS {
+        tokio::time::sleep(PAUSE).await;
+    }
+    let mut last = String::from("no validator is connected");
+    let mut connected = peers.connected();
+    connected.sort_by_key(|peer| fetching.set_aside.contains(peer));
+    for peer in connected {
+        match fetch_next(&peer, peers, (next, fetching), &mut Pace::default()).await {
+            Ok(()) => return Ok(()),
+            Err(why) => {
+                tracing::warn!(peer = %Hex(peer), why, "failed to fetch a file of a snapshot from another validator");
+                fetching.set_aside.insert(peer);
+                last = why;
+            }
+        }
+    }
+    Err(last)
+}
+
+/// Takes the newest snapshot of a peer, if that spares many blocks.
+async fn restore_from(peer: &PublicKey, syncer: &Syncer) -> Result<(), String> {
+    let Syncer { ledger, peers, executor, .. } = syncer;
+    // While one comes from the archive, blocks may come from here.
+    let Ok(_one) = tokio::time::timeout(PATIENCE, syncer.restoring.lock()).await else { return Ok(()) };
+    let snapshots = ledger.snapshots.clone();
+    let Response::Snapshot(offered) = peers.ask(peer, &Request::Snapshot).await? else { return Ok(()) };
+    let sequence = offered.index.sequence;
+    if sequence < snapshots.first_of_use(ledger.state().head().sequence) {
+        return Ok(());
+    }
+    let mut fetching = Fetching::begin(snapshots.clone(), *offered, ledger.client.clone()).await?;
+    let mut pace = Pace::default();
+    while let Some(next) = fetching.next() {
+        syncer.status.record_fetching(fetching.progress());
+        fetch_next(peer, peers, (&next, &mut fetching), &mut pace).await?;
+    }
+    executor.restore(fetching.finish().await?).await?;
+    tracing::info!(height = %sequence, "the state came from another validator");
+    Ok(())
+}
+
+async fn sync_from(peer: &PublicKey, certificate: &Certificate, syncer: &Syncer) -> Result<(), String> {
+    let (Syncer { ledger, peers, executor, .. }, vote) = (syncer, &certificate.vote);
+    let checkpoint = match peers.ask(peer, &Request::Checkpoint(vote.sequence)).await? {
+        Response::Checkpoint(checkpoint) => checkpoint,
+        Response::Nothing => return Err("the peer does not have that checkpoint".into()),
+        _ => return Err("the peer has sent something else than the checkpoint".into()),
+    };
+    let trusted = TrustedCheckpoint::matching(&checkpoint, certificate)?;
+    let ask = async |from: u64| {
+        let (request, asked) = (Request::Blocks { from, checkpoint: vote.sequence }, Instant::now());
+        match peers.ask(peer, &request).await? {
+            Response::Blocks(blocks, path) => Ok((blocks, path, asked.elapsed())),
+            _ => Err(String::from("the peer does not have the blocks")),
+        }
+    };
+    let (mut pace, mut ahead) = (Pace::default(), None);
+    loop {
+        let next = ledger.state().head().sequence.next();
+        if next > vote.sequence {
+            return Ok(());
+        }
+        let (blocks, path, waited) = match ahead.take() {
+            Some((from, response)) if from == next.0 => response?,
+            _ => ask(next.0).await?,
+        };
+        // An empty block has its header.
+        pace.add(waited, blocks.iter().map(|block| 1000 + block.payload_bytes() as u64).sum());
+        let checked =
+            trusted.prove_run(&ledger.chain, (next, &blocks), &path)?.check_extends(&blocks, ledger);
+        if let Err(Rejection::Detached(_)) = checked {
+            // The certified history does not extend the local one. It is a fork if a final block differs.
+            let first = Sequence(ledger.heights().stable).next();
+            let (blocks, path, _) = ask(first.0).await?;
+            trusted.prove_run(&ledger.chain, (first, &blocks), &path)?.check_extends(&blocks, ledger)?;
+        }
+        checked?;
+        let (step, done, of) = ("executing blocks", next.0 - 1, vote.sequence.0);
+        syncer.status.record_progress(Some(Progress { step, done, of }));
+        // The next ones come while these are executed.
+        let behind = next.0 + blocks.len() as u64;
+        let fetching = async { if behind <= vote.sequence.0 { Some(ask(behind).await) } else { None } };
+        let (replayed, fetched) = tokio::join!(executor.replay(blocks), fetching);
+        replayed?;
+        ahead = fetched.map(|response| (behind, response));
+        if pace.is_slow() {
+            return Err("the peer is too slow".into());
+        }
+    }
+}

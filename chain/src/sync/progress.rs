@@ -1,0 +1,77 @@
+//! How far a validator that comes back has come, for people.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+use wmall_rbft::Sequence;
+
+/// The progress of catching up, for the validator's status.
+#[derive(Default)]
+pub(crate) struct SyncStatus {
+    step: Mutex<Option<Step>>,
+    height_from_archive: AtomicU64,
+}
+
+impl SyncStatus {
+    /// Returns the current step, or `None` if the validator is not catching up.
+    pub(crate) fn progress(&self) -> Option<Step> {
+        *self.step.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn record_progress(&self, now: Option<Progress>) {
+        let mut known = self.step.lock().unwrap_or_else(PoisonError::into_inner);
+        *known = now.map(|now| Step::after(*known, now));
+    }
+
+    /// Records how many files of a snapshot have arrived.
+    pub(super) fn record_fetching(&self, (done, of): (u64, u64)) {
+        self.record_progress(Some(Progress { step: "fetching the state", done, of }));
+    }
+
+    /// Returns the highest block that this process took from the archive.
+    pub(crate) fn height_from_archive(&self) -> u64 {
+        self.height_from_archive.load(Ordering::Relaxed)
+    }
+
+    /// Records that blocks or a snapshot up to this height came from the archive.
+    pub(crate) fn record_from_archive(&self, height: Sequence) {
+        self.height_from_archive.fetch_max(height.0, Ordering::Relaxed);
+    }
+}
+
+/// A step that may take long.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Progress {
+    pub(crate) step: &'static str,
+    /// Parts or blocks that are done.
+    pub(crate) done: u64,
+    pub(crate) of: u64,
+}
+
+/// The present step, and how it goes.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Step {
+    pub(crate) now: Progress,
+    begun: Instant,
+    /// Done when it was heard of first.
+    first: u64,
+}
+
+impl Step {
+    /// Goes on from what was known before.
+    pub(crate) fn after(before: Option<Self>, now: Progress) -> Self {
+        match before.filter(|before| before.now.step == now.step && before.now.done <= now.done) {
+            Some(before) => Self { now, ..before },
+            None => Self { now, begun: Instant::now(), first: now.done },
+        }
+    }
+
+    /// How long the rest takes, if it goes on as it did. None before anything is done.
+    pub(crate) fn left(&self) -> Option<Duration> {
+        let done = self.now.done.saturating_sub(self.first);
+        let rest = self.now.of.saturating_sub(self.now.done);
+        let share = (done > 0).then(|| rest as f64 / done as f64)?;
+        Duration::try_from_secs_f64(self.begun.elapsed().as_secs_f64() * share).ok()
+    }
+}

@@ -1,0 +1,237 @@
+//! Segments and tails of the archive, one after another: the next one comes while one is executed.
+
+use std::fs::File;
+use std::io::{BufReader, Read};
+use std::ops::RangeInclusive;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use wmall_archive::{ArchiveName, SegmentReader, StoredBlock};
+use wmall_ledger::{Header, LightClient};
+use wmall_rbft::Sequence;
+use wmall_traces::Frame;
+
+use super::Syncer;
+use super::archive::{ArchiveMemory, Recovery};
+use super::progress::Progress;
+use super::verifier::ProvenBlock;
+use crate::archive::buckets::Buckets;
+use crate::archive::candidates::NameSet;
+use crate::archive::error::ArchiveError;
+use crate::archive::proofs::follow;
+use crate::archive::segments::{last_header, max_segment_bytes, next_file};
+use crate::fault_point::FaultPoint;
+use crate::storage::ledger::Ledger;
+
+/// Bytes of batches that are handed to the executor at once.
+const AT_ONCE: usize = 8 << 20;
+/// How long one of them may take to come, and to be executed.
+const ONE_SEGMENT: Duration = Duration::from_secs(600);
+/// Segments that are passed over before the other validators are asked instead.
+const MOST_FAILURES: usize = 3;
+/// The ending of files that have come and wait to be executed.
+const FETCHED: &str = "fetched";
+
+/// A segment that has come: it is whole, and not proven yet.
+struct Fetched {
+    name: ArchiveName,
+    path: PathBuf,
+    last: Header,
+}
+
+impl Recovery {
+    /// Executes segments and tails, as long as there is a next one.
+    pub(super) async fn take_segments(
+        &self,
+        buckets: &Buckets,
+        known: &mut ArchiveMemory,
+        wanted: Sequence,
+        syncer: &Syncer,
+    ) -> Result<(), ArchiveError> {
+        let (mut failures, mut ahead): (_, Option<Fetched>) = (0, None);
+        let ArchiveMemory { client, invalid, .. } = known;
+        loop {
+            let height = syncer.ledger.state().head().sequence;
+            if height >= wanted || failures == MOST_FAILURES {
+                return Ok(());
+            }
+            let (name, fetched) = match ahead.take() {
+                Some(fetched) => (fetched.name, Ok(fetched)),
+                None => match next_file(buckets, invalid, &self.rule, (height.next(), wanted)).await? {
+                    Some(name) => (name, self.fetch(&name, buckets, &syncer.ledger).await),
+                    None => return Ok(()),
+                },
+            };
+            let taken = match fetched {
+                Ok(fetched) => {
+                    let executing = self.execute((fetched, wanted), buckets, client, syncer);
+                    let executing = tokio::time::timeout(ONE_SEGMENT, executing);
+                    let fetching =
+                        self.fetch_next(buckets, invalid, (name.last.next(), wanted), &syncer.ledger);
+                    tokio::pin!(executing, fetching);
+                    // One that fails waits for no other.
+                    let (executed, next) = tokio::select! {
+                        executed = &mut executing => (executed, None),
+                        next = &mut fetching => (executing.await, Some(next)),
+                    };
+                    ahead = match (&executed, next) {
+                        (Ok(Ok(())), None) => fetching.await,
+                        (_, next) => next.flatten(),
+                    };
+                    executed.unwrap_or(Err(ArchiveError::Late(ONE_SEGMENT)))
+                }
+                Err(error) => Err(error),
+            };
+            let height = syncer.ledger.state().head().sequence;
+            syncer.status.record_progress(Some(Progress {
+                step: "executing blocks",
+                done: height.0,
+                of: wanted.0,
+            }));
+            match taken {
+                Ok(()) => {
+                    tracing::info!(%height, %wanted, "blocks came from the archive");
+                }
+                Err(error) => {
+                    // The segment behind it may not fit any more.
+                    ahead = None;
+                    invalid.pass_over(&name, error)?;
+                    failures += 1;
+                }
+            }
+        }
+    }
+
+    /// Fetches and proves the blocks up to this one, and executes none: for benchmarks. Returns their bytes.
+    #[cfg(feature = "testing")]
+    pub(crate) async fn prove_all(&self, wanted: Sequence, ledger: &Ledger) -> Result<u64, ArchiveError> {
+        let (buckets, invalid) = (Buckets::open(&self.store, &ledger.chain).await?, NameSet::default());
+        let (mut next, mut bytes) = (Sequence(1), 0);
+        while next <= wanted {
+            let name = next_file(&buckets, &invalid, &self.rule, (next, wanted)).await?;
+            let Fetched { path, last, .. } =
+                self.fetch(&name.ok_or(ArchiveError::Block(next))?, &buckets, ledger).await?;
+            self.prove(&last, &buckets, &ledger.client).await?;
+            (next, bytes) = (last.sequence.next(), bytes + std::fs::metadata(path)?.len());
+            self.tidy();
+        }
+        buckets.close().await;
+        Ok(bytes)
+    }
+
+    /// Fetches what comes next, if all goes well. What does not is tried again in its turn, and judged then.
+    async fn fetch_next(
+        &self,
+        buckets: &Buckets,
+        invalid: &NameSet,
+        place: (Sequence, Sequence),
+        ledger: &Ledger,
+    ) -> Option<Fetched> {
+        if place.0 > place.1 {
+            return None;
+        }
+        let name = next_file(buckets, invalid, &self.rule, place).await.ok()??;
+        self.fetch(&name, buckets, ledger).await.ok()
+    }
+
+    /// Removes what has come and was not executed. It may hold hundreds of megabytes.
+    pub(super) fn tidy(&self) {
+        let entries = std::fs::read_dir(&self.directory).into_iter().flatten().flatten();
+        let fetched =
+            entries.map(|entry| entry.path()).filter(|path| path.extension().is_some_and(|e| e == FETCHED));
+        fetched.for_each(|path| drop(std::fs::remove_file(path)));
+    }
+
+    /// Fetches a segment and reads it through.
+    async fn fetch(
+        &self,
+        name: &ArchiveName,
+        buckets: &Buckets,
+        ledger: &Ledger,
+    ) -> Result<Fetched, ArchiveError> {
+        let fetched = tokio::time::timeout(ONE_SEGMENT, self.fetch_in_time(name, buckets, ledger)).await;
+        fetched.unwrap_or(Err(ArchiveError::Late(ONE_SEGMENT)))
+    }
+
+    async fn fetch_in_time(
+        &self,
+        name: &ArchiveName,
+        buckets: &Buckets,
+        ledger: &Ledger,
+    ) -> Result<Fetched, ArchiveError> {
+        let _frame = Frame::enter("fetching a segment");
+        // One file may have several names, and another one is being read.
+        let ArchiveName { first, last, file, .. } = name;
+        let path = self.directory.join(format!("{first}-{last}-{file}.{FETCHED}"));
+        let max = max_segment_bytes(&self.rule, ledger.config.checkpoint_interval);
+        tokio::fs::create_dir_all(&self.directory).await?;
+        let first = buckets.start_of(name, &ledger.chain).await?.first;
+        if first != name.first {
+            return Err(ArchiveError::NotProven(format!("it begins with block {first}")));
+        }
+        // A full disk would stop the validator.
+        let room = wmall_runtime::volume::free_bytes(&self.directory)? / 2;
+        let chain = ledger.chain;
+        let last =
+            buckets.fetch_and_read(name, &path, (max, room), move |from| last_header(from, &chain)).await?;
+        if last.sequence != name.last {
+            return Err(ArchiveError::NotProven(format!("it ends with block {}", last.sequence)));
+        }
+        Ok(Fetched { name: *name, path, last })
+    }
+
+    /// Looks for the proof of a segment, and has its blocks executed, up to the one that is wanted: an epoch
+    /// may end amid a segment, and consensus goes on from there.
+    async fn execute(
+        &self,
+        (Fetched { path, last, .. }, wanted): (Fetched, Sequence),
+        buckets: &Buckets,
+        client: &mut LightClient,
+        syncer: &Syncer,
+    ) -> Result<(), ArchiveError> {
+        let _frame = Frame::enter("executing a segment");
+        FaultPoint::SegmentFetched.reach();
+        let proven = self.prove(&last, buckets, client).await?;
+        // No further than the segment is: older proofs come next.
+        follow(last.epoch, buckets, client).await?;
+        let mut reader = SegmentReader::open(BufReader::new(File::open(&path)?), &syncer.ledger.chain)?;
+        loop {
+            let (from, ledger) = (syncer.ledger.state().head().sequence.next(), syncer.ledger.clone());
+            let blocks = tokio::task::spawn_blocking(move || {
+                let blocks = next_blocks(&mut reader, proven, from..=wanted, &ledger);
+                (reader, blocks)
+            });
+            let (read_on, blocks) = blocks.await.map_err(|_| ArchiveError::Ended)?;
+            reader = read_on;
+            let blocks = blocks?;
+            let Some(last) = blocks.last() else {
+                tokio::fs::remove_file(&path).await?;
+                return Ok(());
+            };
+            syncer.status.record_from_archive(last.header.sequence);
+            syncer.executor.replay(blocks).await.map_err(ArchiveError::NotProven)?;
+        }
+    }
+}
+
+/// Reads the next wanted blocks of a proven segment, and checks the segment against the local final blocks.
+fn next_blocks<R: Read>(
+    reader: &mut SegmentReader<R>,
+    proven: ProvenBlock,
+    wanted: RangeInclusive<Sequence>,
+    ledger: &Ledger,
+) -> Result<Vec<StoredBlock>, ArchiveError> {
+    let (mut blocks, mut bytes) = (Vec::new(), 0);
+    while bytes < AT_ONCE
+        && let Some(block) = reader.next_block()?
+    {
+        if wanted.contains(&block.header.sequence) {
+            bytes += 1000 + block.payload_bytes();
+            blocks.push(block);
+        } else {
+            proven.check_history(&block.header, ledger)?;
+        }
+    }
+    proven.check_extends(&blocks, ledger)?;
+    Ok(blocks)
+}

@@ -1,0 +1,87 @@
+//! Responds to the requests of peers: checkpoints, blocks with their proof, snapshots, and relayed transactions.
+
+use std::fs::File;
+use std::io::{Read, Seek, SeekFrom};
+use std::path::Path;
+use std::sync::Arc;
+
+use wmall_rbft::Sequence;
+
+use crate::archive::ArchiveStatus;
+use crate::mempool::{Mempool, Source};
+use crate::network::{Request, Response};
+use crate::status::ConsensusStatus;
+use crate::storage::ledger::Ledger;
+
+/// Bytes of blocks or of a file in one answer, unless a single block is longer. The slowest link that is of
+/// use (`peers.rs`) has to bring them within the request timeout.
+const RESPONSE_BYTES: usize = 2 << 20;
+
+const RESPONSE_BLOCKS: u64 = 256;
+
+pub(crate) struct Server {
+    pub(crate) mempool: Arc<Mempool>,
+    pub(crate) ledger: Arc<Ledger>,
+    pub(crate) consensus: Arc<ConsensusStatus>,
+    pub(crate) archive: Arc<ArchiveStatus>,
+}
+
+impl Server {
+    /// May read from disk.
+    pub(crate) fn respond(&self, request: Request, is_follower: bool) -> Response {
+        match request {
+            // A state that no quorum has is of use to nobody.
+            _ if self.consensus.is_diverged(&self.ledger) => Response::Nothing,
+            Request::Checkpoint(sequence) => {
+                let found = self.ledger.state().checkpoint(sequence).ok().flatten();
+                found.map_or(Response::Nothing, |checkpoint| Response::Checkpoint(Box::new(checkpoint)))
+            }
+            Request::Blocks { from, checkpoint } => {
+                blocks(&self.ledger, from, checkpoint).unwrap_or_else(|error| {
+                    tracing::warn!(%error, "blocks can't be handed out");
+                    Response::Nothing
+                })
+            }
+            Request::Submit(transactions) => {
+                // All followers together have one share of the mempool.
+                let source = Source(is_follower.then(|| "validators without a seat".into()));
+                let taken = self.mempool.submit(&transactions, &source);
+                Response::Submitted(taken.iter().map(|response| response.retry_after_ms.is_some()).collect())
+            }
+            Request::Segment => {
+                self.archive.segment().map_or(Response::Nothing, |start| Response::Segment(Box::new(start)))
+            }
+            Request::Snapshot => {
+                let newest = self.ledger.snapshots.newest();
+                newest.map_or(Response::Nothing, |newest| Response::Snapshot(Box::new((*newest).clone())))
+            }
+            Request::File { file, offset } => {
+                let snapshots = Some(&self.ledger.snapshots).filter(|snapshots| snapshots.has(&file));
+                let read = snapshots.and_then(|snapshots| read_part(&snapshots.path(&file), offset).ok());
+                read.map_or(Response::Nothing, Response::File)
+            }
+        }
+    }
+}
+
+fn read_part(path: &Path, offset: u64) -> std::io::Result<Vec<u8>> {
+    let (mut file, mut bytes) = (File::open(path)?, Vec::new());
+    file.seek(SeekFrom::Start(offset))?;
+    file.take(RESPONSE_BYTES as u64).read_to_end(&mut bytes)?;
+    Ok(bytes)
+}
+
+fn blocks(ledger: &Ledger, from: u64, checkpoint: Sequence) -> Result<Response, wmall_ledger::StateError> {
+    let (mut found, mut bytes) = (Vec::new(), 0);
+    for height in from..=checkpoint.0.min(from.saturating_add(RESPONSE_BLOCKS)) {
+        let Some(block) = ledger.blocks.read(Sequence(height))? else { break };
+        bytes += block.payload_bytes();
+        found.push(block);
+        if bytes >= RESPONSE_BYTES {
+            break;
+        }
+    }
+    let Some(last) = found.last() else { return Ok(Response::Nothing) };
+    let path = ledger.blocks.prove(last.header.sequence.0, checkpoint)?;
+    Ok(Response::Blocks(found, path))
+}

@@ -1,0 +1,181 @@
+//! Verifies fetched blocks before they are executed, whether they come from a peer or from the archive.
+//!
+//! 1. A quorum's signatures make a checkpoint a [`TrustedCheckpoint`].
+//! 2. A Merkle path to that checkpoint's history root makes the last block of a run a [`ProvenBlock`]. Parent
+//!    hashes extend the proof to the earlier blocks of the run.
+//! 3. [`ProvenBlock::check_extends`] compares the run with the local chain.
+//!
+//! The order matters: only a proven run may be compared, or a lying source could make the validator record a fork.
+
+use wmall_archive::StoredBlock;
+use wmall_ledger::{CertifiedCheckpoint, Checkpoint, Header, LightClient, verify_inclusion};
+use wmall_rbft::{Certificate, ChainId, Digest, Sequence, Zip215};
+
+use crate::archive::error::ArchiveError;
+use crate::storage::ledger::Ledger;
+
+/// Why fetched blocks must not be executed.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub(super) enum Rejection {
+    /// The source sent something that is not part of the chain.
+    #[error("{0}")]
+    NotProven(String),
+    /// The blocks are certified, and contradict a final block of this validator. The fork is recorded.
+    #[error("{0}")]
+    Fork(String),
+    /// The blocks are certified, and the one at this height does not follow the local head.
+    #[error("block {0} does not follow the local block before it")]
+    Detached(Sequence),
+}
+
+impl From<Rejection> for String {
+    fn from(rejection: Rejection) -> Self {
+        rejection.to_string()
+    }
+}
+
+impl From<Rejection> for ArchiveError {
+    fn from(rejection: Rejection) -> Self {
+        match rejection {
+            Rejection::NotProven(why) => Self::NotProven(why),
+            conflict => Self::Conflict(conflict.to_string()),
+        }
+    }
+}
+
+/// A checkpoint that a quorum has signed.
+pub(super) struct TrustedCheckpoint<'a>(&'a Checkpoint);
+
+impl<'a> TrustedCheckpoint<'a> {
+    /// Trusts a checkpoint that matches a certificate which the caller has already verified.
+    pub(super) fn matching(checkpoint: &'a Checkpoint, verified: &Certificate) -> Result<Self, Rejection> {
+        if checkpoint.digest() != verified.vote.digest {
+            return Err(Rejection::NotProven("the checkpoint does not match its certificate".into()));
+        }
+        Ok(Self(checkpoint))
+    }
+
+    /// Trusts a checkpoint after verifying its signatures. `client` must know the validators of its epoch.
+    pub(super) fn signed(
+        certified: &'a CertifiedCheckpoint,
+        client: &LightClient,
+    ) -> Result<Self, Rejection> {
+        client.check(certified, &Zip215).map_err(|why| Rejection::NotProven(why.to_string()))?;
+        Ok(Self(&certified.checkpoint))
+    }
+
+    /// Proves the block with this header by its Merkle path in the checkpoint's history.
+    pub(super) fn prove(&self, header: &Header, path: &[Digest]) -> Result<ProvenBlock, Rejection> {
+        // Leaf 0 of the history is the chain id, so block N is leaf N.
+        let place = (header.sequence.0, self.0.sequence.0.saturating_add(1));
+        if !verify_inclusion(&self.0.history, place, &header.hash(), path) {
+            return Err(Rejection::NotProven(format!("block {} is not part of the chain", header.sequence)));
+        }
+        Ok(ProvenBlock(header.sequence))
+    }
+
+    /// Proves a run of blocks that starts at height `first`, by the Merkle path of its last block.
+    ///
+    /// A segment needs only [`Self::prove`], because its reader derives each header from the block's content and
+    /// from the previous header.
+    pub(super) fn prove_run(
+        &self,
+        chain: &ChainId,
+        (first, blocks): (Sequence, &[StoredBlock]),
+        path: &[Digest],
+    ) -> Result<ProvenBlock, Rejection> {
+        let reject = |why| Err(Rejection::NotProven(why));
+        let Some(last) = blocks.last() else { return reject("no blocks were sent".into()) };
+        let mut parent = None;
+        for (height, block) in (first.0..).zip(blocks) {
+            let header = &block.header;
+            if header.sequence.0 != height || parent.is_some_and(|parent| parent != header.parent) {
+                return reject(format!("block {height} does not follow the block before it"));
+            }
+            if block.proposal().digest(chain) != header.proposal {
+                return reject(format!("the batches of block {height} do not match its header"));
+            }
+            parent = Some(header.hash());
+        }
+        self.prove(&last.header, path)
+    }
+}
+
+/// The height of the last block of a run that is proven to be part of the certified history.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct ProvenBlock(Sequence);
+
+impl ProvenBlock {
+    /// Compares one block of the run with the local final blocks, and records a fork if its parent differs.
+    pub(super) fn check_history(self, header: &Header, ledger: &Ledger) -> Result<(), Rejection> {
+        if header.sequence > self.0 {
+            return Err(Rejection::NotProven(format!("block {} is after the proven block", header.sequence)));
+        }
+        let before = Sequence(header.sequence.0.saturating_sub(1));
+        ledger.check_final(before, &header.parent).map_err(Rejection::Fork)
+    }
+
+    /// Checks that blocks of the run agree with the local final blocks and continue from the local head.
+    pub(super) fn check_extends(self, blocks: &[StoredBlock], ledger: &Ledger) -> Result<(), Rejection> {
+        let (next, head) = {
+            let state = ledger.state();
+            (state.head().sequence.next(), state.head().hash)
+        };
+        for StoredBlock { header, .. } in blocks {
+            self.check_history(header, ledger)?;
+            if header.sequence == next && header.parent != head {
+                return Err(Rejection::Detached(next));
+            }
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::tests::Chain;
+
+    /// Runs a chain for a few blocks, and returns its stopped first validator's ledger.
+    async fn grown(chain: &mut Chain) -> std::sync::Arc<Ledger> {
+        (0..4).for_each(|i| chain.start(i));
+        chain.put(0, 0..1).await;
+        for i in 0..4 {
+            chain.stop(i).await;
+        }
+        chain.parts_of(0).ledger.clone()
+    }
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    async fn only_a_proven_run_is_accepted_and_a_certified_conflict_is_a_durable_fork() {
+        let (mut chain, mut other) = (Chain::new(4), Chain::new(4));
+        let ledger = grown(&mut chain).await;
+        let certified = ledger.state().stable().cloned().unwrap();
+        let trusted = TrustedCheckpoint::signed(&certified, &ledger.client).unwrap();
+        let blocks: Vec<_> = (1..=3).map(|n| ledger.blocks.read(Sequence(n)).unwrap().unwrap()).collect();
+        let path = ledger.blocks.prove(3, certified.checkpoint.sequence).unwrap();
+        let prove = |blocks: &[StoredBlock]| trusted.prove_run(&ledger.chain, (Sequence(1), blocks), &path);
+        let proven = prove(&blocks).unwrap();
+        assert_eq!(proven.check_extends(&blocks, &ledger), Ok(()));
+        let forgeries: [fn(&mut Vec<StoredBlock>); 5] = [
+            |blocks| blocks.clear(),
+            |blocks| drop(blocks.remove(1)),
+            |blocks| blocks[1].proposed_ms += 1,
+            |blocks| blocks[0].header.writes.0[0] ^= 1,
+            |blocks| blocks[2].header.writes.0[0] ^= 1,
+        ];
+        for (number, forge) in forgeries.into_iter().enumerate() {
+            let mut forged = blocks.clone();
+            forge(&mut forged);
+            assert!(matches!(prove(&forged), Err(Rejection::NotProven(_))), "forgery {number}");
+        }
+
+        // To the ledger of another chain, these blocks are a conflicting history.
+        let foreign = grown(&mut other).await;
+        assert!(TrustedCheckpoint::signed(&certified, &foreign.client).is_err());
+        assert!(matches!(proven.check_extends(&blocks[1..], &foreign), Err(Rejection::Fork(_))));
+        drop(foreign);
+        assert!(other.parts_of(0).ledger.fork().unwrap().contains("block 1"));
+        assert_eq!(ledger.fork(), None);
+    }
+}
