@@ -169,8 +169,8 @@ pub(crate) async fn run(
         let written = written.map_err(|e| e.to_string()).and_then(|w| w.map_err(|e| shown(&e)));
         (tried, failed) = (Instant::now(), written.is_err());
         match &written {
-            Ok(path) => tracing::info!(path = %path.display(), "a backup was written"),
-            Err(error) => tracing::error!(%error, "no backup could be written"),
+            Ok(path) => tracing::info!(path = %path.display(), "backup written"),
+            Err(error) => tracing::error!(%error, "cannot write a backup"),
         }
         watch.wrote(written.map(|_| now_ms));
     }
@@ -304,7 +304,7 @@ pub enum RestoreError {
     Store(#[from] wmall_kv::StoreError),
     #[error(transparent)]
     Log(#[from] LogStoreError),
-    #[error("the vote or the beginning of the log could not be written: {0}")]
+    #[error("cannot write the Raft vote or the start position of the log: {0}")]
     Vote(String),
 }
 

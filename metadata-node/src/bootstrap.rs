@@ -79,7 +79,7 @@ pub(crate) async fn begin(
                 let silent: Vec<&str> = silent.iter().map(NodeName::as_str).collect();
                 tracing::info!(
                     members = silent.join(", "),
-                    "the cluster begins once all its first members have answered"
+                    "waiting for all initial members to respond before bootstrapping the cluster"
                 );
             }
             Verdict::Wait(_) => {}
@@ -98,7 +98,7 @@ async fn initialize(config: &Config, born: Born, lives: &BTreeMap<NodeName, Inca
     match raft.initialize(members).await {
         // Another first member was quicker.
         Ok(()) | Err(RaftError::APIError(InitializeError::NotAllowed(_))) => {}
-        Err(error) => tracing::error!(%error, "the cluster could not be begun"),
+        Err(error) => tracing::error!(%error, "cannot bootstrap the cluster"),
     }
 }
 

@@ -63,7 +63,7 @@ impl Born {
         };
         let record: Record = serde_json::from_slice(&bytes)?;
         if record.version != VERSION || record.role != Role::Metadata {
-            let found = format!("{FILE} is of version {} for role {}", record.version, record.role);
+            let found = format!("{FILE} has unsupported version {} or role {}", record.version, record.role);
             return Err(io::Error::new(io::ErrorKind::InvalidData, found));
         }
         Ok(Some(Self { id: record.id, incarnation: record.incarnation }))

@@ -29,17 +29,20 @@ pub(crate) async fn fetch_snapshot(
 ) {
     tracing::error!(
         purged,
-        "no snapshot here reaches as far as the log was cut off; one of the leader's is fetched"
+        "no local snapshot covers the purged part of the Raft log; fetching a snapshot from the leader"
     );
     let members = Members::new(endpoint.clone(), others);
     loop {
         let fetched = fetch_once(&members, snapshots).await;
         if fetched.is_ok() && snapshots.published().borrow().is_some_and(|reached| reached >= purged) {
-            tracing::info!("a snapshot of the leader's has come");
+            tracing::info!("received a snapshot from the leader");
             return;
         }
-        let error = fetched.err().map_or_else(|| "it does not reach far enough".into(), |e| e.to_string());
-        tracing::warn!(error, "no snapshot could be had; trying again");
+        let error = fetched.err().map_or_else(
+            || "the snapshot does not cover the purged part of the log".into(),
+            |e| e.to_string(),
+        );
+        tracing::warn!(error, "cannot fetch a snapshot; retrying");
         tokio::time::sleep(PAUSE).await;
     }
 }
@@ -47,7 +50,7 @@ pub(crate) async fn fetch_snapshot(
 async fn fetch_once(members: &Members, snapshots: &SnapshotFolder) -> Result<(), RpcError> {
     let mut reply = members.open(&MetadataRequest::Snapshot { local: false }.into(), RECEIVING).await?;
     let Response::Snapshot { length } = reply.response else {
-        return Err(RpcError::internal("the request for a snapshot got another answer"));
+        return Err(RpcError::internal("unexpected response to a snapshot request"));
     };
     let path = snapshots.receiving();
     let options = File::options().read(true).write(true).create(true).truncate(true).open(path);
@@ -60,10 +63,10 @@ async fn fetch_once(members: &Members, snapshots: &SnapshotFolder) -> Result<(),
         }
         Ok::<_, RpcError>(())
     };
-    let late = |_| RpcError::new(ErrorCode::Timeout, "the snapshot comes too slowly");
+    let late = |_| RpcError::new(ErrorCode::Timeout, "timed out while downloading the snapshot");
     tokio::time::timeout(RECEIVING, receiving).await.map_err(late)??;
     if received != length {
-        let reason = format!("{received} of {length} bytes of the snapshot came");
+        let reason = format!("the snapshot download ended after {received} of {length} bytes");
         return Err(RpcError::new(ErrorCode::Unreachable, reason));
     }
     snapshots.accept(&mut file).map_err(RpcError::internal)?;

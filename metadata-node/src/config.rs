@@ -287,27 +287,35 @@ impl RawConfig {
     /// Checks that the values go together.
     pub fn validate(self) -> Result<Config, String> {
         if !self.join && !matches!(self.members.len(), 1 | 3 | 5) {
-            return Err(format!("`members` has {} entries; a cluster has 1, 3 or 5", self.members.len()));
+            return Err(format!(
+                "`members` has {} entries, but a cluster needs 1, 3 or 5",
+                self.members.len()
+            ));
         }
         let mut ids: Vec<u64> = self.members.iter().map(|m| m.id).collect();
         ids.sort_unstable();
         ids.dedup();
         if ids.len() != self.members.len() {
-            return Err("two `members` have the same id".into());
+            return Err("two entries in `members` have the same id".into());
         }
         let own = self.members.iter().find(|m| m.name == self.name);
-        let own = own.ok_or_else(|| format!("`members` does not name this node, {}", self.name))?;
+        let own = own.ok_or_else(|| format!("`members` does not include this node, {}", self.name))?;
         if self.suspect_after_ms < 1000 || self.down_after_ms < self.suspect_after_ms {
-            return Err("`suspect_after` is at least 1s, and `down_after` no less than that".into());
+            return Err(
+                "`suspect_after` must be at least 1s, and `down_after` must be at least `suspect_after`"
+                    .into(),
+            );
         }
         if self.challenge_ms == 0 || self.reach_ms == 0 || self.usage_sample_ms == 0 {
-            return Err("`challenge_every`, `reach_every` and `usage_sample_every` are more than 0".into());
+            return Err(
+                "`challenge_every`, `reach_every` and `usage_sample_every` must be greater than 0".into()
+            );
         }
         if let Some(level) = self.first_feature_level {
             Release::own().check(&self.name, level).map_err(|refused| refused.reason)?;
         }
         if self.upload_grace_ms < 1000 {
-            return Err("`upload_grace` is at least 1s".into());
+            return Err("`upload_grace` must be at least 1s".into());
         }
         for (what, ms) in [
             ("node_certificate_life", self.node_certificate_ms),
@@ -315,7 +323,7 @@ impl RawConfig {
         ] {
             if !(SHORTEST_LIFE_MS..=LONGEST_LIFE_MS).contains(&ms) {
                 let (least, most) = (show_ms(SHORTEST_LIFE_MS), show_ms(LONGEST_LIFE_MS));
-                return Err(format!("`{what}` is between {least} and {most}"));
+                return Err(format!("`{what}` must be between {least} and {most}"));
             }
         }
         self.dashboard.as_ref().map_or(Ok(()), DashboardConfig::check)?;
@@ -326,7 +334,7 @@ impl RawConfig {
             check_dialled("members", other)?;
         }
         if self.join_listen == Some(self.listen) {
-            return Err("`join_listen` is another address than `listen`".into());
+            return Err("`join_listen` must differ from `listen`".into());
         }
         // A member that listens on all addresses is reached for joining where it is reached for calls.
         let join_address = self.join_advertise.clone().or_else(|| {
@@ -341,9 +349,8 @@ impl RawConfig {
 
     /// The text of a new configuration.
     pub fn to_text(&self) -> Result<String, ConfigError> {
-        let head = [
-            "A metadata node; `wmall metadata-node check-config` checks it. Other keys: docs/configuration.md.",
-        ];
+        let head = ["Metadata node. Validate with `wmall metadata-node check-config`. All keys: \
+             docs/configuration.md."];
         config::to_text(self, &head, &["down_after", "condemned_grace"])
     }
 }
@@ -353,7 +360,8 @@ fn check_dialled(key: &str, address: &Address) -> Result<(), String> {
         return Ok(());
     }
     Err(format!(
-        "`{key}` has {address}, where no other node reaches anything; write the address that others use"
+        "`{key}` contains {address}, which other nodes cannot connect to; use an address that they can \
+         reach"
     ))
 }
 

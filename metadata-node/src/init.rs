@@ -19,12 +19,12 @@ const ASKING: Duration = Duration::from_secs(2);
 #[derive(Debug, thiserror::Error)]
 pub enum InitError {
     /// There is something in it.
-    #[error("{0} is not empty; a metadata node's folder is made once")]
+    #[error("{0} is not empty; a metadata node can only be initialised in an empty data directory")]
     NotEmpty(String),
     /// Members of the configuration run, and know a cluster.
     #[error(
-        "{by} runs and knows a cluster of members {members}: a folder that is made now has none of what member {id} has \
-         promised it"
+        "{by} is already running in a cluster with members {members}: a new data directory would lack the \
+         votes and log entries that member {id} has acknowledged"
     )]
     Living {
         /// The member that answers.
@@ -54,8 +54,9 @@ impl InitError {
     /// The advice to an operator; none where the error has it.
     pub fn hint(&self) -> Option<&'static str> {
         matches!(self, Self::Living { .. }).then_some(
-            "let the lost member go (`wmall meta member rm ID`) and take the node in under a new id (`wmall metadata-node \
-             init --join TOKEN --id ID`, `wmall meta member add`); to begin again with a snapshot, stop every member first",
+            "remove the lost member (`wmall meta member rm ID`) and add this node under a new id (`wmall \
+             metadata-node init --join TOKEN --id ID`, `wmall meta member add`); to restore from a \
+             snapshot instead, stop every member first",
         )
     }
 }

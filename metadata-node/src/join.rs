@@ -55,19 +55,19 @@ impl JoinHandler for Enrollment {
         };
         let token = self.state.token(&id);
         if let Some((by, _)) = token.as_ref().and_then(|t| t.used.as_ref()).filter(|used| **used != asker) {
-            return Err(bad_token(format!("the token was used, by {by}")));
+            return Err(bad_token(format!("the token was already used by {by}")));
         }
         let Some(token) = token.filter(good) else {
             return Err(bad_token("the token is unknown or has expired".into()));
         };
         self.proposer.propose(None, Command::UseToken { id, name: name.clone(), key }).await?;
-        tracing::info!(token = %id, role = %token.role, %name, "a token was used");
+        tracing::info!(token = %id, role = %token.role, %name, "join token redeemed");
         self.issue(token.role, name, &csr, map_version)
     }
 }
 
 fn bad_token(why: String) -> RpcError {
-    RpcError::new(ErrorCode::BadToken, why).hint("ask an operator for a new one: `wmall node token create`")
+    RpcError::new(ErrorCode::BadToken, why).hint("ask an operator for a new token: `wmall node token create`")
 }
 
 impl Enrollment {
@@ -95,7 +95,7 @@ impl Enrollment {
         let topology = self.state.topology();
         let revoked = topology.revoked.iter().find(|r| r.actor.role == role && r.actor.name == node);
         if revoked.is_some_and(|r| r.before == Revocation::FOR_GOOD) {
-            let reason = format!("metadata node {node} was revoked, for good");
+            let reason = format!("metadata node {node} was permanently revoked");
             return Err(RpcError::new(ErrorCode::Denied, reason).hint("choose another name"));
         }
         let lifetime = self.lifetimes.of(role);

@@ -67,8 +67,14 @@ impl Members {
             }
         };
         let late = |_| {
-            RpcError::new(ErrorCode::Timeout, format!("the members did not agree within {CATCH_UP:?}"))
-                .hint("check that the new member runs, and is reachable, with `join = true`; then try again")
+            RpcError::new(
+                ErrorCode::Timeout,
+                format!("the membership change did not complete within {CATCH_UP:?}"),
+            )
+            .hint(
+                "check that the new member is running, reachable and configured with `join = true`, \
+                     then retry",
+            )
         };
         tokio::time::timeout(CATCH_UP, changing).await.map_err(late)?
     }
@@ -95,7 +101,7 @@ impl Members {
         let present = self.present();
         let twin = present.iter().find(|(_, m)| m.address == to.address && m.name != to.name.as_str());
         twin.map_or(Ok(()), |(other, twin)| {
-            let reason = format!("member {other} ({}) has that address", twin.name);
+            let reason = format!("member {other} ({}) already has that address", twin.name);
             Err(RpcError::new(ErrorCode::AlreadyExists, reason))
         })
     }
@@ -105,18 +111,19 @@ impl Members {
         let present = self.present();
         let same_place = |m: &Member| m.name == member.name && m.address == member.address;
         if let Some((_, same)) = present.iter().find(|(i, m)| *i == id && !same_place(m)) {
-            let reason = format!("id {id} is that of {}; an id is used once", same.name);
+            let reason = format!("id {id} already belongs to {}; member ids cannot be reused", same.name);
             return Err(RpcError::new(ErrorCode::AlreadyExists, reason));
         }
         let twin =
             |(i, m): &&(u64, Member)| *i != id && (m.name == member.name || m.address == member.address);
         if let Some((other, twin)) = present.iter().find(twin) {
-            let reason = format!("member {other} ({}) has that name or address", twin.name);
+            let reason = format!("member {other} ({}) already has that name or address", twin.name);
             return Err(RpcError::new(ErrorCode::AlreadyExists, reason)
-                .hint(format!("`wmall meta member rm {other}` lets it go first")));
+                .hint(format!("remove that member first: `wmall meta member rm {other}`")));
         }
         if present.len() > MAX_MEMBERS {
-            let reason = format!("there are {} members; {MAX_MEMBERS} at most", present.len());
+            let reason =
+                format!("the cluster already has {} members; the limit is {MAX_MEMBERS}", present.len());
             return Err(RpcError::new(ErrorCode::OutOfBounds, reason));
         }
         member.incarnation = match present.iter().find(|(i, _)| *i == id) {
@@ -124,7 +131,7 @@ impl Members {
             Some((_, same)) => same.incarnation,
             None => {
                 let target =
-                    target(&member).ok_or_else(|| RpcError::internal("a member without a valid name"))?;
+                    target(&member).ok_or_else(|| RpcError::internal("the member's name is invalid"))?;
                 let level = self.state.feature_level();
                 self.peers.greet(&target, level, GREETING).await?
             }
@@ -138,7 +145,10 @@ impl Members {
     /// Names another address of a member. Its id and its life stay, so it goes on being the same one.
     async fn set_address(&self, to: &MetadataAddress) -> Result<Response, RpcError> {
         let present = self.present();
-        let missing = || RpcError::not_found(format!("member {}", to.name)).hint("`wmall meta member ls`");
+        let missing = || {
+            RpcError::not_found(format!("member {}", to.name))
+                .hint("`wmall meta member ls` lists the members")
+        };
         let (id, member) = present.iter().find(|(_, m)| m.name == to.name.as_str()).ok_or_else(missing)?;
         if member.address == to.address {
             return Ok(Response::Done);
@@ -152,7 +162,8 @@ impl Members {
     async fn remove(&self, id: u64) -> Result<Response, RpcError> {
         let present = self.present();
         if !present.iter().any(|(i, _)| *i == id) {
-            return Err(RpcError::not_found(format!("member with id {id}")).hint("`wmall meta member ls`"));
+            return Err(RpcError::not_found(format!("member with id {id}"))
+                .hint("`wmall meta member ls` lists the members"));
         }
         if present.len() == 1 {
             return Err(RpcError::new(ErrorCode::OutOfBounds, "the last member can't be removed"));

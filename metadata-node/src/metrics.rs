@@ -53,7 +53,7 @@ impl ClusterMetrics {
         let metrics = Metrics::default();
         metrics.ratios(
             "wmall_completeness_threshold",
-            "Completeness ratios from which something changes.",
+            "Completeness ratio at which each capacity level begins.",
             "level",
             &[
                 ("warning", CapacityLevel::WARNING_PPM),
@@ -65,66 +65,89 @@ impl ClusterMetrics {
         Ok(Self {
             chunks: metrics.gauges(
                 "wmall_chunks",
-                "Committed chunks by grade.",
+                "Committed chunks by redundancy grade.",
                 "grade",
                 &Grade::ALL.map(Grade::as_str),
             )?,
-            nodes: metrics.gauges("wmall_data_nodes", "Data nodes by state.", "state", &STATES.map(NodeState::as_str))?,
-            tickets: metrics.gauge("wmall_tickets", "Pieces known to be missing.")?,
+            nodes: metrics.gauges(
+                "wmall_data_nodes",
+                "Data nodes by state.",
+                "state",
+                &STATES.map(NodeState::as_str),
+            )?,
+            tickets: metrics.gauge("wmall_tickets", "Open repair tickets: pieces known to be missing.")?,
             slots: metrics.gauges(
                 "wmall_repair_slots",
-                "Slots of groups that are on their way to another disk, wait for their turn, or have no place to go.",
+                "Placement group slots that are moving to another disk, waiting to move, or stuck without \
+                 a suitable target disk.",
                 "state",
                 &["moving", "waiting", "stuck"],
             )?,
-            ratio: metrics
-                .ratio("wmall_completeness_ratio", "Bytes needed at full redundancy over bytes usable.")?,
+            ratio: metrics.ratio(
+                "wmall_completeness_ratio",
+                "Bytes needed at full redundancy divided by usable bytes.",
+            )?,
             capacity: metrics.gauges(
                 "wmall_capacity_bytes",
-                "Bytes that the cluster needs, and can use.",
+                "Bytes that the cluster needs at full redundancy, and bytes of usable capacity.",
                 "kind",
                 &CAPACITY,
             )?,
             files: metrics.gauge("wmall_files", "Committed files.")?,
-            bytes: metrics.gauge("wmall_chunk_bytes", "Bytes of all committed chunks, once each.")?,
-            jobs: metrics.gauges("wmall_jobs", "Jobs under way.", "state", &["running", "paused"])?,
-            quarantined: metrics.gauge("wmall_quarantined_disks", "Disks that failed challenges.")?,
+            bytes: metrics.gauge(
+                "wmall_chunk_bytes",
+                "Total size of all committed chunks in bytes, not counting redundancy.",
+            )?,
+            jobs: metrics.gauges(
+                "wmall_jobs",
+                "Unfinished jobs by state.",
+                "state",
+                &["running", "paused"],
+            )?,
+            quarantined: metrics
+                .gauge("wmall_quarantined_disks", "Disks in quarantine for failing challenges.")?,
             forecast: metrics.named_ratios(
                 "wmall_forecast_seconds",
-                "Until the completeness ratio reaches this, as likely as not or in one case of ten; infinite if that is not \
-                 in sight.",
+                "Forecast seconds until the completeness ratio reaches the given ratio, with 50% (median) \
+                 or 10% (early) probability; infinite if it is not expected to.",
                 &["ratio", "case"],
             )?,
             margins: metrics.named(
                 "wmall_chunks_by_margin",
-                "Committed chunks by how many more pieces each may lose and still be read.",
+                "Committed chunks by the number of further pieces they can lose and remain readable.",
                 &["pool", "scheme", "margin"],
             )?,
             disks: metrics.named(
                 "wmall_disk_bytes",
-                "Bytes that each disk of the cluster holds, and can hold.",
+                "Bytes stored on each disk, and its capacity.",
                 &["zone", "node", "disk", "kind"],
             )?,
             level: metrics.gauge("wmall_feature_level", "The cluster's feature level.")?,
             health: health_gauges(&metrics)?,
             muted: metrics.gauges(
                 "wmall_health_muted",
-                "1 while operators have muted this finding.",
+                "1 if an operator has muted this health finding, otherwise 0.",
                 "code",
                 &finding_codes(),
             )?,
-            members: metrics.gauge("wmall_silent_members", "Metadata nodes that the leader does not hear.")?,
+            members: metrics
+                .gauge("wmall_silent_members", "Metadata nodes that are not responding to the leader.")?,
             backup: metrics.ratio(
                 "wmall_backup_age_seconds",
-                "Age of the newest backup of any member; infinite without one.",
+                "Age of the newest backup of any member; infinite if no member reports backups.",
             )?,
             clocks: metrics.named_ratios(
                 "wmall_clock_off_seconds",
-                "How far each node's clock is ahead of the median of all, or behind it.",
-                &["node"], )?,
-moving: metrics.gauge("wmall_moving_slots", "Deprecated: use wmall_repair_slots with state moving.")?,
-alarm: metrics.ratio("wmall_alarm_seconds", "Deprecated: use wmall_forecast_seconds with ratio 0.70 and case early.")?,
-metrics,
+                "Offset of each node's clock from the median of all clocks; positive if it is ahead.",
+                &["node"],
+            )?,
+            moving: metrics
+                .gauge("wmall_moving_slots", "Deprecated: use wmall_repair_slots with state moving.")?,
+            alarm: metrics.ratio(
+                "wmall_alarm_seconds",
+                "Deprecated: use wmall_forecast_seconds with ratio 0.70 and case early.",
+            )?,
+            metrics,
         })
     }
 
@@ -234,6 +257,6 @@ const fn severity_name(severity: Severity) -> &'static str {
 fn health_gauges(metrics: &Metrics) -> Result<IntGaugeVec, MetricsError> {
     let labels: Vec<_> =
         TABLE.iter().map(|promise| [promise.code, severity_name(promise.severity)]).collect();
-    let help = "1 if a promise does not hold, by its code in docs/health.md. Muted findings count here.";
+    let help = "1 if the health check with this code is failing, even if muted; see docs/health.md.";
     metrics.pairs("wmall_health", help, ["code", "severity"], &labels)
 }

@@ -78,7 +78,7 @@ async fn run_node(config: Config, shutdown: Shutdown) -> Result<(), RunError> {
     if let Some(dashboard) = &parts.dashboard {
         dashboard.serve(shutdown.clone()).await.map_err(RunError::Dashboard)?;
     }
-    tracing::info!(name = %config.raw.name, listen = %config.raw.listen, open_files, "metadata node up");
+    tracing::info!(name = %config.raw.name, listen = %config.raw.listen, open_files, "metadata node started");
     let raft = parts.raft.clone();
     tokio::spawn(async move {
         let led = |metrics: &RaftMetrics<u64, Member>| metrics.current_leader.is_some();
@@ -115,7 +115,7 @@ fn start_tasks(
     let mut tasks = vec![tokio::spawn(feed_watchdog(parts.raft.clone()))];
     tasks.push(tokio::spawn(renewal.run(endpoint.clone(), move |identity| {
         if let Some(Err(error)) = shown.as_ref().map(|port| port.renew(identity)) {
-            tracing::error!(%error, "the join port can't show the new certificate");
+            tracing::error!(%error, "cannot install the renewed certificate on the join port");
         }
     })));
     if let Some(port) = join_port {
@@ -157,7 +157,7 @@ async fn open_storage(
     };
     // The log alone was put back, or lost: it ends before what this member's own view has of it.
     if let Some(applied) = state.applied().log_id.filter(|applied| applied.index > log.last()) {
-        let (last, acknowledged, by) = (log.last(), applied.index, "its own view".into());
+        let (last, acknowledged, by) = (log.last(), applied.index, "its own state database".into());
         return Err(NotAMember::RolledBack { last, acknowledged, by }.into());
     }
     Ok(Some(Storage { log, snapshots, state: Arc::new(state) }))
@@ -221,7 +221,7 @@ async fn raft_died(raft: &Raft) -> String {
             return fatal.to_string();
         }
         if metrics.changed().await.is_err() {
-            return "its task ended".into();
+            return "the Raft task exited".into();
         }
     }
 }

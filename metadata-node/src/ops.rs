@@ -51,10 +51,14 @@ impl MetadataOps {
         Ok(Self {
             status,
             endpoint,
-            leader: metrics.gauge("wmall_raft_leader", "1 on the metadata node that leads a majority.")?,
-            term: metrics.gauge("wmall_raft_term", "The term of Raft: it grows with each election.")?,
-            applied: metrics.gauge("wmall_raft_applied_index", "Last applied entry of the Raft log.")?,
-            lag: metrics.gauge("wmall_raft_apply_lag", "Entries of the log that are not applied yet.")?,
+            leader: metrics.gauge(
+                "wmall_raft_leader",
+                "1 if this node is the Raft leader and is in contact with a majority, otherwise 0.",
+            )?,
+            term: metrics.gauge("wmall_raft_term", "Current Raft term; it increases with each election.")?,
+            applied: metrics
+                .gauge("wmall_raft_applied_index", "Index of the last applied Raft log entry.")?,
+            lag: metrics.gauge("wmall_raft_apply_lag", "Raft log entries that have not been applied yet.")?,
             server: ServerMetrics::new(metrics)?,
             proposer,
             cluster: ClusterMetrics::new()?,
@@ -62,7 +66,7 @@ impl MetadataOps {
             dashboard,
             read_back: metrics.ratio(
                 "wmall_backup_read_back_seconds",
-                "Since a backup of the member was last read back and found good; infinite if none was.",
+                "Seconds since a backup of this member last passed verification; infinite if none has.",
             )?,
         })
     }
@@ -80,9 +84,9 @@ impl Ops for MetadataOps {
         let metrics = metrics.borrow();
         match (&metrics.running_state, metrics.current_leader) {
             (Err(fatal), _) => Readiness::NotReady(format!("Raft stopped: {fatal}")),
-            (Ok(()), None) => Readiness::NotReady("no leader is known".into()),
+            (Ok(()), None) => Readiness::NotReady("no Raft leader is known".into()),
             (Ok(()), Some(leader)) if leader == metrics.id && !leads => {
-                Readiness::NotReady("no majority of the metadata nodes answers".into())
+                Readiness::NotReady("cannot reach a majority of the metadata nodes".into())
             }
             (Ok(()), Some(_)) => Readiness::Ready,
         }

@@ -42,7 +42,7 @@ pub(crate) async fn announce(config: Config, members: Members, endpoint: Endpoin
             && let Some(known) = agreed.iter().find(|member| member.name == own.name)
         {
             if *known != own {
-                tracing::info!(from = %known.address, to = %own.address, "this member has moved");
+                tracing::info!(from = %known.address, to = %own.address, "this member's address has changed; updating the membership");
             }
             let command = MemberCommand::SetAddress(own.clone());
             let told = match leads {
@@ -52,7 +52,7 @@ pub(crate) async fn announce(config: Config, members: Members, endpoint: Endpoin
             match told {
                 Ok(_) => break,
                 Err(error) => {
-                    tracing::warn!(%error, "the members do not know yet where this one is; trying again");
+                    tracing::warn!(%error, "cannot announce this member's address; retrying");
                 }
             }
         }
@@ -78,16 +78,16 @@ fn compare(config: &Config, agreed: &[MetadataAddress]) {
                 member = %known.name,
                 configured = %configured.address,
                 agreed = %known.address,
-                "`members` in the configuration has another address than the members have agreed on"
+                "a member's address in the configuration (`members`) differs from the Raft membership"
             ),
             Some(_) => {}
             None => tracing::warn!(
                 name = %configured.name,
-                "`members` in the configuration names a node that is no member any more"
+                "`members` in the configuration lists a node that is no longer a member"
             ),
         }
     }
     for known in agreed.iter().filter(|known| config.raw.members.iter().all(|m| m.name != known.name)) {
-        tracing::warn!(member = %known, "`members` in the configuration lacks a member");
+        tracing::warn!(member = %known, "`members` in the configuration is missing a current member");
     }
 }

@@ -363,7 +363,11 @@ async fn step_aside(raft: Raft, clock: Arc<ClusterClock>, peers: Arc<Peers>) {
         tokio::time::sleep(LOOK).await;
         let now = clock.steps_aside();
         if now != aside {
-            tracing::warn!(aside = now, "whether this member's clock is too far off to lead has changed");
+            tracing::warn!(
+                aside = now,
+                "leader eligibility changed; this member does not lead while its clock is badly skewed \
+                 (aside=true)"
+            );
             aside = now;
             raft.runtime_config().elect(!aside);
             peers.fall_silent(aside);

@@ -59,7 +59,7 @@ pub async fn rebuild(
         }
     })?;
     for OtherMap { node, version } in &agreed.others {
-        tracing::warn!(%node, version, by = agreed.map.version, "a data node has another map than the rebuild's");
+        tracing::warn!(%node, version, by = agreed.map.version, "a data node's cluster map differs from the one used for the rebuild");
     }
     let Agreed { map, by: map_of, others: other_maps } = agreed;
     let mut found = Found::default();
@@ -72,7 +72,7 @@ pub async fn rebuild(
                 report.nodes.push(node.name.clone());
             }
             Err(error) => {
-                tracing::warn!(%error, node = %node.name, "a data node does not tell what it holds");
+                tracing::warn!(%error, node = %node.name, "cannot list a data node's pieces");
                 report.silent.push(node.name.clone());
                 last = Some(error);
             }

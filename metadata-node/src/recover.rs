@@ -40,9 +40,9 @@ use crate::types::Member;
 #[derive(Debug, thiserror::Error)]
 #[allow(missing_docs)] // Each is the error of the part it names.
 pub enum RecoverError {
-    #[error("{name} with id {id} is none of the members that its own log knows ({members})")]
+    #[error("{name} with id {id} is not a member according to its own Raft log (members: {members})")]
     NotAMember { name: String, id: u64, members: String },
-    #[error("{0} is the only member already, and needs no other to go on")]
+    #[error("{0} is already the only member, so no recovery is needed")]
     Alone(String),
     #[error(transparent)]
     Survivor(#[from] SurvivorError),
@@ -54,11 +54,11 @@ pub enum RecoverError {
     Store(#[from] StoreError),
     #[error(transparent)]
     Log(#[from] LogStoreError),
-    #[error("the vote or the beginning of the log could not be written: {0}")]
+    #[error("cannot write the Raft vote or the start position of the log: {0}")]
     Raft(String),
-    #[error("cannot change {path}")]
+    #[error("cannot modify {path}")]
     Io { path: String, source: io::Error },
-    #[error("{folder} and the new folder, {new}, can't change places; {folder} is as it was")]
+    #[error("cannot swap {folder} with the new data directory {new}; {folder} is unchanged")]
     Exchange { folder: String, new: String, source: io::Error },
 }
 

@@ -15,8 +15,8 @@ use crate::view::ViewError;
 #[allow(missing_docs)] // Each is the error of the part it names.
 pub enum RunError {
     #[error(
-        "{0} holds no metadata node; `wmall metadata-node init --config FILE` makes one, and a member whose \
-         folder was lost must not come back under its old id"
+        "{0} is not an initialised metadata node directory; create one with `wmall metadata-node init \
+         --config FILE`. A member that lost its data directory must not rejoin under its old id"
     )]
     NotInitialised(String),
     #[error(transparent)]
@@ -27,7 +27,7 @@ pub enum RunError {
     Identity(#[from] IdentityError),
     #[error(transparent)]
     Issuer(#[from] AuthorityError),
-    #[error("the certificate is due for renewal, and can't be renewed: {0}")]
+    #[error("the certificate is due for renewal but cannot be renewed: {0}")]
     Renewal(RpcError),
     #[error("the certificate is for {found}, but the configuration is for metadata node {expected}")]
     WrongIdentity { found: String, expected: String },
@@ -35,9 +35,9 @@ pub enum RunError {
     Bind(#[from] BindError),
     #[error(transparent)]
     Ops(#[from] OpsError),
-    #[error("the dashboard can't be served: {0}")]
+    #[error("cannot start the dashboard: {0}")]
     Dashboard(std::io::Error),
-    #[error("the folder is of member {found}, and the configuration of member {expected}")]
+    #[error("the data directory belongs to member {found}, but the configuration is for member {expected}")]
     WrongMember { found: u64, expected: u64 },
     #[error(transparent)]
     NotAMember(#[from] NotAMember),
@@ -47,10 +47,10 @@ pub enum RunError {
     View(#[from] ViewError),
     #[error("{}", .0.reason)]
     OtherRelease(RpcError),
-    #[error("the snapshots' folder cannot be used")]
+    #[error("cannot use the snapshot directory")]
     Snapshots(#[from] std::io::Error),
     #[error("Raft stopped: {0}")]
     Raft(String),
-    #[error("{0}; start the node again to have the view built anew from its snapshot and log")]
+    #[error("{0}; restart the node to rebuild the state database from its snapshot and log")]
     ViewFailed(StoreError),
 }

@@ -123,9 +123,11 @@ impl StatusSource {
         let left = members.iter().filter(stays).count();
         if !metadata.is_empty() && left * 2 <= voters.len() {
             let reason =
-                format!("{left} of {} metadata nodes would be left, which is no quorum", voters.len());
-            return Err(RpcError::new(ErrorCode::Unsafe, reason)
-                .hint("start those that are down first, or stop fewer at a time: `wmall meta member ls`"));
+                format!("only {left} of {} metadata nodes would remain, which is not a quorum", voters.len());
+            return Err(RpcError::new(ErrorCode::Unsafe, reason).hint(
+                "first start the members that are down, or stop fewer at a time; see `wmall meta \
+                     member ls`",
+            ));
         }
         self.without(&data, now).map_err(RpcError::internal)
     }
@@ -169,7 +171,8 @@ impl StatusSource {
         let plan = self.repairer.last_plan();
         let halted = plan.halted.map(|halt| {
             format!(
-                "{} of {} disks in use vanished together; nothing is copied elsewhere unless [repair] override_halt is set",
+                "{} of the {} disks in use went down together; their data is not rebuilt elsewhere unless \
+                 [repair] override_halt is set",
                 halt.disks.len(),
                 halt.of
             )
@@ -347,15 +350,15 @@ fn redundant_bytes(topology: &Topology, counters: &Counters) -> u64 {
 /// The part of the sentence about the completeness ratio, if there is one.
 fn fullness(capacity: &CapacityReport) -> String {
     let ratio = match capacity.ratio_ppm {
-        CapacityReport::NO_ROOM_PPM => "there is no room at all".to_string(),
+        CapacityReport::NO_ROOM_PPM => "there is no usable capacity".to_string(),
         ppm => format!("the completeness ratio is {:.2}", ppm as f64 / 1e6),
     };
     match capacity.level {
         CapacityLevel::Safe => String::new(),
-        CapacityLevel::Warning => format!(" Filling up: {ratio}, the alarm is at 0.70."),
-        CapacityLevel::Danger => format!(" Nearly full: {ratio}, writes stop at 0.90."),
-        CapacityLevel::WritesStopped => format!(" Full: {ratio}; only validators may write, until 0.95."),
-        CapacityLevel::LedgerStopped => format!(" Full: {ratio}; nobody may write."),
+        CapacityLevel::Warning => format!(" Filling up: {ratio}; the alarm threshold is 0.70."),
+        CapacityLevel::Danger => format!(" Nearly full: {ratio}; writes stop at 0.90."),
+        CapacityLevel::WritesStopped => format!(" Full: {ratio}; only validators can write, up to 0.95."),
+        CapacityLevel::LedgerStopped => format!(" Full: {ratio}; all writes are rejected."),
     }
 }
 
@@ -365,21 +368,25 @@ fn outlook(capacity: &CapacityReport, forecast: Option<&Forecast>, now_ms: u64) 
     let days = match forecast {
         Some(forecast) if capacity.level == CapacityLevel::Safe => match forecast.alarm_in_ms(now_ms) {
             Some(ms) => {
-                format!(" The completeness ratio reaches 0.70 in {} days at the earliest.", ms / DAY_MS)
+                format!(" The completeness ratio will reach 0.70 in {} days at the earliest.", ms / DAY_MS)
             }
-            None => " The completeness ratio does not grow.".into(),
+            None => " The completeness ratio is not growing.".into(),
         },
         _ => String::new(),
     };
     let largest = match &capacity.without_largest_node {
         Some(loss) if capacity.needed_bytes == 0 || loss.ratio_ppm < CapacityLevel::WRITES_STOP_PPM => {
-            format!(" There would be room without the largest node, {}.", loss.name)
+            format!(" The data would still fit without the largest node, {}.", loss.name)
         }
         Some(loss) if loss.ratio_ppm >= CapacityReport::NO_ROOM_PPM => {
-            format!(" Without {} there would be too few nodes for the schemes of the pools.", loss.name)
+            format!(" Without {}, there would be too few nodes for the pools' redundancy schemes.", loss.name)
         }
         Some(loss) => {
-            format!(" Without {} the ratio would be {:.2}.", loss.name, loss.ratio_ppm as f64 / 1e6)
+            format!(
+                " Without {}, the completeness ratio would be {:.2}.",
+                loss.name,
+                loss.ratio_ppm as f64 / 1e6
+            )
         }
         None => String::new(),
     };
@@ -392,7 +399,12 @@ fn summary(chunks: &GradeCounts, nodes: &[NodeStatus], capacity: &CapacityReport
         nodes.iter().filter(|n| n.state != NodeState::Up).map(|n| n.name.as_str()).collect();
     let mut because = match silent.len() {
         0 => String::new(),
-        _ => format!(" {} of {} data nodes do not answer: {}.", silent.len(), nodes.len(), silent.join(", ")),
+        _ => format!(
+            " {} of {} data nodes are not responding: {}.",
+            silent.len(),
+            nodes.len(),
+            silent.join(", ")
+        ),
     };
     let disks = || {
         let up = nodes.iter().filter(|n| n.state == NodeState::Up && n.silent_ms.is_some());
@@ -414,11 +426,14 @@ fn summary(chunks: &GradeCounts, nodes: &[NodeStatus], capacity: &CapacityReport
     let verdict = match worst {
         Grade::Stable => "Safe: every chunk has all its pieces.".to_string(),
         Grade::Warning => {
-            format!("Safe for now: {} chunks miss a piece; the next loss loses no data.", chunks.warning)
+            format!(
+                "Safe for now: {} chunks are missing a piece, but one more failure would not lose data.",
+                chunks.warning
+            )
         }
-        Grade::Danger => format!("In danger: the next loss may lose {} chunks.", chunks.danger),
+        Grade::Danger => format!("In danger: one more failure could lose {} chunks.", chunks.danger),
         Grade::Unavailable => {
-            format!("Not readable now: {} chunks; their disks may come back.", chunks.unavailable)
+            format!("Unavailable: {} chunks cannot be read until their disks come back.", chunks.unavailable)
         }
         Grade::Lost => format!("Lost: {} chunks have too few pieces left.", chunks.lost),
     };

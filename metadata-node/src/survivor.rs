@@ -37,9 +37,9 @@ type Entry = openraft::Entry<TypeConfig>;
 #[derive(Debug, thiserror::Error)]
 #[allow(missing_docs)] // Each is the error of the part it names.
 pub enum SurvivorError {
-    #[error("{0} holds no metadata node")]
+    #[error("{0} is not an initialised metadata node directory")]
     NotInitialised(String),
-    #[error("the folder is of member {found}, and the configuration of member {expected}")]
+    #[error("the data directory belongs to member {found}, but the configuration is for member {expected}")]
     WrongMember { found: u64, expected: u64 },
     #[error("the metadata node in {0} has never been part of a cluster, so there is nothing to read")]
     NeverTookPart(String),

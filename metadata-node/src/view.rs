@@ -23,8 +23,8 @@ pub enum ViewError {
     Snapshot(#[from] SnapshotError),
     /// The log below this entry is gone, and no snapshot reaches it.
     #[error(
-        "the log was cut off up to entry {purged}, and no usable snapshot reaches that far; restore this node's \
-         folder, or remove this member and add it anew"
+        "the Raft log was purged up to entry {purged}, and no usable snapshot reaches that entry; restore \
+         this node's data directory, or remove this member and add it again under a new id"
     )]
     Gap {
         /// Index of the last entry that is gone.
@@ -40,7 +40,10 @@ pub fn open(folder: &Path, log: &LogStore, snapshots: &SnapshotFolder) -> Result
         if state.applied().index() >= purged {
             return Ok(state);
         }
-        tracing::warn!("the view is older than the log reaches; rebuilding it from the newest snapshot");
+        tracing::warn!(
+            "the state database is older than the start of the Raft log; rebuilding it from the newest \
+             snapshot"
+        );
     }
     rebuild(&path, purged, snapshots)
 }
@@ -53,7 +56,7 @@ pub(crate) fn anew(path: &Path) -> Result<Box<dyn Store>, StoreError> {
 fn open_trusted(path: &Path) -> Option<State> {
     let store = LsmStore::open_trusted(path)?;
     State::open(Box::new(Buffered::new(store)))
-        .inspect_err(|e| tracing::warn!(%e, "the view is damaged"))
+        .inspect_err(|e| tracing::warn!(%e, "the state database is damaged; rebuilding it"))
         .ok()
 }
 

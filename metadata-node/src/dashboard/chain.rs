@@ -91,7 +91,7 @@ impl ChainWatch {
     pub(super) async fn block(&self, height: u64) -> Result<BlockFacts, ChainError> {
         let found = tokio::time::timeout(PROOF_LIMIT, self.client.export(height)).await;
         let (found, epochs) =
-            found.map_err(|_| ChainError::Unreachable(format!("no answer within {PROOF_LIMIT:?}")))??;
+            found.map_err(|_| ChainError::Unreachable(format!("no response within {PROOF_LIMIT:?}")))??;
         let (header, checkpoint) = (&found.block.header, &found.checkpoint.checkpoint);
         Ok(BlockFacts {
             height,

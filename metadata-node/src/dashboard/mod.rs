@@ -64,7 +64,7 @@ impl DashboardConfig {
     /// Refuses to have sign-in links and cookies travel in the clear.
     pub(crate) fn check(&self) -> Result<(), String> {
         if self.tls.is_none() && !self.listen.ip().is_loopback() {
-            return Err("`[dashboard]` needs `tls`, since `listen` is not a loopback address".into());
+            return Err("`[dashboard]` requires `tls` because `listen` is not a loopback address".into());
         }
         Ok(())
     }
@@ -126,7 +126,7 @@ impl Dashboard {
             // Pages that wait for news would hold a graceful end up.
             let served = shutdown.or(async { axum::serve(listener, app).await }).await;
             if let Some(Err(error)) = served {
-                tracing::warn!(%error, "the dashboard stopped");
+                tracing::warn!(%error, "the dashboard server failed");
             }
         });
         Ok(())
@@ -139,8 +139,10 @@ impl Dashboard {
 
     /// A link by which somebody signs in, once and within a few minutes.
     pub(crate) fn link(&self, by: Peer) -> Result<String, RpcError> {
-        let full =
-            || RpcError::new(ErrorCode::Busy, "too many links wait to be used").hint("try again later");
+        let full = || {
+            RpcError::new(ErrorCode::Busy, "too many unused sign-in links are pending")
+                .hint("try again later")
+        };
         let key = self.sessions.invite(by).ok_or_else(full)?;
         Ok(format!("{}/login?key={key}", self.config.url()))
     }

@@ -129,8 +129,7 @@ impl Dashboard {
         let own = self.cookie();
         let cookie = pairs.find(|(name, _)| *name == own).map(|(_, value)| value);
         cookie.and_then(|cookie| self.sessions.reader(cookie, &topology.revoked)).ok_or_else(|| {
-            let text =
-                "Sign in with a link, which is good for one browser and a few minutes. This prints one:";
+            let text = "Sign in with a single-use link that is valid for a few minutes. To get one, run:";
             refused(StatusCode::UNAUTHORIZED, "Sign in", text, "wmall dashboard")
         })
     }
@@ -138,14 +137,14 @@ impl Dashboard {
     /// The reader, if they may see files and their names.
     fn operator(&self, visitor: &Visitor) -> Result<Peer, Refusal> {
         let reader = self.reader(visitor)?;
-        let text = "Buckets and files are for operators. A viewer sees the cluster.";
-        let denied = || refused(StatusCode::FORBIDDEN, "Not for viewers", text, "");
+        let text = "Only operators can see buckets and files. Viewers can see the cluster's status.";
+        let denied = || refused(StatusCode::FORBIDDEN, "Access denied", text, "");
         if reader.role == Role::Admin { Ok(reader) } else { Err(denied()) }
     }
 
     async fn seen(&self) -> Result<Seen, Refusal> {
-        let text =
-            "This metadata node has reached no leader since it started. See whether most metadata nodes run.";
+        let text = "This metadata node has not reached a leader since it started. Check that a majority of the \
+             metadata nodes are running.";
         let none = || refused(StatusCode::SERVICE_UNAVAILABLE, "No leader", text, "wmall status");
         self.watch.fresh().await.ok_or_else(none)
     }
@@ -166,7 +165,7 @@ impl Dashboard {
                 Err(refused(StatusCode::NOT_FOUND, "Not found", &error.reason, ""))
             }
             Ok(Err(QueryError::Store(_))) | Err(_) => {
-                let text = "This member's metadata can't be read. Ask another one.";
+                let text = "This node cannot read its metadata. Try the dashboard of another metadata node.";
                 Err(refused(StatusCode::INTERNAL_SERVER_ERROR, "Failed", text, ""))
             }
         }
@@ -214,7 +213,7 @@ fn silent(status: &ClusterStatus) -> BTreeSet<DiskId> {
 async fn login(State(dashboard): Shared, RawQuery(query): RawQuery) -> Result<Response, Refusal> {
     let key = query.as_deref().and_then(|query| query.strip_prefix("key="));
     let Some(cookie) = key.and_then(|key| dashboard.sessions.enter(key)) else {
-        let text = "This link was used, or is too old. This prints another one:";
+        let text = "This link has expired or was already used. To get a new one, run:";
         return Err(refused(StatusCode::UNAUTHORIZED, "Sign in", text, "wmall dashboard"));
     };
     let secure = if dashboard.config.url().starts_with("https:") { "; Secure" } else { "" };
@@ -254,7 +253,7 @@ async fn node(State(dashboard): Shared, Path(name): Path<String>, visitor: Visit
     let (reader, seen) = (dashboard.reader(&visitor)?.actor().to_string(), dashboard.seen().await?);
     node_page(dashboard.head(&seen, &reader), &name)
         .map(Html)
-        .ok_or_else(|| missing("data node of this name"))
+        .ok_or_else(|| missing("data node with this name"))
 }
 
 async fn buckets(State(dashboard): Shared, visitor: Visitor) -> Page {
@@ -271,7 +270,7 @@ async fn bucket(
     visitor: Visitor,
 ) -> Page {
     let (reader, seen) = (dashboard.operator(&visitor)?.actor().to_string(), dashboard.seen().await?);
-    let bucket = name.parse::<BucketName>().map_err(|_| missing("bucket of this name"))?;
+    let bucket = name.parse::<BucketName>().map_err(|_| missing("bucket with this name"))?;
     let after = query.as_deref().and_then(|query| query.strip_prefix("after=")).and_then(decoded);
     let after = after.and_then(|name| ObjectName::new(name).ok());
     let objects = Query::Objects { bucket: bucket.clone(), prefix: String::new(), after, limit: PAGE };
@@ -314,10 +313,15 @@ async fn file(
 
 async fn block(State(dashboard): Shared, Path(height): Path<u64>, visitor: Visitor) -> Page {
     let (reader, seen) = (dashboard.reader(&visitor)?.actor().to_string(), dashboard.seen().await?);
-    let chain = dashboard.chain.as_ref().ok_or_else(|| missing("chain that this dashboard knows of"))?;
+    let chain = dashboard.chain.as_ref().ok_or_else(|| missing("chain configured for this dashboard"))?;
     let block = chain.block(height).await.map_err(|error| match error {
-        ChainError::NotFound(_) => missing("final block of this height"),
-        error => refused(StatusCode::BAD_GATEWAY, "No proof", &error.to_string(), "wmall chain status"),
+        ChainError::NotFound(_) => missing("final block at this height"),
+        error => refused(
+            StatusCode::BAD_GATEWAY,
+            "Cannot verify the block",
+            &error.to_string(),
+            "wmall chain status",
+        ),
     })?;
     Ok(Html(block_page(dashboard.head(&seen, &reader), &block)))
 }

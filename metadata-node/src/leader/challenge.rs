@@ -77,7 +77,7 @@ impl Outcome {
 
 /// Counts challenges by their outcomes, from the start of the process on.
 pub(crate) fn outcomes(metrics: &Metrics) -> Result<IntCounterVec, MetricsError> {
-    let help = "Challenges of disks by this member, while it led.";
+    let help = "Disk challenges that this member issued as leader, by outcome.";
     metrics.counters("wmall_challenges_total", help, "outcome", &Outcome::ALL.map(Outcome::as_str))
 }
 
@@ -176,11 +176,11 @@ impl Challenger {
                     continue;
                 }
                 let Some(why) = memory.record((disk.id, disk.incarnation), outcome) else { continue };
-                tracing::error!(disk = %disk.id, node = %disk.node, why, "a disk goes into quarantine");
+                tracing::error!(disk = %disk.id, node = %disk.node, why, "quarantining a disk");
                 let (id, incarnation) = (disk.id, disk.incarnation);
                 let command = Command::Quarantine { disk: id, incarnation, why };
                 if let Err(error) = this.proposer.propose(None, command).await {
-                    tracing::warn!(%error, "the quarantine was not agreed on; it is tried again");
+                    tracing::warn!(%error, "cannot commit the quarantine; retrying after the disk's next failed challenge");
                 }
             }
         }
@@ -201,7 +201,7 @@ impl Challenger {
         let expected = match tokio::task::spawn_blocking(move || state.sample(id, random)).await {
             Ok(Ok(Some(expected))) => expected,
             Ok(Err(error)) => {
-                tracing::warn!(%error, "no piece could be chosen for a challenge");
+                tracing::warn!(%error, "cannot choose a piece for a challenge");
                 return Outcome::Unclear;
             }
             _ => return Outcome::Unclear,
@@ -235,12 +235,12 @@ impl Challenger {
         if silent.contains(&disk.id) || !self.state.still_expects(disk.id, &expected).unwrap_or(false) {
             return Outcome::Unclear;
         }
-        tracing::warn!(?outcome, disk = %disk.id, node = %disk.node, chunk = %expected.chunk, "a challenge failed");
+        tracing::warn!(?outcome, disk = %disk.id, node = %disk.node, chunk = %expected.chunk, "disk failed a challenge");
         let vouched = self.has_vouched(disk, &expected);
         if outcome == Outcome::Failed {
             let bad = Command::ReportBad { disk: disk.id, chunks: vec![(expected.pool, expected.chunk)] };
             if let Err(error) = self.proposer.propose(None, bad).await {
-                tracing::warn!(%error, "a piece that was not proven was not noted");
+                tracing::warn!(%error, "cannot record a repair ticket for a piece that failed its challenge");
             }
         }
         if vouched { outcome } else { Outcome::Unclear }

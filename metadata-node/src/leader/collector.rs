@@ -68,7 +68,7 @@ impl Collector {
                 Ok(true) => {}
                 Ok(false) => tokio::time::sleep(ROUND).await,
                 Err(error) => {
-                    tracing::info!(%error, "removal round failed, retrying");
+                    tracing::info!(%error, "garbage collection round failed; retrying");
                     tokio::time::sleep(ROUND).await;
                 }
             }

@@ -117,10 +117,10 @@ impl Proposer {
         let privileged = holder.role.is_privileged();
         let full = |refusal| {
             let reason = match refusal {
-                Refusal::Own => format!("{holder} has too many commands waiting at the metadata leader"),
-                Refusal::All => "the metadata leader has too many commands waiting".to_string(),
+                Refusal::Own => format!("{holder} has too many commands queued at the metadata leader"),
+                Refusal::All => "the metadata leader's command queue is full".to_string(),
             };
-            RpcError::new(ErrorCode::Busy, reason).hint("send fewer at once, and try again")
+            RpcError::new(ErrorCode::Busy, reason).hint("reduce the number of concurrent requests and retry")
         };
         let command = self.commands.try_take(holder.clone(), privileged, 1).map_err(full)?;
         let bytes = self.bytes.try_take(holder.clone(), privileged, bytes as u64).map_err(full)?;
@@ -140,11 +140,11 @@ impl Proposer {
         }
         let bytes = codec::encode(&envelope).len();
         if bytes > MAX_COMMAND {
-            let reason = format!("a command of {bytes} bytes; {MAX_COMMAND} at most");
+            let reason = format!("the command is {bytes} bytes long, but the limit is {MAX_COMMAND} bytes");
             return Err(RpcError::new(ErrorCode::OutOfBounds, reason));
         }
         let (reply, answer) = oneshot::channel();
-        let full = || RpcError::new(ErrorCode::Busy, "the metadata leader has too many commands waiting");
+        let full = || RpcError::new(ErrorCode::Busy, "the metadata leader's command queue is full");
         let _places = self.places(&holder, bytes)?;
         self.queue.try_send(Waiting { envelope, bytes, _places, reply }).map_err(|_| full())?;
         match tokio::time::timeout(TIMEOUT, answer).await {
@@ -152,7 +152,7 @@ impl Proposer {
             Ok(Err(_)) => Err(RpcError::new(ErrorCode::ShuttingDown, "the metadata node is stopping")),
             Err(_) => Err(RpcError::new(
                 ErrorCode::NoQuorum,
-                "the command was not agreed on within 10 s; it may still take effect",
+                "the command was not committed within 10 s; it may still take effect",
             )
             .hint("check that a majority of the metadata nodes is up: `wmall status`")),
         }
@@ -181,7 +181,8 @@ async fn run(raft: Raft, clock: Arc<ClusterClock>, mut commands: mpsc::Receiver<
         // A command that an apply could not decode would stop every member for good.
         if payload.len() > CHECKED && codec::decode::<Batch>(&payload).is_err() {
             let code = if replies.len() > 1 { ErrorCode::Busy } else { ErrorCode::OutOfBounds };
-            let error = RpcError::new(code, "too much for one entry of the log").hint("send less at once");
+            let error = RpcError::new(code, "the commands are too large for one Raft log entry")
+                .hint("send smaller or fewer concurrent requests");
             for reply in replies {
                 let _ = reply.send(Err(error.clone()));
             }
@@ -212,7 +213,9 @@ async fn run(raft: Raft, clock: Arc<ClusterClock>, mut commands: mpsc::Receiver<
 fn decode_answers(bytes: &[u8], expected: usize) -> Result<Vec<Result<Response, RpcError>>, RpcError> {
     let encoded: Vec<Vec<u8>> = codec::decode(bytes).map_err(RpcError::internal)?;
     if encoded.len() != expected {
-        return Err(RpcError::internal("an entry has another number of answers than commands"));
+        return Err(RpcError::internal(
+            "the number of responses does not match the number of commands in the Raft entry",
+        ));
     }
     Ok(encoded.iter().map(|b| codec::decode(b).map_err(RpcError::internal).and_then(|a| a)).collect())
 }

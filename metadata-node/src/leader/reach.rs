@@ -104,7 +104,7 @@ impl Reach {
                 tokio::time::sleep(BEATS).await;
                 if self.liveness.heard_after(&node.name, begun) {
                     self.failures.record(node, false);
-                    tracing::debug!(%error, node = %node.name, address = %node.address, "heard, and not reached");
+                    tracing::debug!(%error, node = %node.name, address = %node.address, "node sends heartbeats but is unreachable at its address");
                 }
             }
             _ => self.failures.record(node, true),

@@ -36,7 +36,7 @@ impl ReadIndex {
     pub async fn wait(&self) -> Result<(), RpcError> {
         let _frame = Frame::enter("waiting for the read index");
         let (sender, receiver) = oneshot::channel();
-        let full = |_| RpcError::new(ErrorCode::Busy, "the metadata leader has too many reads waiting");
+        let full = |_| RpcError::new(ErrorCode::Busy, "the metadata leader's read queue is full");
         self.queue.try_send(sender).map_err(full)?;
         let gone = |_| RpcError::new(ErrorCode::ShuttingDown, "the metadata node is stopping");
         receiver.await.map_err(gone)?
@@ -58,7 +58,7 @@ async fn run(raft: Raft, mut waiting: mpsc::Receiver<Waiting>) {
 }
 
 fn no_quorum() -> RpcError {
-    RpcError::new(ErrorCode::NoQuorum, "no majority of the metadata nodes answers")
+    RpcError::new(ErrorCode::NoQuorum, "cannot reach a majority of the metadata nodes")
         .hint("check that a majority of the metadata nodes is up: `wmall status`")
 }
 

@@ -106,7 +106,7 @@ impl Repairer {
             } else {
                 match self.round(&proposer).instrument(wmall_traces::task("repair", None, None)).await {
                     Ok(so) => goes_on = so,
-                    Err(error) => tracing::info!(%error, "failed to plan repairs, retrying"),
+                    Err(error) => tracing::info!(%error, "repair planning failed; retrying"),
                 }
             }
             let soon = (begun.elapsed() * BUSY_FACTOR).clamp(BUSY_ROUND, ROUND);
@@ -143,7 +143,7 @@ impl Repairer {
         };
         let (down, back) = changes(&topology, &snapshot, |disk| self.heard_well(&topology, disk));
         if !(down.is_empty() && back.is_empty()) {
-            tracing::info!(?down, ?back, "disks changed");
+            tracing::info!(?down, ?back, "disks went down or came back");
             proposer.propose(None, Command::RecordDisks { down, back }).await?;
         }
         for disk in self.failed(&topology) {
@@ -160,7 +160,11 @@ impl Repairer {
             return Ok(!plan.waiting.is_empty() && before != topology.version);
         }
         let moves: Vec<SlotMove> = plan.moves.iter().map(SlotMove::from).collect();
-        tracing::info!(slots = moves.len(), reason = plan.moves[0].reason.as_str(), "slots move");
+        tracing::info!(
+            slots = moves.len(),
+            reason = plan.moves[0].reason.as_str(),
+            "moving slots to other disks"
+        );
         proposer.propose(None, Command::MoveSlots(moves)).await.map(|_| true)
     }
 
@@ -205,7 +209,7 @@ impl Repairer {
         let before = self.known().level.replace(report.level);
         if before != Some(report.level) {
             let (level, ratio_ppm) = (report.level.as_str(), report.ratio_ppm);
-            tracing::warn!(level, ratio_ppm, "the completeness ratio is at another level");
+            tracing::warn!(level, ratio_ppm, "the cluster's capacity level changed");
         }
     }
 

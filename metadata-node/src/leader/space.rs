@@ -66,7 +66,7 @@ impl Space {
         }
         let nodes: u64 = plan.add.iter().map(|new| u64::from(new.count)).sum();
         if nodes > MAX_NEW_NODES {
-            let reason = format!("{nodes} new nodes; a plan has at most {MAX_NEW_NODES}");
+            let reason = format!("the plan adds {nodes} nodes, but the limit is {MAX_NEW_NODES}");
             return Err(RpcError::new(ErrorCode::OutOfBounds, reason));
         }
         for (kind, new) in plan.add.iter().enumerate() {

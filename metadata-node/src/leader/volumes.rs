@@ -29,7 +29,7 @@ fn refusal(voters: &[(String, Option<MemberVolumes>)]) -> Option<String> {
     let low = voters.iter().filter_map(|(name, said)| {
         let room = said.filter(is_low)?.data?;
         let (free, bound) = (mebibytes(room.free_bytes), mebibytes(room.bound_bytes));
-        Some(format!("the metadata volume of {name} has {free} free and is to keep {bound}"))
+        Some(format!("the metadata volume of {name} has {free} free, below the required {bound}"))
     });
     let low: Vec<String> = low.collect();
     (!low.is_empty()).then(|| low.join("; "))
@@ -107,7 +107,7 @@ impl Volumes {
     pub(crate) fn check(&self) -> Result<(), RpcError> {
         self.full().map_or(Ok(()), |reason| {
             Err(RpcError::new(ErrorCode::ClusterFull, reason)
-                .hint("delete something, or make room on that volume; `wmall health` shows it"))
+                .hint("delete some data, or free up space on that volume; see `wmall health`"))
         })
     }
 

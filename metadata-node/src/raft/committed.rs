@@ -25,7 +25,7 @@ impl CommittedMark {
         let mut options = File::options();
         let file = options.read(true).write(true).create(true).truncate(false).open(folder.join(NAME));
         Self(
-            file.inspect_err(|error| tracing::warn!(%error, "how far the log is committed is not noted"))
+            file.inspect_err(|error| tracing::warn!(%error, "cannot open the Raft commit position file; continuing without it"))
                 .ok(),
         )
     }

@@ -50,13 +50,13 @@ const MESSAGE_BYTES: usize = 1 << 20;
 #[derive(Debug, thiserror::Error)]
 pub enum LogStoreError {
     /// The folder can't be used.
-    #[error("the Raft log's folder cannot be opened")]
+    #[error("cannot open the Raft log directory")]
     Folder(#[from] io::Error),
     /// The journal refuses: see its reason. Acknowledged entries are never cut off to make it open.
     #[error(
-        "the Raft log does not open; nothing was changed. If a majority of the others is up, let this member go \
-         (`wmall meta member rm ID`), empty its folder and take it in again under a new id; else restore the \
-         folder, or the cluster from a snapshot"
+        "cannot open the Raft log; nothing was modified. If a majority of the members is still up, remove \
+         this member (`wmall meta member rm ID`), empty its data directory and add it again under a new \
+         id; otherwise restore the data directory, or restore the cluster from a snapshot"
     )]
     Journal(#[from] OpenError),
 }
@@ -105,7 +105,8 @@ impl Index {
     fn replay(&mut self, found: &Found<'_>, payload: Option<Vec<u8>>) -> Result<(), String> {
         match found.kind {
             BLANK | NORMAL | MEMBERSHIP => {
-                let head: &[u8; 24] = found.meta.try_into().map_err(|_| "an entry without its place")?;
+                let head: &[u8; 24] =
+                    found.meta.try_into().map_err(|_| "entry record without a valid log id")?;
                 let log_id = decode_log_id(head);
                 self.entries.split_off(&log_id.index);
                 let (place, length) = (Some(found.position), found.payload_length);
@@ -114,11 +115,12 @@ impl Index {
                 self.evicted_below = log_id.index + 1;
             }
             VOTE => {
-                let bytes = payload.ok_or("a vote without content")?;
+                let bytes = payload.ok_or("vote record without a payload")?;
                 self.vote = Some(serde_json::from_slice(&bytes).map_err(|e| e.to_string())?);
             }
             TRUNCATE | PURGE => {
-                let head: &[u8; 24] = found.meta.try_into().map_err(|_| "a mark without its place")?;
+                let head: &[u8; 24] =
+                    found.meta.try_into().map_err(|_| "truncate or purge record without a valid log id")?;
                 let log_id = decode_log_id(head);
                 if found.kind == TRUNCATE {
                     self.entries.split_off(&log_id.index);
@@ -127,7 +129,7 @@ impl Index {
                     self.purged = Some(log_id);
                 }
             }
-            other => return Err(format!("unknown kind {other}")),
+            other => return Err(format!("unknown record kind {other}")),
         }
         Ok(())
     }
@@ -263,7 +265,7 @@ impl LogStore {
                 }
                 bytes.into()
             }
-            (None, None) => return Err(io::Error::other("an entry without bytes")),
+            (None, None) => return Err(io::Error::other("log entry is neither cached nor on disk")),
         };
         let payload = decode_payload(located.kind, bytes).map_err(io::Error::other)?;
         Ok(Entry { log_id: located.log_id, payload })
@@ -273,7 +275,7 @@ impl LogStore {
 /// A log whose sync failed may have lost what was promised with it; the process must not go on.
 fn stop_if_fenced(error: AppendError, stop: fn()) -> AppendError {
     if let AppendError::Fenced(why) = &error {
-        tracing::error!(%why, "the Raft log cannot be written; stopping");
+        tracing::error!(%why, "cannot write the Raft log; aborting");
         stop();
     }
     error
@@ -293,7 +295,7 @@ struct Gap {
 
 /// No snapshot reaches as far as what is to be purged.
 #[derive(Debug, thiserror::Error)]
-#[error("the log is not purged up to entry {0}: no snapshot that reaches as far became durable")]
+#[error("cannot purge the Raft log up to entry {0}: no durable snapshot covers it")]
 struct Uncovered(u64);
 
 fn write_error(error: &(impl std::error::Error + 'static)) -> StorageError<u64> {

@@ -62,7 +62,7 @@ fn failed(verb: ErrorVerb, error: &(impl std::error::Error + 'static)) -> Storag
 }
 
 fn broken_off() -> io::Error {
-    io::Error::other("the snapshot's thread ended early")
+    io::Error::other("the state machine's worker thread ended unexpectedly")
 }
 
 /// After a start there may be thousands of entries at once; each piece is one atomic batch.

@@ -54,17 +54,17 @@ impl Peer {
         T: DeserializeOwned,
         E: std::error::Error + DeserializeOwned,
     {
-        let no_name = || RpcError::internal("a member without a valid name");
+        let no_name = || RpcError::internal("the member's name is invalid");
         let target = target(&self.member).ok_or_else(no_name).map_err(lost)?;
         let call = MetadataRequest::Raft(self.peers.address(&self.member, request)).into();
         let answer = self.peers.endpoint().call(&target, &call, timeout).await;
         let message = match answer.map_err(lost)? {
             Response::Raft(answer) => self.peers.judge_answer(&self.member, answer).map_err(lost)?,
-            _ => return Err(lost(malformed("a response of another kind".to_string()))),
+            _ => return Err(lost(malformed("unexpected response type".to_string()))),
         };
         let bytes = match message {
             RaftResponse::Append(bytes) | RaftResponse::Vote(bytes) | RaftResponse::Snapshot(bytes) => bytes,
-            RaftResponse::Hello(_) => return Err(lost(malformed("a greeting in the place of an answer"))),
+            RaftResponse::Hello(_) => return Err(lost(malformed("unexpected `Hello` response"))),
         };
         let outcome: Result<T, RaftError<u64, E>> = from_json(&bytes).map_err(lost)?;
         outcome.map_err(|error| RPCError::RemoteError(RemoteError::new(self.id, error)))
@@ -86,7 +86,10 @@ impl RaftNetwork<TypeConfig> for Peer {
         option: RPCOption,
     ) -> Result<AppendEntriesResponse<u64>, RPCError<u64, Member, RaftError<u64>>> {
         if self.peers.is_silent() {
-            let aside = RpcError::new(ErrorCode::Unreachable, "this member's clock is too far off to lead");
+            let aside = RpcError::new(
+                ErrorCode::Unreachable,
+                "this member's clock is too skewed for it to act as leader",
+            );
             return Err(lost(aside));
         }
         let AppendEntriesRequest { vote, prev_log_id, entries, leader_commit } = request;

@@ -39,8 +39,8 @@ use crate::types::{Member, Raft};
 pub enum NotAMember {
     /// The cluster has another incarnation under this id.
     #[error(
-        "{by} knows member {id} in another life than this folder's: the folder was made anew, and what the member had \
-         promised is lost"
+        "{by} knows member {id} under a different incarnation: this data directory was recreated, and the \
+         member's votes and acknowledged log entries are lost"
     )]
     Replaced {
         /// Raft id.
@@ -49,7 +49,7 @@ pub enum NotAMember {
         by: String,
     },
     /// The cluster has members, and this one is none of them.
-    #[error("{by} knows a cluster that runs, and member {id} is not part of it")]
+    #[error("{by} belongs to an existing cluster that does not include member {id}")]
     Stranger {
         /// Raft id.
         id: u64,
@@ -58,8 +58,8 @@ pub enum NotAMember {
     },
     /// The folder ends before what it has acknowledged.
     #[error(
-        "this folder ends at entry {last}, and {by} has heard it acknowledge entry {acknowledged}: it was put back to an \
-         older copy, or lost what was written"
+        "the local Raft log ends at entry {last}, but according to {by} this member acknowledged entry \
+         {acknowledged}: the data directory was restored from an older copy or has lost writes"
     )]
     RolledBack {
         /// Last entry of the log.
@@ -74,11 +74,11 @@ pub enum NotAMember {
 impl NotAMember {
     /// The advice to an operator.
     pub fn hint(&self) -> String {
-        let again = "empty the folder and take the node in again under a new id: `wmall metadata-node init --join TOKEN \
-                     --id ID`, then `wmall meta member add`";
+        let again = "empty the data directory and add the node again under a new id: `wmall metadata-node init \
+             --join TOKEN --id ID`, then `wmall meta member add`";
         match self {
-            Self::Stranger { .. } => format!("start it with `join = true` and a new id; or {again}"),
-            _ => format!("let it go (`wmall meta member rm ID`), {again}"),
+            Self::Stranger { .. } => format!("start the node with `join = true` and a new id; or {again}"),
+            _ => format!("remove the member (`wmall meta member rm ID`), {again}"),
         }
     }
 }
@@ -169,7 +169,7 @@ impl Peers {
     }
 
     fn stop(&self, why: NotAMember) -> RpcError {
-        tracing::error!(%why, "this metadata node is no member");
+        tracing::error!(%why, "this metadata node is not a valid member of the cluster; stopping");
         let error = RpcError::new(ErrorCode::Denied, why.to_string());
         self.stopped.send_replace(Some(why));
         error
@@ -209,7 +209,8 @@ impl Peers {
     /// Holds an answer against the life of the member that was asked.
     pub(super) fn judge_answer(&self, of: &Member, answer: RaftAnswer) -> Result<RaftResponse, RpcError> {
         if answer.incarnation != of.incarnation {
-            let reason = format!("{} answers in another life than the membership names", of.name);
+            let reason =
+                format!("{} responded with an incarnation that does not match the Raft membership", of.name);
             return Err(RpcError::new(ErrorCode::Denied, reason));
         }
         self.clock.hear(&of.name, answer.now_ms);
@@ -221,16 +222,17 @@ impl Peers {
     /// Refuses a message that is meant for another life of this member, or comes from another life of its
     /// sender. A greeting is how a folder that was made anew is told so, and promises nothing.
     pub(super) fn judge_call(&self, call: &RaftCall) -> Result<(), RpcError> {
-        let stranger =
-            |what: &str| RpcError::new(ErrorCode::Denied, format!("{what} than the membership names"));
+        let stranger = |what: &str| {
+            RpcError::new(ErrorCode::Denied, format!("{what} does not match the Raft membership"))
+        };
         if call.to.is_some_and(|to| to != self.born.incarnation) {
-            return Err(stranger("the member that was called is in another life"));
+            return Err(stranger("the recipient's incarnation"));
         }
         let members = self.members();
         if call.message != RaftRequest::Hello
             && members.get(&call.from).is_some_and(|known| known.incarnation != call.incarnation)
         {
-            return Err(stranger("the caller is in another life"));
+            return Err(stranger("the sender's incarnation"));
         }
         Ok(())
     }
@@ -322,10 +324,14 @@ impl Peers {
             None => Ok(incarnation),
             Some(known) => {
                 let ids: Vec<String> = known.members.iter().map(|(id, _)| id.to_string()).collect();
-                let reason =
-                    format!("{} has been part of a cluster (members {})", target.node, ids.join(", "));
+                let reason = format!(
+                    "{} has already been part of a cluster (members {})",
+                    target.node,
+                    ids.join(", ")
+                );
                 Err(RpcError::new(ErrorCode::Unsafe, reason).hint(
-                    "empty its folder and run `wmall metadata-node init` with an id that no member ever had",
+                    "empty its data directory and run `wmall metadata-node init` with an id that has never \
+                     been used",
                 ))
             }
         }
@@ -347,7 +353,8 @@ fn judge_self(
         Some((_, life)) if *life != born.incarnation => {
             tracing::warn!(
                 by,
-                "a member without a leader knows this one in another life; is it of a former cluster?"
+                "a member without a leader knows this node under a different incarnation; it may be left \
+                 over from before a restore"
             );
             Ok(())
         }
@@ -377,7 +384,7 @@ async fn hello(
         Response::Raft(RaftAnswer { incarnation, report, message: RaftResponse::Hello(known), .. }) => {
             Ok(((incarnation, known), report.release))
         }
-        _ => Err(RpcError::internal("the greeting got another answer")),
+        _ => Err(RpcError::internal("unexpected response to a `Hello` request")),
     }
 }
 

@@ -38,7 +38,7 @@ pub(crate) type Meta = SnapshotMeta<u64, Member>;
 #[derive(Debug, thiserror::Error)]
 pub enum SnapshotError {
     /// The disk's error.
-    #[error("a snapshot file cannot be read or written")]
+    #[error("cannot read or write a snapshot file")]
     Io(#[from] io::Error),
     /// The map's error.
     #[error(transparent)]
@@ -52,7 +52,10 @@ pub enum SnapshotError {
         why: &'static str,
     },
     /// The first release wrote it.
-    #[error("snapshot {path} is of the first release (format 1), whose clusters `wmall migrate` copies")]
+    #[error(
+        "snapshot {path} was written by the first release (format 1); use `wmall migrate` to copy a \
+         cluster of that release"
+    )]
     Format1 {
         /// The file.
         path: String,
@@ -251,7 +254,7 @@ impl SnapshotFolder {
             match self.check(&path) {
                 Ok(meta) => return Ok(Some((meta, path))),
                 Err(SnapshotError::Io(error)) => return Err(error.into()),
-                Err(error) => tracing::error!(%error, "failed to read snapshot"),
+                Err(error) => tracing::error!(%error, "skipping an unreadable snapshot"),
             }
         }
         Ok(None)
@@ -312,27 +315,29 @@ fn read_through(
     let damaged = |why| SnapshotError::Damaged { path: shown(), why };
     let file = BufReader::new(File::open(path)?);
     let mut reader = Hashing { inner: file, hasher: blake3::Hasher::new() };
-    let head = skip_head(&mut reader).map_err(|_| damaged("it ends early"))?;
+    let head = skip_head(&mut reader).map_err(|_| damaged("the file is truncated"))?;
     if head[..8] == *MAGIC && head[8..12] == VERSION_OF_FORMAT_1.to_le_bytes() {
         return Err(SnapshotError::Format1 { path: shown() });
     }
     if head[..8] != *MAGIC || head[8..12] != VERSION.to_le_bytes() {
-        return Err(damaged("not a snapshot of this version"));
+        return Err(damaged("not a snapshot file, or an unsupported version"));
     }
     let mut cluster = [0u8; 16];
     cluster.copy_from_slice(&head[12..]);
-    while let Some((key, value)) = read_pair(&mut reader).map_err(|_| damaged("a pair is malformed"))? {
+    while let Some((key, value)) =
+        read_pair(&mut reader).map_err(|_| damaged("a key-value pair is malformed"))?
+    {
         each(&key, &value)?;
     }
-    let length = read_u32(&mut reader).map_err(|_| damaged("it ends early"))?;
-    let head = read_field(&mut reader, length).map_err(|_| damaged("it ends early"))?;
+    let length = read_u32(&mut reader).map_err(|_| damaged("the file is truncated"))?;
+    let head = read_field(&mut reader, length).map_err(|_| damaged("the file is truncated"))?;
     let expected = reader.hasher.finalize();
     let mut stored = [0u8; 32];
-    reader.inner.read_exact(&mut stored).map_err(|_| damaged("it ends early"))?;
+    reader.inner.read_exact(&mut stored).map_err(|_| damaged("the file is truncated"))?;
     if stored != *expected.as_bytes() {
         return Err(damaged("its hash does not match"));
     }
-    let meta = serde_json::from_slice(&head).map_err(|_| damaged("its position is malformed"))?;
+    let meta = serde_json::from_slice(&head).map_err(|_| damaged("its Raft metadata is malformed"))?;
     Ok((cluster, meta))
 }
 

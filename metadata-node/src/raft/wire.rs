@@ -76,7 +76,7 @@ pub(super) fn decode_payload(kind: u8, bytes: Bytes) -> Result<EntryPayload<Type
         BLANK => Ok(EntryPayload::Blank),
         NORMAL => Ok(EntryPayload::Normal(bytes)),
         MEMBERSHIP => Ok(EntryPayload::Membership(from_json(&bytes)?)),
-        other => Err(malformed(format!("no entry has kind {other}"))),
+        other => Err(malformed(format!("unknown entry kind {other}"))),
     }
 }
 

@@ -27,7 +27,7 @@ pub(super) async fn all_maps(
     let mut waiting = seeds.clone();
     let mut asked = BTreeSet::new();
     let mut told = BTreeMap::new();
-    let mut last = RpcError::new(ErrorCode::NotFound, "none was asked");
+    let mut last = RpcError::new(ErrorCode::NotFound, "no data node returned a map");
     while let Some((node, address)) = waiting.pop_first() {
         asked.insert(node.clone());
         let target = Target { role: Role::Data, node: node.clone(), address };
@@ -49,7 +49,7 @@ pub(super) async fn all_maps(
                 }
                 told.insert(target.node, map);
             }
-            Ok(_) => last = RpcError::internal("the answer is of another kind than the question"),
+            Ok(_) => last = RpcError::internal("unexpected response type"),
             Err(error) => last = error,
         }
     }
@@ -88,11 +88,11 @@ async fn list_page(
     after: Option<PoolChunk>,
 ) -> Result<PiecePage, RpcError> {
     let list = DataRequest::ListPieces(ListRequest { disk, after }).into();
-    let mut last = RpcError::internal("no try was made");
+    let mut last = RpcError::internal("no attempt was made");
     for _ in 0..TRIES {
         match endpoint.call(target, &list, TIMEOUT).await {
             Ok(Response::Pieces(page)) => return Ok(page),
-            Ok(_) => return Err(RpcError::internal("the answer is of another kind than the question")),
+            Ok(_) => return Err(RpcError::internal("unexpected response type")),
             Err(error) => last = error,
         }
     }
@@ -139,8 +139,8 @@ async fn copy(
         let target = target_of(map, &node.name, seeds);
         match read_piece(endpoint, &target, PoolChunk { pool, chunk }, disk, None).await {
             Ok(bytes) if ChunkId::of(&bytes) == chunk => return Some(bytes),
-            Ok(_) => tracing::warn!(%chunk, node = %target.node, "a block of a manifest is rotten there"),
-            Err(error) => tracing::warn!(%error, %chunk, "a block of a manifest can't be read there"),
+            Ok(_) => tracing::warn!(%chunk, node = %target.node, "a manifest block on this node is corrupt"),
+            Err(error) => tracing::warn!(%error, %chunk, "cannot read a replica of a manifest block"),
         }
     }
     None
@@ -165,15 +165,19 @@ async fn gather(
             Ok(bytes) if digests.contains(&(slot, *blake3::hash(&bytes).as_bytes())) => {
                 shards[usize::from(slot)] = Some(bytes);
             }
-            Ok(_) => tracing::warn!(%chunk, node = %target.node, "a shard of a block is rotten there"),
-            Err(error) => tracing::warn!(%error, %chunk, "a shard of a block can't be read there"),
+            Ok(_) => {
+                tracing::warn!(%chunk, node = %target.node, "a shard of a manifest block on this node is corrupt")
+            }
+            Err(error) => tracing::warn!(%error, %chunk, "cannot read a shard of a manifest block"),
         }
         if shards.iter().flatten().count() >= scheme.needed() {
             break;
         }
     }
     let joined = Stripe::new(scheme).and_then(|stripe| stripe.join(shards, length));
-    let bytes = joined.inspect_err(|e| tracing::warn!(%e, %chunk, "a block can't be put together")).ok()?;
+    let bytes = joined
+        .inspect_err(|e| tracing::warn!(%e, %chunk, "cannot reassemble a manifest block from its shards"))
+        .ok()?;
     Some(bytes.concat()).filter(|bytes| ChunkId::of(bytes) == chunk)
 }
 
@@ -187,9 +191,11 @@ async fn read_piece(
     let request = ReadRequest { pool, chunk, disk: Some(disk), slot, offset: 0, length: u32::MAX };
     let mut reply = endpoint.ask(target, &DataRequest::ReadPiece(request).into(), TIMEOUT).await?;
     let Response::Piece { length, .. } = reply.response else {
-        return Err(RpcError::internal("the answer is of another kind than the question"));
+        return Err(RpcError::internal("unexpected response type"));
     };
     let reading = collect(&mut reply.body, length as usize, |_| ());
-    let late = |_| RpcError::new(ErrorCode::Timeout, format!("{} sends too slowly", target.node));
+    let late = |_| {
+        RpcError::new(ErrorCode::Timeout, format!("timed out while reading a piece from {}", target.node))
+    };
     Ok(tokio::time::timeout(TIMEOUT, reading).await.map_err(late)??.concat())
 }

@@ -41,21 +41,25 @@ pub enum RebuildError {
     Store(#[from] StoreError),
     #[error("cannot use {path}")]
     Folder { path: String, source: std::io::Error },
-    #[error("no data node that answers has a map; name more of them with --data. The last answer: {0}")]
+    #[error("no reachable data node has a cluster map; specify more data nodes with --data. Last error: {0}")]
     NoMap(RpcError),
     #[error(
-        "{nodes} did not tell what they hold (the last answer: {last}); start them, or name their present addresses \
-         with --data. --without-silent goes on without them, and without the files that only they can name"
+        "cannot list the pieces on {nodes} (last error: {last}); start these nodes, or give their current \
+         addresses with --data. Use --without-silent to continue without them, omitting the files that \
+         only they can identify"
     )]
     Silent { nodes: String, last: RpcError },
     #[error(
-        "no two data nodes have the same map ({0}); start more of them, name them with --data, or choose whose map \
-         counts with --map-of NODE"
+        "no two data nodes have the same cluster map ({0}); start more data nodes, specify them with \
+         --data, or choose one node's map with --map-of NODE"
     )]
     NoAgreement(String),
-    #[error("{0} did not tell its map; name its present address with --data, or choose another one's")]
+    #[error(
+        "{0} did not return its cluster map; give its current address with --data, or choose another \
+         node's map"
+    )]
     NoChoice(NodeName),
-    #[error("a recount of what was made finds: {0}")]
+    #[error("the rebuilt metadata failed the consistency check: {0}")]
     Inconsistent(String),
 }
 

@@ -22,7 +22,7 @@ impl Service {
         let is_member = by.role == Role::Metadata;
         let own = is_member && matches!(&command, MemberCommand::SetAddress(m) if m.name == by.name);
         if is_member && !own {
-            return Err(RpcError::new(ErrorCode::Denied, "a metadata node moves nobody but itself"));
+            return Err(RpcError::new(ErrorCode::Denied, "a metadata node may only change its own address"));
         }
         if let MemberCommand::SetAddress(member) = &command {
             self.reads.wait().await?;
@@ -88,16 +88,19 @@ fn check_token(token: &TokenRecord, ttl_ms: u64) -> Result<(), RpcError> {
     let is_user = matches!(token.role, Role::Client | Role::Validator);
     let refused = |code, why: &str| Err(RpcError::new(code, why));
     if !(MIN_TTL_MS..=MAX_TTL_MS).contains(&ttl_ms) {
-        return refused(ErrorCode::OutOfBounds, "a token is good for a second at least and 30 days at most");
+        return refused(
+            ErrorCode::OutOfBounds,
+            "a token's validity period must be between 1 second and 30 days",
+        );
     }
     if token.name.is_none() && !matches!(token.role, Role::Data | Role::Metadata) {
-        return refused(ErrorCode::BadRequest, "a token for a user or an operator is for one name");
+        return refused(ErrorCode::BadRequest, "a token for a user or an operator must specify a name");
     }
     if token.scopes.len() > MAX_SCOPES {
-        return refused(ErrorCode::OutOfBounds, "a user has at most 256 scopes");
+        return refused(ErrorCode::OutOfBounds, "a user can have at most 256 scopes");
     }
     if !is_user && !token.scopes.is_empty() {
-        return refused(ErrorCode::BadRequest, "only clients and validators have scopes");
+        return refused(ErrorCode::BadRequest, "only client and validator tokens can have scopes");
     }
     Ok(())
 }

@@ -36,26 +36,26 @@ pub(crate) fn authorize(
     let (allowed, what) = match need_of(request) {
         Need::Role => return Ok(()),
         Need::Viewer if role == Role::Viewer => return Ok(()),
-        Need::Viewer => (false, "take the certificate of an operator or a viewer".to_string()),
+        Need::Viewer => (false, "an operator's or a viewer's certificate".to_string()),
         _ if role == Role::Viewer => {
-            let reason = "a viewer sees the cluster, and neither its files nor its users";
+            let reason = "a viewer can see the cluster's status, but not its files or users";
             return Err(RpcError::new(ErrorCode::Denied, reason).hint("ask an operator"));
         }
-        Need::Operator => (false, "take an operator's certificate".to_string()),
+        Need::Operator => (false, "an operator's certificate".to_string()),
         Need::Some(access) => (
             scopes()?.iter().any(|s| s.access >= access),
-            format!("take a scope, such as BUCKET:{}", access.as_str()),
+            format!("a scope such as BUCKET:{}", access.as_str()),
         ),
         Need::Bucket(bucket, access) => {
             let wanted = Scope { bucket: bucket.cloned(), access };
-            (scopes()?.iter().any(|s| s.allows(bucket, access)), format!("take the scope {wanted}"))
+            (scopes()?.iter().any(|s| s.allows(bucket, access)), format!("the scope {wanted}"))
         }
     };
     if allowed {
         return Ok(());
     }
-    Err(RpcError::new(ErrorCode::Denied, format!("this would {what}"))
-        .hint("an operator gives scopes: `wmall user set NAME SCOPE…`"))
+    Err(RpcError::new(ErrorCode::Denied, format!("this request requires {what}"))
+        .hint("an operator can grant scopes: `wmall user set NAME SCOPE…`"))
 }
 
 fn need_of(request: &MetadataRequest) -> Need<'_> {

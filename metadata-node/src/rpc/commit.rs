@@ -40,7 +40,10 @@ impl Service {
         match self.reads.wait().await {
             Err(no_leader) => no_leader,
             Ok(()) if self.state.topology().version == topology.version => error,
-            Ok(()) => RpcError::new(ErrorCode::Busy, "the map has changed while receipts were looked at"),
+            Ok(()) => RpcError::new(
+                ErrorCode::Busy,
+                "the cluster map changed while the receipts were being verified",
+            ),
         }
     }
 
@@ -56,19 +59,23 @@ impl Service {
             }
         };
         if upload.started_ms() > self.clock.now_ms().saturating_add(UPLOAD_SKEW_MS) {
-            let reason = format!("upload {upload} begins more than an hour from now");
-            return Err(RpcError::new(ErrorCode::BadRequest, reason)
-                .hint("begin uploads by the cluster's clock, which comes with the map"));
+            let reason = format!("upload {upload} has a start time more than an hour in the future");
+            return Err(RpcError::new(ErrorCode::BadRequest, reason).hint(
+                "take an upload's start time from the cluster clock, which is sent with the cluster \
+                     map",
+            ));
         }
         if chunks.len() > MAX_PIECES_PER_COMMIT {
-            let reason = format!("{} chunks in one commit; {MAX_PIECES_PER_COMMIT} at most", chunks.len());
+            let reason =
+                format!("the commit has {} chunks, but the limit is {MAX_PIECES_PER_COMMIT}", chunks.len());
             return Err(RpcError::new(ErrorCode::OutOfBounds, reason));
         }
         if let Some(chunk) = chunks.iter().find(|c| c.receipts.len() > usize::from(MAX_WIDTH)) {
-            let reason = format!("{} receipts for one chunk; {MAX_WIDTH} at most", chunk.receipts.len());
+            let reason =
+                format!("a chunk has {} receipts, but the limit is {MAX_WIDTH}", chunk.receipts.len());
             return Err(RpcError::new(ErrorCode::OutOfBounds, reason));
         }
-        let unknown = || RpcError::not_found(format!("pool number {}", pool.0));
+        let unknown = || RpcError::not_found(format!("pool with id {}", pool.0));
         let scheme = topology.pools.get(&pool).ok_or_else(unknown)?.pool.scheme;
         let width = if scheme.is_striped() { scheme.width() } else { 0 };
         let odd = |c: &&mut ChunkCommit| {
@@ -76,7 +83,8 @@ impl Service {
             c.digests.len() != wanted
         };
         if let Some(chunk) = chunks.iter_mut().find(odd) {
-            let reason = format!("chunk {} comes with {} digests of pieces", chunk.id, chunk.digests.len());
+            let reason =
+                format!("chunk {} has the wrong number of shard digests ({})", chunk.id, chunk.digests.len());
             return Err(RpcError::new(ErrorCode::BadRequest, reason));
         }
         for few in chunks.chunks_mut(VERIFY_AT_ONCE) {
@@ -112,7 +120,7 @@ impl Service {
             if good.is_empty() {
                 return Err(error);
             }
-            tracing::warn!(%error, chunk = %chunk.id, "a receipt does not count");
+            tracing::warn!(%error, chunk = %chunk.id, "ignoring an invalid receipt");
             chunk.receipts = good;
         }
         Ok(())
@@ -156,7 +164,7 @@ impl Service {
         let mut pieces = Vec::with_capacity(receipts.len());
         for signed in receipts {
             if signed.receipt.disk != disk || signed.receipt.incarnation != incarnation {
-                let reason = format!("a receipt is not of {disk} in its present life");
+                let reason = format!("a receipt was not issued by the current incarnation of {disk}");
                 return Err(RpcError::new(ErrorCode::BadReceipt, reason));
             }
             self.verify_receipt(topology, signed)?;

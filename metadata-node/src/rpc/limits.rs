@@ -9,6 +9,6 @@ pub(crate) fn bounded(length: usize) -> Result<(), RpcError> {
     if length <= MAX_LIST {
         return Ok(());
     }
-    let reason = format!("a list of {length} entries; {MAX_LIST} at most");
+    let reason = format!("a list in the request has {length} entries, but the limit is {MAX_LIST}");
     Err(RpcError::new(ErrorCode::OutOfBounds, reason))
 }

@@ -82,7 +82,7 @@ impl Handler for Service {
         let answer = match request {
             Request::Metadata(request) => self.answer(&peer, request).await,
             Request::Data(_) => {
-                let reason = "a metadata node holds no pieces; this call is for a data node";
+                let reason = "this request must be sent to a data node; a metadata node stores no pieces";
                 Err(RpcError::new(ErrorCode::BadRequest, reason))
             }
         };
@@ -131,7 +131,7 @@ impl Service {
             MetadataRequest::JoinAddress => Ok(Response::JoinAddress(self.join_address.clone())),
             MetadataRequest::ListSnapshots => self.backups.list().map(Response::Snapshots),
             MetadataRequest::Snapshot { .. } => {
-                Err(RpcError::internal("a snapshot is not an answer of one message"))
+                Err(RpcError::internal("a snapshot must be streamed and cannot be sent as a single response"))
             }
             MetadataRequest::Register(registration) => {
                 own_name(peer, registration.node.as_str())?;
@@ -144,8 +144,10 @@ impl Service {
             MetadataRequest::CloseTickets { disk, receipts, clean, as_of, epoch } => {
                 self.own_disk(peer, disk)?;
                 if epoch != self.state.counters().1.feed_epoch {
-                    let reason = "the listing is from before the metadata were restored";
-                    return Err(RpcError::new(ErrorCode::PreconditionFailed, reason).hint("list again"));
+                    let reason = "the list of missing pieces predates the last metadata restore";
+                    return Err(
+                        RpcError::new(ErrorCode::PreconditionFailed, reason).hint("request the list again")
+                    );
                 }
                 self.close_tickets(peer.actor(), disk, receipts, clean, as_of).await
             }
@@ -228,11 +230,11 @@ fn own_name(peer: &wmall_transport::Peer, claimed: &str) -> Result<(), RpcError>
     if peer.node.as_str() == claimed {
         return Ok(());
     }
-    let reason = format!("{} may not speak for {claimed}", peer.node);
+    let reason = format!("{} is not allowed to act on behalf of {claimed}", peer.node);
     Err(RpcError::new(ErrorCode::Denied, reason))
 }
 
 fn store_failed(error: &StoreError) -> RpcError {
-    tracing::error!(%error, "the view failed");
+    tracing::error!(%error, "cannot read the state database");
     RpcError::internal(error)
 }

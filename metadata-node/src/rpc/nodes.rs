@@ -20,8 +20,10 @@ impl Service {
     /// A node that comes up again as it was changes nothing, and so costs no entry.
     pub(super) async fn register(&self, by: Actor, registration: Registration) -> Result<Response, RpcError> {
         if let Some(disk) = registration.disks.iter().find(|d| !is_weight(d.weight)) {
-            let reason =
-                format!("disk {} with a weight of {}; it is 1 to {MAX_WEIGHT}", disk.name, disk.weight);
+            let reason = format!(
+                "disk {} has weight {}, but the weight must be between 1 and {MAX_WEIGHT}",
+                disk.name, disk.weight
+            );
             return Err(RpcError::new(ErrorCode::OutOfBounds, reason));
         }
         self.reads.wait().await?;
@@ -59,7 +61,7 @@ impl Service {
         let now = Instant::now();
         let (same_address, is_ip) = (known.address == *address, matches!(address.host(), Host::Ip(_)));
         let unsure = || {
-            let reason = format!("whether {node} runs at {} is not known yet", known.address);
+            let reason = format!("cannot tell yet whether {node} is still running at {}", known.address);
             Err(RpcError::new(ErrorCode::Busy, reason))
         };
         if same_address && self.state.starts_after(registration) {
@@ -77,9 +79,9 @@ impl Service {
         if state != NodeState::Up || heard.is_none() {
             return Ok(runs);
         }
-        let reason = format!("{node} runs already, at {}", known.address);
+        let reason = format!("{node} is already running at {}", known.address);
         Err(RpcError::new(ErrorCode::AlreadyExists, reason)
-            .hint("stop one of the two; wipe the disks of a copy before it joins"))
+            .hint("stop one of the two processes; if one is a cloned node, wipe its disks before it joins"))
     }
 
     /// Has the status name a second process, also after it has ended.
@@ -87,7 +89,7 @@ impl Service {
         if self.state.is_news(node, address.as_ref(), self.clock.now_ms()) {
             let command = Command::RecordClone { node: node.clone(), address };
             if let Err(error) = self.proposer.propose_for(None, by, command).await {
-                tracing::warn!(%error, %node, "failed to record a second process");
+                tracing::warn!(%error, %node, "cannot record a duplicate data node process");
             }
         }
     }
@@ -119,8 +121,14 @@ impl Service {
             // One that went by this name before, and still runs: its disks are not those that count.
             Some(_) => {
                 self.record_clone(by, node, None).await;
-                Err(RpcError::new(ErrorCode::Unsafe, format!("another process goes by the name {node} now"))
-                    .hint("stop one of the two; wipe the disks of a copy before it joins"))
+                Err(RpcError::new(
+                    ErrorCode::Unsafe,
+                    format!("another process has registered under the name {node}"),
+                )
+                .hint(
+                    "stop one of the two processes; if one is a cloned node, wipe its disks before it \
+                         joins",
+                ))
             }
             None => Err(RpcError::not_found(format!("data node {node}; it must register first"))),
         }
@@ -139,7 +147,10 @@ impl Service {
         let disks: Vec<DiskId> = heartbeat.disks.iter().map(|d| d.disk).collect();
         let (feed_epoch, feed) = self.state.feed((heartbeat.feed_epoch, heartbeat.feed), &disks);
         if feed_epoch == NO_EPOCH {
-            return Err(RpcError::new(ErrorCode::Busy, "the metadata nodes come out of a restore"));
+            return Err(RpcError::new(
+                ErrorCode::Busy,
+                "the metadata nodes are still starting up after a restore",
+            ));
         }
         let work = self.state.work_of(&disks);
         // A version of another life of the metadata is no base of anything.

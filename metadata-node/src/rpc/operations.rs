@@ -66,9 +66,9 @@ impl Service {
             Operation::Layout(LayoutChange::Revert) => Operate::RevertLayout,
             Operation::Layout(LayoutChange::Accept { node }) => Operate::StageWaiting { node },
             Operation::Mute { code, .. } if !finding_codes().contains(&code.as_str()) => {
-                let reason = format!("finding with the code {code}");
+                let reason = format!("health check with the code {code}");
                 return Err(
-                    RpcError::not_found(reason).hint(format!("the codes are {}", finding_codes().join(", ")))
+                    RpcError::not_found(reason).hint(format!("valid codes: {}", finding_codes().join(", ")))
                 );
             }
             Operation::Mute { code, for_ms } => {
@@ -100,10 +100,12 @@ impl Service {
         let based_on = self.state.counters().1.jobs;
         let DrainPreview { slots, bytes, stuck } = self.preview(topology, &disks).await?;
         if stuck > 0 {
-            let reason =
-                format!("{stuck} of the {slots} slots on {what} have nowhere to go under the zone rule");
+            let reason = format!(
+                "{stuck} of the {slots} slots on {what} cannot be moved: no other disk can take them \
+                     under the zone rule"
+            );
             return Err(RpcError::new(ErrorCode::Unsafe, reason)
-                .hint("add a node in that zone, or room to the others; `wmall node ls`"));
+                .hint("add a node in that zone, or add capacity to the other nodes; see `wmall node ls`"));
         }
         Ok(Operate::StartJob { kind, what, disks, successor, slots, bytes, based_on })
     }
@@ -119,26 +121,28 @@ impl Service {
         let (from, to) = (disk_at(topology, old)?, disk_at(topology, new)?);
         let refused = |reason: String| Err(RpcError::new(ErrorCode::Unsafe, reason));
         if from == to {
-            return Err(RpcError::new(ErrorCode::BadRequest, "a disk can't replace itself"));
+            return Err(RpcError::new(ErrorCode::BadRequest, "a disk cannot replace itself"));
         }
         let (before, after) = (&topology.disks[&from], &topology.disks[&to]);
         if after.max_bytes < before.max_bytes {
             return refused(format!(
-                "{new} is of {} bytes and {old} of {}: it might not hold what it takes over",
+                "{new} ({} bytes) is smaller than {old} ({} bytes) and might not hold all of its data",
                 after.max_bytes, before.max_bytes
             ))
             .map_err(|e: RpcError| {
-                e.hint("choose a disk as large, or let the others share: `wmall disk drain`")
+                e.hint(
+                    "choose a disk that is at least as large, or spread the data over the other disks with \
+                     `wmall disk drain`",
+                )
             });
         }
         if after.draining || !after.is_trusted() || self.silent(topology).contains(&to) {
-            return refused(format!(
-                "{new} takes nothing: it is to be emptied, in quarantine, or does not answer"
-            ));
+            return refused(format!("{new} cannot accept data: it is draining, quarantined or unresponsive"));
         }
         let (of_old, of_new) = (topology.node_of(from), topology.node_of(to));
         if of_old.map(|n| &n.zone) != of_new.map(|n| &n.zone) {
-            tracing::info!(%old, %new, "the successor is in another zone; rows that it can't take go elsewhere");
+            tracing::info!(%old, %new, "the replacement disk is in another zone; slots that it cannot take will move to other \
+                 disks");
         }
         self.start_job(topology, JobKind::Replace, format!("{old} by {new}"), vec![from], Some(to)).await
     }
@@ -161,9 +165,11 @@ impl Service {
             let unread = |grades: &GradeCounts| grades.unavailable + grades.lost;
             let more = unread(&view.without).saturating_sub(unread(&view.now));
             if more > 0 {
-                let reason = format!("{more} chunks could not be read without {node}");
-                return Err(RpcError::new(ErrorCode::Unsafe, reason)
-                    .hint("wait until repairs have ended (`wmall status`), or drain the node; --force does it anyway"));
+                let reason = format!("{more} chunks would become unreadable without {node}");
+                return Err(RpcError::new(ErrorCode::Unsafe, reason).hint(
+                    "wait for repairs to finish (`wmall status`), or drain the node; use --force to \
+                         proceed anyway",
+                ));
             }
         }
         Ok(Operate::SetMaintenance { node, until_ms })
@@ -172,15 +178,16 @@ impl Service {
     /// A metadata node that does not know a level could not read the log from then on.
     fn check_members_know(&self, level: u32) -> Result<(), RpcError> {
         let unsafe_with = |reason: String| {
-            Err(RpcError::new(ErrorCode::Unsafe, reason).hint("`wmall upgrade status` lists all releases"))
+            Err(RpcError::new(ErrorCode::Unsafe, reason)
+                .hint("`wmall upgrade status` shows the release of every node"))
         };
         if level > Release::own().newest_level {
-            return unsafe_with(format!("the metadata node that leads does not know feature level {level}"));
+            return unsafe_with(format!("the metadata leader does not support feature level {level}"));
         }
         for member in self.status.members(Instant::now()) {
             let name = &member.name;
             match member.release.filter(|_| member.silent_ms <= MEMBER_SILENT_MS) {
-                None => return unsafe_with(format!("{name} does not answer, so its release is not known")),
+                None => return unsafe_with(format!("{name} is not responding, so its release is unknown")),
                 Some(release) => {
                     if let Some(reason) = release.lacks(name, level) {
                         return unsafe_with(reason);
@@ -195,8 +202,11 @@ impl Service {
     async fn check_layout(&self, version: u64) -> Result<(), RpcError> {
         let view = self.layout_view().await?;
         if view.version == Some(version) && view.stuck > 0 {
-            let reason = format!("{} slots would have no place under the zone rule", view.stuck);
-            return Err(RpcError::new(ErrorCode::Unsafe, reason).hint("`wmall layout show` tells more"));
+            let reason = format!(
+                "with this layout, {} slots would have no disk that satisfies the zone rule",
+                view.stuck
+            );
+            return Err(RpcError::new(ErrorCode::Unsafe, reason).hint("see `wmall layout show` for details"));
         }
         Ok(())
     }
@@ -294,10 +304,12 @@ impl Service {
         let unread = grades.unavailable + grades.lost;
         if unread > 0 && !force {
             let reason = format!(
-                "{unread} chunks can't be read; what they are made of may be where it would be deleted"
+                "{unread} chunks are unreadable; their pieces may be on disks that would delete them once \
+                 deletion is allowed"
             );
             return Err(RpcError::new(ErrorCode::Unsafe, reason).hint(
-                "wait until the data nodes have looked through what they hold (`wmall status`); --force gives the rest up",
+                "wait until the data nodes have reconciled their pieces (`wmall status`), or use --force \
+                 to give up these chunks",
             ));
         }
         Ok(Command::AllowDeletion { epoch: new_epoch() })
@@ -307,9 +319,10 @@ impl Service {
 /// From now on for so long.
 fn until(now_ms: u64, for_ms: Option<u64>) -> Result<Option<u64>, RpcError> {
     match for_ms {
-        Some(ms) if ms == 0 || ms > MAX_WHILE_MS => {
-            Err(RpcError::new(ErrorCode::OutOfBounds, "a while is more than nothing and at most 30 days"))
-        }
+        Some(ms) if ms == 0 || ms > MAX_WHILE_MS => Err(RpcError::new(
+            ErrorCode::OutOfBounds,
+            "the duration must be greater than zero and at most 30 days",
+        )),
         while_ms => Ok(while_ms.map(|ms| now_ms.saturating_add(ms))),
     }
 }
@@ -320,7 +333,7 @@ fn disks_at(topology: &Topology, place: &NodeOrDisk) -> Result<Vec<DiskId>, RpcE
     }
     let disks: Vec<DiskId> = topology.disks_at(place).iter().map(|d| d.id).collect();
     if disks.is_empty() {
-        return Err(RpcError::not_found(format!("disk {place}")).hint("`wmall disk ls` lists them"));
+        return Err(RpcError::not_found(format!("disk {place}")).hint("`wmall disk ls` lists all disks"));
     }
     Ok(disks)
 }
@@ -332,7 +345,7 @@ fn disk_at(topology: &Topology, place: &NodeOrDisk) -> Result<DiskId, RpcError> 
         disks => {
             let reason = format!("{place} has {} disks", disks.len());
             Err(RpcError::new(ErrorCode::BadRequest, reason)
-                .hint("name one of them as NODE/DISK; `wmall disk ls`"))
+                .hint("specify one disk as NODE/DISK; see `wmall disk ls`"))
         }
     }
 }

@@ -21,7 +21,8 @@ impl Service {
     ) -> Result<Response, RpcError> {
         let scheme = scheme.validate().map_err(|e| RpcError::new(ErrorCode::OutOfBounds, e.to_string()))?;
         if pg_bits > MAX_PG_BITS {
-            let reason = format!("{pg_bits} bits of placement groups; {MAX_PG_BITS} at most");
+            let reason =
+                format!("the pool would have 2^{pg_bits} placement groups, but the limit is 2^{MAX_PG_BITS}");
             return Err(RpcError::new(ErrorCode::OutOfBounds, reason));
         }
         self.check_map_size(&name, scheme, pg_bits)?;
@@ -45,7 +46,8 @@ impl Service {
                 answer => return answer,
             }
         }
-        Err(RpcError::new(ErrorCode::Busy, "nodes and disks keep changing").hint("try again"))
+        Err(RpcError::new(ErrorCode::Busy, "cannot create the pool because the cluster map keeps changing")
+            .hint("try again"))
     }
 
     /// The disks that the rows of a new pool may name. A disk that was down and answers again is one of them,
@@ -78,7 +80,10 @@ impl Service {
         if wanted <= MAX_ROWS_BYTES {
             return Ok(());
         }
-        let reason = format!("the rows of all pools would grow to {wanted} bytes; {MAX_ROWS_BYTES} at most");
+        let reason = format!(
+            "the replica sets of all pools would take {wanted} bytes in the cluster map, but the limit is \
+             {MAX_ROWS_BYTES}"
+        );
         Err(RpcError::new(ErrorCode::OutOfBounds, reason).hint("choose fewer placement groups"))
     }
 }

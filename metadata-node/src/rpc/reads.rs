@@ -109,15 +109,15 @@ impl Service {
         let act = Command::Note { act: "meta snapshot save".into() };
         match self.proposer.propose_act(None, by.clone(), act).await {
             Err(RpcError { code: ErrorCode::NotLeader, hint, .. }) if local && !hint.is_empty() => {
-                let reason = format!("{hint} leads, as far as this member knows, and has all that it has");
-                Err(RpcError::new(ErrorCode::PreconditionFailed, reason)
-                    .hint("leave out --local; or try again"))
+                let reason =
+                    format!("this member follows the leader {hint}, which has all of its committed metadata");
+                Err(RpcError::new(ErrorCode::PreconditionFailed, reason).hint("omit --local, or try again"))
             }
             Err(error)
                 if local
                     && matches!(error.code, ErrorCode::NotLeader | ErrorCode::NoQuorum | ErrorCode::Busy) =>
             {
-                tracing::warn!(%by, %error, "a snapshot is sent without a line in the audit log");
+                tracing::warn!(%by, %error, "sending a snapshot without recording it in the audit log");
                 Ok(())
             }
             noted => noted.map(|_| ()),

@@ -73,7 +73,7 @@ impl SignatureCache {
             memory.key(public_key)?
         };
         if !signed.1.verify(&key) {
-            let reason = format!("{}: the receipt's signature does not verify", receipt.receipt.disk);
+            let reason = format!("{}: the receipt's signature is invalid", receipt.receipt.disk);
             return Err(RpcError::new(ErrorCode::BadReceipt, reason));
         }
         self.memory().remember(signed);
