@@ -1,8 +1,8 @@
-//! Backups: snapshot files for people. The same format as Raft's own snapshots, written on demand or by the
-//! clock, checked offline, and restored into an empty node.
+//! Backup and restore of the metadata. A backup is a file in the format of a Raft snapshot. It is written on
+//! demand or on a schedule, can be verified offline, and is restored into an empty node.
 //!
-//! A restored cluster begins a new life: no data is deleted until an operator has looked, and data nodes go
-//! through everything that they hold (`State::begin_again`).
+//! A restored cluster starts a new incarnation: no data is deleted until an operator has reviewed the
+//! cluster, and data nodes reconcile everything they store (`State::begin_again`).
 
 mod watch;
 
@@ -35,22 +35,22 @@ use crate::raft::{LogStore, LogStoreError, SnapshotError, SnapshotFolder, Snapsh
 use crate::types::Member;
 use wmall_state::{Membership, State};
 
-/// Bytes that are read and sent at once.
+/// Size in bytes of each read and send when streaming a snapshot.
 const PART: usize = 1 << 20;
 
-/// Writes and lists snapshot files of this member.
+/// Writes and lists this member's snapshot files.
 pub(crate) struct Backups {
     pub(crate) member: String,
     pub(crate) snapshots: Arc<SnapshotFolder>,
     pub(crate) config: Option<BackupConfig>,
 }
 
-/// A snapshot file that goes away with this value.
+/// A temporary snapshot file that is deleted on drop.
 pub(crate) struct Exported(PathBuf);
 
 impl Drop for Exported {
     fn drop(&mut self) {
-        // At the next start it would be removed as well.
+        // A failure is harmless: leftover files are removed at the next start.
         let _ = fs::remove_file(&self.0);
     }
 }
@@ -72,7 +72,7 @@ impl Exported {
 }
 
 impl Backups {
-    /// Writes the state as it is now to a file of its own.
+    /// Writes a snapshot of the current state to a new temporary file.
     pub(crate) async fn export(&self, state: Arc<State>) -> Result<Exported, RpcError> {
         let _frame = Frame::enter("writing a snapshot");
         let snapshots = self.snapshots.clone();
@@ -84,7 +84,7 @@ impl Backups {
         exported.await.map_err(RpcError::internal)?.map_err(RpcError::internal)
     }
 
-    /// The files there are.
+    /// Lists this member's Raft snapshots and the files in its backup directory.
     pub(crate) fn list(&self) -> Result<Vec<SnapshotInfo>, RpcError> {
         let mut all = Vec::new();
         let folders = [(Some(self.snapshots.folder()), false), (self.config.as_ref().map(|c| &*c.dir), true)];
@@ -106,7 +106,7 @@ impl Backups {
     }
 }
 
-/// The snapshot files of a folder, the oldest first; none if there is no folder.
+/// Returns the snapshot files in a directory, oldest first. A missing directory counts as empty.
 pub(crate) fn snapshot_files(folder: &Path) -> std::io::Result<Vec<PathBuf>> {
     let mut paths = Vec::new();
     let entries = match fs::read_dir(folder) {
@@ -123,13 +123,13 @@ pub(crate) fn snapshot_files(folder: &Path) -> std::io::Result<Vec<PathBuf>> {
     Ok(paths)
 }
 
-/// Between looks at the folder.
+/// Interval between scans of the backup directory.
 const LOOK: Duration = Duration::from_secs(10);
-/// Reading a file back takes one part in so many of the time.
+/// After verifying a backup, the next verification waits this many times as long as that one took.
 const READ_BACK_REST: u32 = 20;
 
-/// Writes a backup again and again, and looks at the folder between. Runs as long as it is not aborted; a
-/// failure is logged and told to the watch, and the next round tries again.
+/// Writes backups on schedule until aborted. In between, scans the backup directory and verifies existing
+/// backups. A failure is logged and recorded in `watch`, and a later round retries.
 pub(crate) async fn run(
     config: BackupConfig,
     member: String,
@@ -176,8 +176,8 @@ pub(crate) async fn run(
     }
 }
 
-/// Reads the next file of this member behind the last one, so that rot is found while there are others.
-/// Returns the file.
+/// Verifies this member's next backup after `last`, wrapping around, so that corruption is found while other
+/// backups still exist. Returns the file that was checked.
 async fn read_back(
     folder: &Path,
     member: &str,
@@ -196,42 +196,43 @@ async fn read_back(
     let name = |file: &PathBuf| file.file_name().unwrap_or_default().to_string_lossy().into_owned();
     watch.retain(|damaged| files.iter().any(|file| name(file) == damaged));
     let (outcome, file) = checked?;
-    // One that is gone by now was removed for its age.
+    // A file that has disappeared in the meantime was pruned, not damaged.
     if outcome.is_ok() || file.exists() {
         watch.read_back(name(&file), outcome);
     }
     Some(file)
 }
 
-/// An error with what caused it.
+/// Formats an error together with its chain of causes.
 fn shown(error: &dyn std::error::Error) -> String {
     let causes = std::iter::successors(error.source(), |e| e.source());
     causes.fold(error.to_string(), |text, cause| format!("{text}: {cause}"))
 }
 
-/// The files of this member, the oldest first.
+/// Returns the backups that `member` wrote, oldest first.
 fn own_files(folder: &Path, member: &str) -> std::io::Result<Vec<PathBuf>> {
     let mut files = snapshot_files(folder)?;
     files.retain(|file| named(file).is_some_and(|(_, own)| own == member));
     Ok(files)
 }
 
-/// When the newest file of this member was written, by the cluster's clock. A folder that is not there is an
-/// error only where something is in its place: the first backup makes it.
+/// Returns the cluster time, in milliseconds, of the newest backup of `member`.
+///
+/// A missing directory is not an error, since the first backup creates it. A file in its place is an error.
 fn newest_of(folder: &Path, member: &str) -> std::io::Result<Option<u64>> {
     Ok(own_files(folder, member)?.iter().filter_map(|file| named(file)).map(|(at, _)| at).max())
 }
 
-/// When a file was written, and by which member, by the name that `backup_once` gave it.
+/// Parses the timestamp and member name from a file name chosen by `backup_once`.
 fn named(file: &Path) -> Option<(u64, &str)> {
-    // Names of members have dashes too.
+    // Member names may contain dashes too.
     let mut parts = file.file_stem()?.to_str()?.splitn(3, '-');
     let (at, _, member) = (parts.next()?, parts.next()?, parts.next()?);
     Some((at.parse().ok()?, member))
 }
 
-/// Files that are too many for `keep`. The newest one of each member stays: by that a member knows when its
-/// next one is due.
+/// Returns the files to delete so that the newest `keep` remain. Each member's newest backup is always kept,
+/// because the member schedules its next backup from it.
 fn too_many(files: &[PathBuf], keep: usize) -> Vec<&PathBuf> {
     let mut members = BTreeSet::new();
     let newest_first = files.iter().rev().enumerate();
@@ -242,10 +243,14 @@ fn too_many(files: &[PathBuf], keep: usize) -> Vec<&PathBuf> {
     gone.map(|(_, file)| file).collect()
 }
 
-/// Members may share a folder, so a file has its member's name. It gets that once it has been read back.
+/// Writes one backup, prunes old ones and returns the new file's path.
 ///
-/// The state is written to this member's own volume first, and copied from there: a folder that hangs, such
-/// as a mount whose server is gone, would hold off the walk over the map, and with that applying.
+/// Members may share a directory, so the file name includes the member's name. The file gets its final name
+/// only after it has been verified.
+///
+/// The snapshot is written to the local volume first and then copied. Otherwise a hung directory, such as a
+/// mount whose server is down, would stall the scan of the state database and thereby block applying Raft
+/// entries.
 fn backup_once(
     config: &BackupConfig,
     member: &str,
@@ -257,11 +262,11 @@ fn backup_once(
     fs::create_dir_all(&config.dir)?;
     let temporary = config.dir.join(format!("{member}.new"));
     let written = copy(&local.0, &temporary).map_err(Into::into).and_then(|()| snapshots.check(&temporary));
-    // Half a file is in the way of the next one where the folder is full.
+    // On a full volume, a partial file would take up space that the next attempt needs.
     let meta = written.inspect_err(|_| drop(fs::remove_file(&temporary)))?;
     let index = meta.last_log_id.map_or(0, |id| id.index);
-    // By the cluster's clock: after a while with a wrong one, this member's own would have the newest file
-    // pass for the oldest.
+    // Name the file by cluster time. If this member's own clock had been wrong for a while, the newest file
+    // could sort as the oldest.
     let name = format!("{now_ms:013}-{index:020}-{member}.snap");
     drop(local);
     let path = config.dir.join(name);
@@ -269,7 +274,7 @@ fn backup_once(
     File::open(&config.dir)?.sync_all()?;
     let files = snapshot_files(&config.dir)?;
     for old in too_many(&files, config.keep.max(1)) {
-        // Another member that shares the folder may have been faster.
+        // Another member that shares the directory may have deleted it already.
         match fs::remove_file(old) {
             Err(error) if error.kind() != std::io::ErrorKind::NotFound => return Err(error.into()),
             _ => {}
@@ -285,14 +290,14 @@ fn copy(from: &Path, to: &Path) -> std::io::Result<()> {
     to.sync_all()
 }
 
-/// Checks a snapshot file: its hash, and what is in it.
+/// Verifies the hash and the contents of a snapshot file.
 pub fn verify(path: &Path) -> Result<SnapshotSummary, SnapshotError> {
     SnapshotFolder::summary(path)
 }
 
-/// Why a snapshot was not restored.
+/// An error from restoring a snapshot.
 #[derive(Debug, thiserror::Error)]
-#[allow(missing_docs)] // Each is the error of the part it names.
+#[allow(missing_docs)] // The error messages document the variants.
 pub enum RestoreError {
     #[error(transparent)]
     Init(#[from] InitError),
@@ -308,11 +313,12 @@ pub enum RestoreError {
     Vote(String),
 }
 
-/// Makes an empty node the member of a cluster that begins again with this snapshot. Done on every member of
-/// the configuration, with the same file, before any of them is started.
+/// Initialises an empty node as a member of a cluster restored from the snapshot `file`. Must be run on every
+/// configured member, with the same file, before any of them is started.
 ///
-/// The first member draws the life that the cluster begins; the others are told it, so that all name the same
-/// members, and no member of a restore before is one of them.
+/// The first member passes `None` as `life` and generates the cluster's new incarnation. The others must be
+/// given that value, so that all of them derive the same membership and no member from an earlier restore is
+/// part of it.
 pub async fn restore(
     config: &Config,
     file: &Path,
@@ -338,11 +344,11 @@ pub async fn restore(
     let ids = members.keys().copied().collect();
     state.begin_again(Membership { configs: vec![ids], nodes: members })?;
     snapshots.save(&state)?;
-    // Elections go on above the term of the last entry that is in the snapshot.
+    // New elections must use terms above that of the snapshot's last entry.
     let mut log = LogStore::open(&folder.join("raft"), cluster.0, config.id, config.raw.name.as_str())?;
     let term = meta.last_log_id.map_or(0, |id| id.leader_id.term);
     log.save_vote(&Vote::new(term, config.id)).await.map_err(|e| RestoreError::Vote(e.to_string()))?;
-    // The log begins behind the snapshot, so that a view which ends before it is not believed.
+    // Start the log after the snapshot, so that a state database older than the snapshot is not trusted.
     if let Some(last) = meta.last_log_id {
         log.purge(last).await.map_err(|e| RestoreError::Vote(e.to_string()))?;
     }
@@ -394,7 +400,8 @@ mod tests {
         let path = backup_once(&config("backups"), "metadata-1", (&state, &snapshots), 7).unwrap();
         assert!(snapshots.check(&path).is_ok());
         assert_eq!((files(&folder.path().join("backups")), files(snapshots.folder())), (1, 0));
-        // A folder that cannot be written to: something is in its place, or in that of the temporary file.
+        // Unwritable directories: a file is in place of the directory, or a directory in place of the
+        // temporary file.
         fs::write(folder.path().join("file"), "x").unwrap();
         fs::create_dir_all(folder.path().join("taken/metadata-1.new")).unwrap();
         for dir in ["file", "taken"] {

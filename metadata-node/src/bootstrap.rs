@@ -1,8 +1,10 @@
-//! The first start of a cluster's first members: each asks the others for the life that they are in, and once
-//! all have said it, the cluster begins with a membership that names them. All members come to the same one.
+//! Bootstraps a new cluster. Each initial member asks the others for their incarnations. Once all have
+//! responded, it initialises Raft with a membership that lists them. Every member derives the same
+//! membership.
 //!
-//! A member that has been part of a cluster answers with what it knows of it. Then there is nothing to begin:
-//! this folder is one of its members and will hear from its leader, or it is none and must not take part.
+//! A member that already belongs to a cluster responds with that cluster's membership, and no bootstrap takes
+//! place. This node is then either a member, and waits for the leader to contact it, or it is not and must
+//! not take part.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -17,20 +19,20 @@ use crate::config::Config;
 use crate::raft::{LogStore, NotAMember, hello_all};
 use crate::types::{Member, Raft};
 
-/// How long a round waits for answers, and between rounds.
+/// How long each round waits for responses.
 const ROUND: Duration = Duration::from_secs(1);
 const PAUSE: Duration = Duration::from_millis(150);
-/// Between words in the log about members that do not answer.
+/// Interval between log messages about members that have not responded.
 const SAY_EVERY: Duration = Duration::from_secs(10);
 
-/// Next step, by the others' answers.
+/// The next bootstrap step, decided from the other members' responses.
 #[derive(Debug, PartialEq, Eq)]
 enum Verdict {
-    /// All have said in which life they are.
+    /// All other members have reported their incarnations, so the cluster can be initialised.
     Begin(BTreeMap<NodeName, Incarnation>),
-    /// A cluster runs in which this member has a place.
+    /// A cluster already exists and this node is a member of it.
     Follow,
-    /// These have not answered.
+    /// The listed members have not responded yet.
     Wait(Vec<NodeName>),
 }
 
@@ -55,7 +57,7 @@ fn judge(
     Ok(if silent.is_empty() { Verdict::Begin(lives) } else { Verdict::Wait(silent) })
 }
 
-/// Returns once this member is part of the cluster, or can't be.
+/// Waits until this node is part of the cluster. Fails if a cluster exists that does not include it.
 pub(crate) async fn begin(
     config: &Config,
     born: Born,
@@ -96,7 +98,7 @@ async fn initialize(config: &Config, born: Born, lives: &BTreeMap<NodeName, Inca
     };
     let members: BTreeMap<u64, Member> = config.raw.members.iter().map(member).collect();
     match raft.initialize(members).await {
-        // Another first member was quicker.
+        // `NotAllowed` means that another initial member bootstrapped the cluster first.
         Ok(()) | Err(RaftError::APIError(InitializeError::NotAllowed(_))) => {}
         Err(error) => tracing::error!(%error, "cannot bootstrap the cluster"),
     }

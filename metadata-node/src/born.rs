@@ -1,5 +1,7 @@
-//! The born record of a metadata node's folder: which member it is, and in which life. Written last when the
-//! folder is made, so a folder with one is whole; never written again.
+//! The identity record of a metadata node's data directory: its Raft id and incarnation.
+//!
+//! The record is written last during initialisation, so a directory that has one is complete. It is never
+//! rewritten.
 
 use std::fs;
 use std::io;
@@ -9,16 +11,16 @@ use serde::{Deserialize, Serialize};
 use wmall_proto::{Incarnation, Role};
 use wmall_runtime::folder::write_durably;
 
-/// Its file.
+/// Name of the identity record's file in the data directory.
 const FILE: &str = "born.json";
 const VERSION: u32 = 2;
 
-/// The member that a folder is of.
+/// Identifies the member that a data directory belongs to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Born {
     /// Raft id.
     pub(crate) id: u64,
-    /// The life that began with the folder.
+    /// Incarnation assigned when the data directory was created.
     pub(crate) incarnation: Incarnation,
 }
 
@@ -38,14 +40,15 @@ pub fn is_format_1(data_dir: &Path) -> bool {
 }
 
 impl Born {
-    /// A life that begins now.
+    /// Creates an identity with a new random incarnation.
     pub(crate) fn new(id: u64) -> Self {
         Self { id, incarnation: Incarnation(wmall_runtime::random::bytes()) }
     }
 
-    /// The life of a member of a restored cluster. All members have to name the others' lives, and none of
-    /// them runs yet, so each is derived from the life of the cluster, which the first of them drew, and the
-    /// member's id.
+    /// Derives the identity of a member of a restored cluster.
+    ///
+    /// Every member must know the others' incarnations before any of them runs. Each incarnation is therefore
+    /// derived from the member's id and from `life`, the cluster incarnation that the first member generated.
     pub(crate) fn restored(id: u64, life: Incarnation) -> Self {
         let mut hasher = blake3::Hasher::new_derive_key("wmall.member.restored.v1");
         hasher.update(&life.0);
@@ -55,7 +58,7 @@ impl Born {
         Self { id, incarnation: Incarnation(incarnation) }
     }
 
-    /// The record of a folder; none if it holds no metadata node.
+    /// Loads the identity record of a data directory. Returns `None` if the directory has none.
     pub(crate) fn load(folder: &Path) -> io::Result<Option<Self>> {
         let bytes = match fs::read(folder.join(FILE)) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
@@ -69,7 +72,7 @@ impl Born {
         Ok(Some(Self { id: record.id, incarnation: record.incarnation }))
     }
 
-    /// Writes it durably.
+    /// Writes the record durably.
     pub(crate) fn save(&self, folder: &Path) -> io::Result<()> {
         let Self { id, incarnation } = *self;
         let record = Record { version: VERSION, role: Role::Metadata, id, incarnation };

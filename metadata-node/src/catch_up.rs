@@ -1,8 +1,9 @@
-//! A member whose log was cut off below what its snapshots and its view reach, since these were damaged or
-//! lost. The rest of its log counts, but it has no state to apply it to. So it takes no part, as voter or
-//! leader, before it has a snapshot of the leader's that reaches as far.
+//! Fetches a snapshot from the leader when local snapshots and the state database are damaged or lost, so
+//! that neither reaches the point up to which the log was purged.
 //!
-//! It asks for one until it gets one: nothing else can bring it up, and the others go on meanwhile.
+//! The remaining log is still valid, but there is no state to apply it to. The member therefore neither votes
+//! nor leads until it has a snapshot that covers the purged entries. It retries indefinitely, since it has no
+//! other way to recover; the other members keep running meanwhile.
 
 use std::fs::File;
 use std::io::Write;
@@ -15,12 +16,12 @@ use wmall_transport::{Endpoint, Members};
 
 use crate::raft::SnapshotFolder;
 
-/// How long a snapshot may take to come.
+/// Timeout for downloading a snapshot.
 const RECEIVING: Duration = Duration::from_secs(1800);
-/// Between tries.
+/// Delay between attempts.
 const PAUSE: Duration = Duration::from_secs(2);
 
-/// Returns once a snapshot of the leader's is among this member's own.
+/// Downloads snapshots from the leader until one that covers log index `purged` is stored locally.
 pub(crate) async fn fetch_snapshot(
     endpoint: &Endpoint,
     others: &[MetadataAddress],

@@ -1,4 +1,4 @@
-//! Finds what would keep a metadata node from starting, without changing anything.
+//! Read-only checks for problems that would prevent a metadata node from starting.
 
 use wmall_client::ChainClient;
 use wmall_proto::Role;
@@ -12,7 +12,7 @@ use crate::run_error::RunError;
 
 /// Checks the files and addresses that the configuration names. Returns whether the node is initialised.
 ///
-/// The node may be running, so locks and ports that are in use are no error.
+/// The node may be running, so locks and ports that are in use are not treated as errors.
 pub fn check(config: &Config) -> Result<bool, Box<dyn std::error::Error>> {
     let raw = &config.raw;
     check_identity(config, &Identity::load(&raw.identity_dir)?)?;

@@ -1,4 +1,4 @@
-//! The configuration of a metadata node: the file as it is written, then as it has been checked.
+//! Configuration of a metadata node: `RawConfig` as parsed from the file, and `Config` after validation.
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -13,138 +13,141 @@ use wmall_runtime::ops::OpsConfig;
 
 use crate::dashboard::DashboardConfig;
 
-/// Long enough to be renewed at all.
+/// Minimum certificate validity period, in milliseconds. A shorter one would leave no time for renewal.
 const SHORTEST_LIFE_MS: u64 = 3_000;
 
-/// `metadata-node.toml`.
+/// The contents of `metadata-node.toml`.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct RawConfig {
     /// This node's name, as in its certificate.
     pub name: NodeName,
-    /// Where data lives. A path is relative to the folder of this file.
+    /// Data directory. A relative path is resolved against the directory of the configuration file.
     #[serde(default = "default_data_dir")]
     pub data_dir: PathBuf,
-    /// Folder with `ca.pem`, `cert.pem` and `key.pem`.
+    /// Directory that contains `ca.pem`, `cert.pem` and `key.pem`.
     #[serde(default = "default_identity_dir")]
     pub identity_dir: PathBuf,
-    /// UDP address that is bound for calls.
+    /// UDP address to listen on for RPCs.
     pub listen: SocketAddr,
-    /// Where the others reach it, if that is not what `members` says of it.
+    /// Address at which other nodes reach this node. Defaults to its address in `members`.
     pub advertise: Option<Address>,
-    /// UDP address that is bound for holders of tokens. None if absent: then no node or user joins here.
+    /// UDP address to listen on for join requests with a token. If unset, no node or user can join through
+    /// this node.
     pub join_listen: Option<SocketAddr>,
-    /// Where they reach it, if that is not `join_listen`.
+    /// Address at which joining nodes and users reach this node, if it differs from `join_listen`.
     pub join_advertise: Option<Address>,
-    /// How long a node's certificate is valid. It renews itself after two thirds of that.
+    /// Validity period of node certificates. A node renews its certificate after two thirds of the period.
     #[serde(
         rename = "node_certificate_life",
         default = "default_node_certificate_ms",
         with = "wmall_runtime::human::duration"
     )]
     pub node_certificate_ms: u64,
-    /// How long a user's certificate is valid, likewise.
+    /// Validity period of user certificates, which are also renewed after two thirds of the period.
     #[serde(
         rename = "user_certificate_life",
         default = "default_user_certificate_ms",
         with = "wmall_runtime::human::duration"
     )]
     pub user_certificate_ms: u64,
-    /// The members that the cluster starts with, this one among them. Later on the members themselves know
-    /// where each is; the addresses here are tried where that leads nowhere.
+    /// The cluster's initial members, including this node. Once the cluster runs, members use the addresses
+    /// in the replicated membership and fall back to the ones listed here.
     pub members: Vec<MemberEntry>,
-    /// Other metadata nodes, as the token of a node that joined named them: they are asked whether they know
-    /// a cluster, and for a snapshot.
+    /// Other metadata nodes, taken from the token that this node joined with. They are asked for the
+    /// cluster's membership and for a snapshot.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub seeds: Vec<MetadataAddress>,
-    /// Whether this member is new in a cluster that runs: it waits until `wmall meta member add` takes it in.
+    /// Whether this node joins an existing cluster. If so, it waits until `wmall meta member add` adds it.
     #[serde(default)]
     pub join: bool,
-    /// The feature level that a new cluster begins with, for when processes of an earlier release are to be
-    /// part of it. The newest that this release knows, if absent.
+    /// Initial feature level of a new cluster. Set it if processes of an earlier release will be part of the
+    /// cluster. Defaults to the highest level that this release supports.
     pub first_feature_level: Option<u32>,
-    /// Backups by the clock; none if absent.
+    /// Scheduled backups. Disabled if unset.
     pub backup: Option<BackupConfig>,
-    /// The room that the volume of `data_dir` is to keep.
+    /// Free space to keep on the volume of `data_dir`.
     #[serde(default)]
     pub volume: VolumeConfig,
-    /// A snapshot is taken, and the log before it dropped, after so many entries.
+    /// Number of Raft log entries after which a snapshot is taken and the log before it is purged.
     #[serde(default = "default_snapshot_entries")]
     pub snapshot_entries: u64,
-    /// A data node that is silent for so long is suspect.
+    /// Time without a heartbeat after which a data node is considered suspect.
     #[serde(
         rename = "suspect_after",
         default = "default_suspect_ms",
         with = "wmall_runtime::human::duration"
     )]
     pub suspect_after_ms: u64,
-    /// A data node that is silent for so long is down.
+    /// Time without a heartbeat after which a data node is considered down.
     #[serde(rename = "down_after", default = "default_down_ms", with = "wmall_runtime::human::duration")]
     pub down_after_ms: u64,
-    /// A chunk that nothing refers to is deleted after so long.
+    /// Grace period before an unreferenced chunk is deleted.
     #[serde(
         rename = "condemned_grace",
         default = "default_condemned_ms",
         with = "wmall_runtime::human::duration"
     )]
     pub condemned_grace_ms: u64,
-    /// An upload that has not committed after so long never will, and what it brought is deleted.
+    /// Time within which an upload must commit. After that it is fenced and its data is deleted.
     #[serde(rename = "upload_grace", default = "default_upload_ms", with = "wmall_runtime::human::duration")]
     pub upload_grace_ms: u64,
-    /// How repairs go.
+    /// Limits on data movement for repairs, drains and balancing.
     #[serde(default)]
     pub repair: RepairConfig,
-    /// Between samples of what the cluster needs, from which the forecast is made; 720 are kept.
+    /// Interval between the usage samples on which the capacity forecast is based. The last 720 samples are
+    /// kept.
     #[serde(
         rename = "usage_sample_every",
         default = "default_sample_ms",
         with = "wmall_runtime::human::duration"
     )]
     pub usage_sample_ms: u64,
-    /// Between challenges of one disk, in which it has to prove that it has a piece, and between calls of a
-    /// node that show whether it can be reached.
+    /// Interval between storage challenges of each disk. In a challenge, the disk must prove that it stores a
+    /// piece.
     #[serde(
         rename = "challenge_every",
         default = "default_challenge_ms",
         with = "wmall_runtime::human::duration"
     )]
     pub challenge_ms: u64,
-    /// Between calls of one data node, by which the leader knows that its address leads to it.
+    /// Interval at which the leader probes each data node to check that it is reachable at its address.
     #[serde(rename = "reach_every", default = "default_reach_ms", with = "wmall_runtime::human::duration")]
     pub reach_ms: u64,
-    /// The operations' HTTP endpoint; none if absent.
+    /// HTTP endpoint for monitoring and operations. Disabled if unset.
     pub ops: Option<OpsConfig>,
-    /// The dashboard for browsers; none if absent.
+    /// Web dashboard. Disabled if unset.
     pub dashboard: Option<DashboardConfig>,
-    /// Logs.
+    /// Logging settings.
     #[serde(default)]
     pub log: LogConfig,
-    /// Traces.
+    /// Tracing settings.
     #[serde(default)]
     pub traces: TracesConfig,
 }
 
-/// How repairs, drains and balancing go.
+/// `[repair]`: limits on data movement for repairs, drains and balancing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct RepairConfig {
-    /// Slots of groups that may be on their way to one disk at once.
+    /// Maximum number of placement group slots moving to one disk concurrently.
     pub slots_to_disk: usize,
-    /// Slots that may be on their way from one disk that answers.
+    /// Maximum number of slots moving away from one responsive disk concurrently.
     pub slots_from_disk: usize,
-    /// Bytes of slots that may be on their way to one disk at once, and from one that answers, for drains and
-    /// balance; a slot counts for an eighth of it at most.
+    /// Maximum total size of the slots that drains and balancing move concurrently to one disk, or away from
+    /// one responsive disk. A single slot counts as at most an eighth of this limit.
     #[serde(with = "wmall_runtime::human::size")]
     pub disk_bytes: u64,
-    /// The bound for all disks of one node, which share its link.
+    /// Like `disk_bytes`, but for all disks of one node together, since they share its network link.
     #[serde(with = "wmall_runtime::human::size")]
     pub link_bytes: u64,
-    /// Substitute also what vanished together with much else: for when that is known to be gone.
+    /// Replace unresponsive disks even when so many vanished together that repair would normally halt. Set
+    /// this only when those disks are known to be gone for good.
     pub override_halt: bool,
 }
 
 impl RepairConfig {
-    /// All keys: each counts at once when it is changed.
+    /// All keys of the section. A change to any of them takes effect without a restart.
     pub(crate) const KEYS: [&str; 5] =
         ["slots_to_disk", "slots_from_disk", "disk_bytes", "link_bytes", "override_halt"];
 }
@@ -161,15 +164,15 @@ impl Default for RepairConfig {
     }
 }
 
-/// A first member.
+/// An initial member of the cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct MemberEntry {
-    /// Its Raft id, never given to another.
+    /// The member's Raft id. Ids are never reused.
     pub id: u64,
-    /// Its name.
+    /// The member's node name.
     pub name: NodeName,
-    /// Where the others reach it.
+    /// Address at which other nodes reach the member.
     pub address: Address,
 }
 
@@ -221,21 +224,21 @@ fn default_upload_ms() -> u64 {
     86_400_000
 }
 
-/// A checked configuration.
+/// A validated configuration.
 #[derive(Debug, Clone)]
 pub struct Config {
-    /// The file's values.
+    /// The values from the configuration file.
     pub raw: RawConfig,
     /// This member's Raft id.
     pub id: u64,
-    /// Where the others reach it.
+    /// Address at which other nodes reach this member.
     pub address: Address,
-    /// Where those reach it who have a token.
+    /// Address at which joining nodes and users reach this member.
     pub join_address: Option<Address>,
 }
 
 impl Config {
-    /// Loads and checks a file.
+    /// Loads and validates a configuration file.
     pub fn load(path: &Path) -> Result<Self, ConfigError> {
         let mut raw: RawConfig = config::load(path)?;
         config::beside(path, &mut raw.data_dir);
@@ -250,7 +253,7 @@ impl Config {
 }
 
 impl RawConfig {
-    /// The defaults, for a member of this name.
+    /// Returns the default configuration for a member with the given name.
     pub fn new(name: NodeName, listen: SocketAddr, members: Vec<MemberEntry>) -> Self {
         Self {
             name,
@@ -284,7 +287,7 @@ impl RawConfig {
         }
     }
 
-    /// Checks that the values go together.
+    /// Checks that the values are valid and consistent with each other.
     pub fn validate(self) -> Result<Config, String> {
         if !self.join && !matches!(self.members.len(), 1 | 3 | 5) {
             return Err(format!(
@@ -336,7 +339,7 @@ impl RawConfig {
         if self.join_listen == Some(self.listen) {
             return Err("`join_listen` must differ from `listen`".into());
         }
-        // A member that listens on all addresses is reached for joining where it is reached for calls.
+        // If `join_listen` is a wildcard address, advertise the RPC host with the join port.
         let join_address = self.join_advertise.clone().or_else(|| {
             let bound = Address::from(self.join_listen?);
             Some(if bound.can_be_dialled() { bound } else { address.at_port(bound.port()) })
@@ -347,7 +350,7 @@ impl RawConfig {
         Ok(Config { id, address, join_address, raw: self })
     }
 
-    /// The text of a new configuration.
+    /// Renders the configuration as the text of a new configuration file.
     pub fn to_text(&self) -> Result<String, ConfigError> {
         let head = ["Metadata node. Validate with `wmall metadata-node check-config`. All keys: \
              docs/configuration.md."];
@@ -365,19 +368,20 @@ fn check_dialled(key: &str, address: &Address) -> Result<(), String> {
     ))
 }
 
-/// `[backup]`: a snapshot file is written by the clock.
+/// `[backup]`: scheduled backups of the metadata.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct BackupConfig {
-    /// The folder; best on another disk, or a mount of another machine.
+    /// Backup directory, preferably on another disk or mounted from another machine.
     pub dir: PathBuf,
-    /// Between backups.
+    /// Interval between backups.
     #[serde(rename = "every", default = "default_every_ms", with = "wmall_runtime::human::duration")]
     pub every_ms: u64,
-    /// How many are kept.
+    /// Number of backups to keep.
     #[serde(default = "default_keep")]
     pub keep: usize,
-    /// With less than this and the bytes of the newest backup free there, health says so.
+    /// A health check fails if the backup volume has less free space than this plus the size of the newest
+    /// backup.
     #[serde(default = "default_reserve_bytes", with = "wmall_runtime::human::size")]
     pub reserve_bytes: u64,
 }
@@ -394,14 +398,14 @@ fn default_reserve_bytes() -> u64 {
     64 << 20
 }
 
-/// `[volume]`: the room that the volume of `data_dir` is to keep.
+/// `[volume]`: free space to keep on the volume of `data_dir`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct VolumeConfig {
-    /// With less than this and the bytes of the newest snapshot free, the member says that it is low.
+    /// The member reports low space if less than this plus the size of the newest snapshot is free.
     #[serde(with = "wmall_runtime::human::size")]
     pub reserve_bytes: u64,
-    /// Bytes of the ballast; none if 0.
+    /// Size of the ballast file, which is deleted to free space when the volume fills up. 0 disables it.
     #[serde(with = "wmall_runtime::human::size")]
     pub ballast_bytes: u64,
 }

@@ -1,8 +1,8 @@
-//! Looks at the room on this member's own volumes, and keeps a ballast on that of its data. The ballast is
-//! given up when the volume is full all the same, so that the member can start, and deletes can be written.
+//! Monitors free space on this member's volumes and maintains a ballast file on the data volume. If that
+//! volume fills up, the ballast file is released so that the member can still start and log deletions.
 //!
-//! Two tasks, one a volume: a folder that hangs, such as a mount of another machine, must not hide the other
-//! one.
+//! Each volume has its own task, so that a hung directory, such as a network mount, does not block monitoring
+//! of the other.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -16,16 +16,16 @@ use crate::backup::snapshot_files;
 use crate::config::{BackupConfig, VolumeConfig};
 use crate::leader::Volumes;
 
-/// Between looks.
+/// Interval between free-space checks.
 const LOOK: Duration = Duration::from_secs(1);
 
-/// Keeps a ballast in a member's folder. Before anything else there is opened: on a full volume it is given
-/// up.
+/// Sets up the ballast file in the data directory, or releases it if the volume is full. Call this before
+/// opening anything else in the directory.
 pub(crate) fn ballast(folder: &Path, config: &VolumeConfig) -> Ballast {
     Ballast::new(folder.to_path_buf(), config.ballast_bytes, config.ballast_bytes / 2)
 }
 
-/// Measures the volume of the data again and again. Runs as long as it is not aborted.
+/// Measures free space on the data volume periodically, until aborted.
 pub(crate) async fn watch_data(
     folder: PathBuf,
     config: VolumeConfig,
@@ -40,7 +40,7 @@ pub(crate) async fn watch_data(
                 ballast.restore();
             }
             let room = room(&folder, &folder.join("snapshots"), config.reserve_bytes)?;
-            // Count the ballast, which can be given up.
+            // The ballast file can be released, so it counts as free space.
             Some(VolumeRoom { free_bytes: room.free_bytes.saturating_add(held_in(&folder)), ..room })
         };
         let data = tokio::task::spawn_blocking(looking).await.unwrap_or_default();
@@ -49,7 +49,7 @@ pub(crate) async fn watch_data(
     }
 }
 
-/// Measures the volume of the backups again and again. Runs as long as it is not aborted.
+/// Measures free space on the backup volume periodically, until aborted.
 pub(crate) async fn watch_backups(config: BackupConfig, volumes: Arc<Volumes>) {
     loop {
         let config = config.clone();
@@ -60,8 +60,8 @@ pub(crate) async fn watch_backups(config: BackupConfig, volumes: Arc<Volumes>) {
     }
 }
 
-/// The room on a folder's volume. A snapshot is written beside the one before it, so the newest counts to
-/// what is to stay free.
+/// Returns the free space on the volume of `folder` and the minimum it should have. The minimum includes the
+/// size of the newest snapshot, because the next one is written before the old one is deleted.
 fn room(folder: &Path, snapshots: &Path, reserve_bytes: u64) -> Option<VolumeRoom> {
     let free_bytes = volume::free_bytes(folder).ok()?;
     let newest = snapshot_files(snapshots).ok().and_then(|files| files.last().cloned());

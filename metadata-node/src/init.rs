@@ -1,6 +1,8 @@
-//! `wmall metadata-node init`: makes the folder of a new member. A member that takes part twice under one id
-//! would break Raft's promises, so an existing folder is never made anew, and neither is that of a member
-//! which others know.
+//! `wmall metadata-node init`: creates the data directory of a new member.
+//!
+//! A member that rejoined under the same id without its votes and log would break Raft's safety.
+//! Initialisation therefore fails if the directory is not empty, or if the other members already know this
+//! member.
 
 use std::fs;
 use std::time::Duration;
@@ -12,46 +14,46 @@ use crate::born::Born;
 use crate::config::Config;
 use crate::raft::hello_all;
 
-/// How long the other members may take to say which cluster they know.
+/// Timeout for asking the other members whether they already belong to a cluster.
 const ASKING: Duration = Duration::from_secs(2);
 
-/// Why a folder can't be made.
+/// An error from initialising a data directory.
 #[derive(Debug, thiserror::Error)]
 pub enum InitError {
-    /// There is something in it.
+    /// The data directory is not empty.
     #[error("{0} is not empty; a metadata node can only be initialised in an empty data directory")]
     NotEmpty(String),
-    /// Members of the configuration run, and know a cluster.
+    /// A configured member is running and already belongs to a cluster.
     #[error(
         "{by} is already running in a cluster with members {members}: a new data directory would lack the \
          votes and log entries that member {id} has acknowledged"
     )]
     Living {
-        /// The member that answers.
+        /// Name of the member that responded.
         by: String,
-        /// Raft ids of its cluster.
+        /// Raft ids of the members of the existing cluster.
         members: String,
         /// Raft id of this node.
         id: u64,
     },
-    /// The others can't be asked.
+    /// This node's identity could not be loaded, so the other members cannot be queried.
     #[error(transparent)]
     Identity(#[from] IdentityError),
-    /// The others can't be asked.
+    /// No socket could be bound, so the other members cannot be queried.
     #[error(transparent)]
     Bind(#[from] BindError),
-    /// The disk's error.
+    /// An I/O error in the data directory.
     #[error("cannot write {path}: {source}")]
     Io {
-        /// The file or folder.
+        /// The file or directory that could not be written.
         path: String,
-        /// The system's error.
+        /// The underlying I/O error.
         source: std::io::Error,
     },
 }
 
 impl InitError {
-    /// The advice to an operator; none where the error has it.
+    /// Returns advice for the operator, or `None` if the message is sufficient.
     pub fn hint(&self) -> Option<&'static str> {
         matches!(self, Self::Living { .. }).then_some(
             "remove the lost member (`wmall meta member rm ID`) and add this node under a new id (`wmall \
@@ -61,26 +63,29 @@ impl InitError {
     }
 }
 
-/// Makes the folder that the configuration names, durably, unless another member knows a cluster that this
-/// node was, or is not to be, part of.
+/// Durably initialises the configured data directory.
+///
+/// Fails if another member already belongs to a cluster, unless this node is configured to join it under an
+/// unused id.
 pub async fn init(config: &Config) -> Result<(), InitError> {
     ask_others(config).await?;
     found(config)
 }
 
-/// Makes the folder of a first member of a cluster that is made now, so that no member has to be asked.
+/// Initialises the data directory of an initial member of a brand-new cluster, without querying the other
+/// members.
 pub fn found(config: &Config) -> Result<(), InitError> {
     prepare(config)?;
     finish(config, Born::new(config.id))
 }
 
-/// The other members that the cluster starts with.
+/// Returns the cluster's initial members other than this node.
 pub(crate) fn other_first_members(config: &Config) -> Vec<(NodeName, Target)> {
     let members = config.raw.members.iter().filter(|m| m.id != config.id);
     members.map(|m| (m.name.clone(), Target::metadata(&m.name, &m.address))).collect()
 }
 
-/// The other metadata nodes that the configuration names, as members or as seeds.
+/// Returns the other metadata nodes in the configuration, both members and seeds.
 pub(crate) fn others(config: &Config) -> Vec<(NodeName, Target)> {
     let mut others = other_first_members(config);
     for seed in config.raw.seeds.iter().filter(|seed| seed.name != config.raw.name) {
@@ -91,8 +96,8 @@ pub(crate) fn others(config: &Config) -> Vec<(NodeName, Target)> {
     others
 }
 
-/// Refuses where another metadata node of the configuration runs and knows a cluster that this node was, or
-/// is not to be, part of.
+/// Fails if another configured metadata node already belongs to a cluster, unless this node is configured to
+/// join it under an unused id.
 pub(crate) async fn ask_others(config: &Config) -> Result<(), InitError> {
     let others = others(config);
     if others.is_empty() {
@@ -112,7 +117,7 @@ pub(crate) async fn ask_others(config: &Config) -> Result<(), InitError> {
     Ok(())
 }
 
-/// Makes the folder, or finds it empty.
+/// Creates the data directory if needed and checks that it is empty.
 pub(crate) fn prepare(config: &Config) -> Result<(), InitError> {
     let folder = &config.raw.data_dir;
     let failed = |source| InitError::Io { path: folder.display().to_string(), source };
@@ -123,7 +128,7 @@ pub(crate) fn prepare(config: &Config) -> Result<(), InitError> {
     Ok(())
 }
 
-/// Writes the born record, without which no node starts: the last step.
+/// Writes the identity record. This is the last step of initialisation, and a node does not start without it.
 pub(crate) fn finish(config: &Config, born: Born) -> Result<(), InitError> {
     let folder = &config.raw.data_dir;
     born.save(folder).map_err(|source| InitError::Io { path: folder.display().to_string(), source })

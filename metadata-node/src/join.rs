@@ -1,7 +1,8 @@
-//! Lets new nodes and users in, and gives those that are in new certificates.
+//! Enrols new nodes and users by token, and renews the certificates of existing ones.
 //!
-//! A token is used up by a Raft entry before its certificate is issued: of two who show the same one, one
-//! gets in. The leader issues, to strangers and for renewals: it alone knows of every revocation.
+//! A Raft entry consumes the token before the certificate is issued, so if two callers present the same
+//! token, only one succeeds. Only the leader issues and renews certificates, because only the leader is sure
+//! to know every revocation.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,7 +16,7 @@ use wmall_transport::{Issuer, JoinHandler, Peer, Subject};
 
 use crate::leader::{ClusterClock, Proposer, ReadIndex};
 
-/// How long certificates are valid.
+/// Validity periods of the certificates that are issued.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Lifetimes {
     pub(crate) node: Duration,
@@ -31,7 +32,7 @@ impl Lifetimes {
     }
 }
 
-/// The doorkeeper.
+/// Handles join and certificate renewal requests.
 pub(crate) struct Enrollment {
     pub(crate) issuer: Arc<Issuer>,
     pub(crate) lifetimes: Lifetimes,
@@ -47,7 +48,7 @@ impl JoinHandler for Enrollment {
         let id = TokenId::of(&secret);
         self.reads.wait().await?;
         let map_version = self.state.topology().version;
-        // A stranger without a valid token makes no log grow.
+        // Check the token before proposing, so that an unauthenticated peer cannot grow the Raft log.
         let key = ChunkId::of(&wmall_transport::requested_key(&csr)?).0;
         let asker = (name.clone(), key);
         let good = |t: &TokenRecord| {
@@ -71,11 +72,12 @@ fn bad_token(why: String) -> RpcError {
 }
 
 impl Enrollment {
-    /// A new certificate for a caller whose present one has been accepted.
+    /// Issues a new certificate to a caller that authenticated with its current one.
     pub(crate) async fn renew(&self, peer: &Peer, csr: &[u8]) -> Result<IssuedCertificate, RpcError> {
-        // A member that is cut off from the others may not know of a revocation.
+        // Confirm leadership first: a partitioned member may have missed a revocation.
         self.reads.wait().await?;
-        // The connection was let in; what was revoked since then must not live on by renewal.
+        // The certificate may have been revoked since the connection was accepted. Renewal must not undo
+        // that.
         let topology = self.state.topology();
         if peer.is_revoked(&topology.revoked) {
             return Err(RpcError::new(ErrorCode::Denied, "the certificate was revoked"));
@@ -83,8 +85,8 @@ impl Enrollment {
         self.issue(peer.role, peer.node.clone(), csr, topology.version)
     }
 
-    /// Issues by the map that the holder was judged by: a revocation that comes meanwhile refuses this
-    /// certificate too.
+    /// Issues a certificate stamped with `map_version`, the version of the cluster map against which the
+    /// principal was checked. A concurrent revocation therefore covers the new certificate too.
     fn issue(
         &self,
         role: Role,

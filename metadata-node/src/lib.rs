@@ -1,9 +1,11 @@
-//! A metadata node: keeps what files are made of and where their chunks live, agreed on by Raft.
+//! The metadata node: stores file manifests and chunk locations, replicated with Raft.
 //!
-//! The way of a call: `rpc/mod.rs` checks it; reads go to `state/src/queries/mod.rs` (after a shared round of
-//! `leader/read_index.rs` if they must be linearizable); changes go through `leader/propose.rs` into the
-//! log (`raft/log_store.rs`, on the journal), and from there, on every member, to `state/src/apply.rs`.
-//! Deliberately absent: pieces, and any decision about placement, which is in the crate `placement`.
+//! `rpc/mod.rs` checks each request. Reads go to `state/src/queries/mod.rs`; linearizable reads first wait
+//! for a shared read-index round (`leader/read_index.rs`). Writes go through `leader/propose.rs` into the
+//! Raft log (`raft/log_store.rs`, built on the journal), and every member then applies them in
+//! `state/src/apply.rs`.
+//!
+//! This crate stores no chunk data. Placement decisions are made by the `placement` crate.
 
 mod backup;
 mod bootstrap;

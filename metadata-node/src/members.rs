@@ -1,7 +1,7 @@
-//! Changes of the metadata nodes themselves: a member is taken in once it has caught up, or let go.
+//! Raft membership changes: adds a metadata node once it has caught up, removes one, or changes its address.
 //!
-//! One change at a time; openraft refuses a second. An id is used once: a member that lost its memory comes
-//! back under a new one.
+//! openraft allows only one change at a time. Ids are never reused: a member that has lost its data rejoins
+//! under a new id.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -17,17 +17,17 @@ use crate::leader::not_leader;
 use crate::raft::Peers;
 use crate::types::{Member, Raft, target};
 
-/// How long a new member may take to catch up.
+/// Timeout for a membership change, including the time a new member needs to catch up.
 const CATCH_UP: Duration = Duration::from_secs(90);
-/// Between tries while another change is under way.
+/// Delay between attempts while another change is in progress or the node is unreachable.
 const PAUSE: Duration = Duration::from_millis(200);
-/// The most members there may be for long.
+/// Maximum number of members in steady state. One more is allowed, so that a member can be replaced.
 const MAX_MEMBERS: usize = 5;
 
-/// How long a node that is to become a member may take to say who it is.
+/// Timeout for asking a prospective member for its incarnation.
 const GREETING: Duration = Duration::from_secs(2);
 
-/// Changes the membership.
+/// Handle for changing the Raft membership.
 #[derive(Clone)]
 pub(crate) struct Members {
     pub(crate) raft: Raft,
@@ -52,8 +52,8 @@ impl Members {
                     MemberCommand::SetAddress(member) => self.set_address(member).await,
                 };
                 match changed {
-                    // The change before this one is agreed on any moment now, or the node that was there
-                    // before has left a connection that has yet to end.
+                    // Retry: the previous change is about to commit, or a stale connection to the node that
+                    // was at this address has yet to time out.
                     Err(error)
                         if matches!(
                             error.code,
@@ -85,18 +85,18 @@ impl Members {
         metrics.membership_config.nodes().map(|(id, node)| (*id, node.clone())).collect()
     }
 
-    /// The members and where each is, as far as this one knows.
+    /// Returns the members' names and addresses from this node's copy of the membership.
     pub(crate) fn agreed(&self) -> Vec<MetadataAddress> {
         self.present().iter().filter_map(|(_, member)| member.known_at()).collect()
     }
 
-    /// Whether a member is known at this address already.
+    /// Returns whether the membership already lists this member at this address.
     pub(crate) fn is_known(&self, member: &MetadataAddress) -> bool {
         self.agreed().contains(member)
     }
 
-    /// Refuses an address at which another member is known, as a slip of the operator's. Members that have
-    /// changed places say so themselves, and are not asked this.
+    /// Rejects an address that belongs to another member, since that is probably an operator's mistake.
+    /// Members that report their own new address skip this check, because they may have swapped addresses.
     pub(crate) fn check_free(&self, to: &MetadataAddress) -> Result<(), RpcError> {
         let present = self.present();
         let twin = present.iter().find(|(_, m)| m.address == to.address && m.name != to.name.as_str());
@@ -106,7 +106,7 @@ impl Members {
         })
     }
 
-    /// Takes a node in, in the life that it has now.
+    /// Adds a node under its current incarnation: first as a learner, then as a voter once it has caught up.
     async fn add(&self, id: u64, mut member: Member) -> Result<Response, RpcError> {
         let present = self.present();
         let same_place = |m: &Member| m.name == member.name && m.address == member.address;
@@ -127,7 +127,7 @@ impl Members {
             return Err(RpcError::new(ErrorCode::OutOfBounds, reason));
         }
         member.incarnation = match present.iter().find(|(i, _)| *i == id) {
-            // It was being taken in when that was broken off.
+            // Resume an earlier attempt to add this node that was interrupted.
             Some((_, same)) => same.incarnation,
             None => {
                 let target =
@@ -142,7 +142,7 @@ impl Members {
         Ok(Response::Done)
     }
 
-    /// Names another address of a member. Its id and its life stay, so it goes on being the same one.
+    /// Changes a member's address. The member keeps its id and incarnation.
     async fn set_address(&self, to: &MetadataAddress) -> Result<Response, RpcError> {
         let present = self.present();
         let missing = || {
@@ -168,7 +168,7 @@ impl Members {
         if present.len() == 1 {
             return Err(RpcError::new(ErrorCode::OutOfBounds, "the last member can't be removed"));
         }
-        // One that was never caught up is no voter, and goes another way.
+        // A member that never caught up is still a learner and needs a different membership change.
         let voter = {
             let metrics = self.raft.metrics();
             let metrics = metrics.borrow();

@@ -1,7 +1,7 @@
-//! The status of the cluster as metrics.
+//! Exports the cluster status as metrics.
 //!
-//! They come from the leader alone, since only it hears all nodes. On other members these series are
-//! absent, so that a sum over the members counts everything once.
+//! Only the leader exports these series, because only the leader receives heartbeats from all nodes. They are
+//! absent on other members, so a sum over all members counts everything once.
 
 use prometheus::{Gauge, GaugeVec, IntGauge, IntGaugeVec};
 use wmall_client::{CHAIN_CHECKS, finding_codes};
@@ -13,14 +13,14 @@ use wmall_runtime::metrics::{Metrics, MetricsError, set};
 use wmall_state::Margins;
 
 const STATES: [NodeState; 3] = [NodeState::Up, NodeState::Suspect, NodeState::Down];
-/// Kinds of bytes in `wmall_capacity_bytes`.
+/// Values of the `kind` label of `wmall_capacity_bytes`.
 const CAPACITY: [&str; 2] = ["needed", "usable"];
-/// Bytes of a disk in `wmall_disk_bytes`.
+/// Values of the `kind` label of `wmall_disk_bytes`.
 const OF_DISK: [&str; 2] = ["held", "capacity"];
-/// Ratios in `wmall_forecast_seconds`, as labels and in millionths.
+/// Thresholds in `wmall_forecast_seconds`: the `ratio` label and its value in parts per million.
 const RATIOS: [(&str, u64); 3] = [("0.70", 700_000), ("0.85", 850_000), ("1.00", 1_000_000)];
 
-/// The metrics.
+/// The cluster-wide metrics that the leader exports.
 pub(crate) struct ClusterMetrics {
     metrics: Metrics,
     chunks: IntGaugeVec,
@@ -42,13 +42,13 @@ pub(crate) struct ClusterMetrics {
     members: IntGauge,
     backup: Gauge,
     clocks: GaugeVec,
-    /// Deprecated names of the first release.
+    /// `moving` and `alarm` keep the first release's deprecated metric names.
     moving: IntGauge,
     alarm: Gauge,
 }
 
 impl ClusterMetrics {
-    /// All at zero.
+    /// Registers all metrics with a value of zero.
     pub(crate) fn new() -> Result<Self, MetricsError> {
         let metrics = Metrics::default();
         metrics.ratios(
@@ -151,12 +151,12 @@ impl ClusterMetrics {
         })
     }
 
-    /// The registry, as of the last [`Self::show`].
+    /// Returns the registry, with the values from the last [`Self::show`].
     pub(crate) fn metrics(&self) -> &Metrics {
         &self.metrics
     }
 
-    /// Takes the values of a status, and chunks by pool and margin.
+    /// Updates the metrics from the cluster status and the chunk counts by pool and margin.
     pub(crate) fn show(&self, status: &ClusterStatus, margins: &Margins) {
         self.show_parts(status, margins);
         set(&self.level, status.feature_level.into());
@@ -195,7 +195,8 @@ impl ClusterMetrics {
         self.backup.set(youngest.map_or(f64::INFINITY, |ms| ms as f64 / 1e3));
     }
 
-    /// Shows findings and mutes. Those of a chain have series only where this member asks its validators.
+    /// Updates the metrics for health findings and mutes. Chain findings have series only if this member
+    /// polls the chain's validators.
     pub(crate) fn show_health(&self, status: &ClusterStatus, of_chain: Option<&[Finding]>) {
         let found = health_with(status, of_chain.unwrap_or_default());
         let chain = CHAIN_CHECKS.iter().filter(|_| of_chain.is_some()).map(|p| (p.code, p.severity));
@@ -209,7 +210,8 @@ impl ClusterMetrics {
         }
     }
 
-    /// Shows disks, pools and crossings, which come and go.
+    /// Updates the per-disk, per-clock, per-pool and forecast series, whose subjects can appear and
+    /// disappear.
     fn show_parts(&self, status: &ClusterStatus, margins: &Margins) {
         self.disks.reset();
         for node in &status.nodes {
@@ -253,7 +255,7 @@ const fn severity_name(severity: Severity) -> &'static str {
     }
 }
 
-/// One gauge for each finding there is. All are there from the start.
+/// Registers one gauge per health check, so that every series exists from the start.
 fn health_gauges(metrics: &Metrics) -> Result<IntGaugeVec, MetricsError> {
     let labels: Vec<_> =
         TABLE.iter().map(|promise| [promise.code, severity_name(promise.severity)]).collect();

@@ -1,8 +1,8 @@
-//! Puts the parts together and runs them until a stop is asked for.
+//! Assembles a metadata node and runs it until shutdown.
 //!
-//! Tasks beside openraft's own: the proposer, the read-index rounds, the collector, backups, the watch on
-//! leadership, the watchdog's feeder, the server with its connections, the operations endpoint. All end with
-//! the process or with the shutdown.
+//! Besides openraft's own tasks, it runs the proposer, read-index rounds, garbage collection, backups, the
+//! leadership watcher, the watchdog feeder, the RPC server and the operations endpoint. All of them stop on
+//! shutdown or when the process exits.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -31,9 +31,10 @@ use crate::types::{Member, Raft};
 use crate::view::{self, ViewError};
 use crate::{bootstrap, catch_up, gauge};
 
-/// Runs a metadata node until the shutdown is requested or something it can't do without fails.
+/// Runs a metadata node until shutdown is requested or an essential component fails.
 ///
-/// Its future is boxed, so that it is compiled here and not again in each program that runs one.
+/// The future is boxed so that it is compiled once in this crate, not again in every program that runs a
+/// node.
 pub fn run(config: Config, shutdown: Shutdown) -> Running<RunError> {
     Box::pin(run_node(config, shutdown))
 }
@@ -44,7 +45,7 @@ async fn run_node(config: Config, shutdown: Shutdown) -> Result<(), RunError> {
     let no_member = || RunError::NotInitialised(folder.display().to_string());
     let born = load_born(&config)?.ok_or_else(no_member)?;
     let _lock = FolderLock::acquire(&folder)?;
-    // On a full volume nothing could be opened beside it.
+    // Handle the ballast file first: on a full volume, nothing else can be opened until it is released.
     let ballast = gauge::ballast(&folder, &config.raw.volume);
     let lifetimes = Lifetimes {
         node: Duration::from_millis(config.raw.node_certificate_ms),
@@ -58,7 +59,7 @@ async fn run_node(config: Config, shutdown: Shutdown) -> Result<(), RunError> {
     let identity = load_identity(&config, &renewal).await?;
     let cluster = identity.cluster();
     let endpoint = Endpoint::server(config.raw.listen, &identity)?;
-    // After all have moved, the addresses in the log are dead, and those of the configuration are right.
+    // Also try the configured addresses: if all members have moved, those in the Raft log are stale.
     let configured: Vec<Target> = others(&config).into_iter().map(|(_, target)| target).collect();
     endpoint.also_at(&configured);
     let join_port = config.raw.join_listen.map(|address| JoinServer::bind(address, &identity)).transpose()?;
@@ -105,7 +106,7 @@ async fn run_node(config: Config, shutdown: Shutdown) -> Result<(), RunError> {
     outcome
 }
 
-/// Starts the renewal of the certificate, and the port for nodes that join.
+/// Starts the watchdog feeder, certificate renewal and, if configured, the join server.
 fn start_tasks(
     parts: &Parts,
     endpoint: &Endpoint,
@@ -125,8 +126,10 @@ fn start_tasks(
     tasks
 }
 
-/// Opens the log, the snapshots and the state. A member whose view and snapshots do not reach its log fetches
-/// a snapshot of the others first. None if a stop was asked for meanwhile.
+/// Opens the Raft log, the snapshots and the state database.
+///
+/// If neither the state database nor a snapshot reaches the start of the log, first fetches a snapshot from
+/// the other members. Returns `None` if shutdown is requested meanwhile.
 async fn open_storage(
     config: &Config,
     endpoint: &Endpoint,
@@ -138,7 +141,7 @@ async fn open_storage(
     let snapshots = Arc::new(SnapshotFolder::open(&folder.join("snapshots"), cluster.0)?);
     let mut log = log.purge_behind(snapshots.published());
     let state = match view::open(folder, &log, &snapshots) {
-        // One whose configuration names no others has to be taken in anew.
+        // With no other members configured there is nowhere to fetch from, and the node must be added again.
         Err(ViewError::Gap { purged }) if !others(config).is_empty() => {
             let address = |(name, target): (_, Target)| MetadataAddress { name, address: target.address };
             let others: Vec<_> = others(config).into_iter().map(address).collect();
@@ -147,7 +150,7 @@ async fn open_storage(
                 return Ok(None);
             }
             let state = view::open(folder, &log, &snapshots)?;
-            // The snapshot reaches further than the log, which goes on behind it.
+            // If the snapshot is ahead of the log, make the log continue after it.
             if let Some(applied) = state.applied().log_id.filter(|applied| applied.index > log.last()) {
                 log.purge(to_raft(&applied)).await.map_err(|e| RunError::Raft(e.to_string()))?;
             }
@@ -155,7 +158,7 @@ async fn open_storage(
         }
         opened => opened?,
     };
-    // The log alone was put back, or lost: it ends before what this member's own view has of it.
+    // The log ends before the last applied entry, so the log alone was lost or restored from an older copy.
     if let Some(applied) = state.applied().log_id.filter(|applied| applied.index > log.last()) {
         let (last, acknowledged, by) = (log.last(), applied.index, "its own state database".into());
         return Err(NotAMember::RolledBack { last, acknowledged, by }.into());
@@ -163,8 +166,10 @@ async fn open_storage(
     Ok(Some(Storage { log, snapshots, state: Arc::new(state) }))
 }
 
-/// A member that was off for long may find its certificate ended, and one whose clock was wrong may find it
-/// ahead: it has the issuer, and renews it first.
+/// Loads the node's identity and renews the certificate first if it is due.
+///
+/// The certificate may have expired during a long downtime, or may not be valid yet after a clock error. A
+/// metadata node holds the issuer, so it can renew its own certificate.
 async fn load_identity(config: &Config, renewal: &Renewal) -> Result<Identity, RunError> {
     let mut identity = Identity::load(&config.raw.identity_dir)?;
     if identity.peer().is_due(wmall_runtime::clock::now_ms()) {
@@ -174,7 +179,7 @@ async fn load_identity(config: &Config, renewal: &Renewal) -> Result<Identity, R
     Ok(identity)
 }
 
-/// Feeds the watchdog for as long as the core of Raft answers.
+/// Feeds the watchdog for as long as the Raft core responds.
 async fn feed_watchdog(raft: Raft) {
     const PAUSE: Duration = Duration::from_secs(5);
     while raft.with_raft_state(|_| ()).await.is_ok() {
@@ -183,26 +188,26 @@ async fn feed_watchdog(raft: Raft) {
     }
 }
 
-/// Refuses to run where the cluster is at a feature level that this release does not know: an earlier one was
-/// put back after the level had been raised. It can't read all that the others write now.
+/// Fails if this release does not support the cluster's feature level, as happens when a node is downgraded
+/// after the level was raised. Such a node cannot read everything that the others write.
 fn check_level(config: &Config, state: &State) -> Result<(), RunError> {
     state.check_release(&config.raw.name).map_err(RunError::OtherRelease)
 }
 
-/// Returns when the view has failed, or Raft has stopped by itself.
+/// Waits until the state database fails or Raft stops unexpectedly, and returns the cause.
 async fn storage_failed(state: &State, raft: &Raft) -> RunError {
     tokio::select! {
-        // Nothing of a view that has failed is believed any more, and only a start builds it anew.
+        // A failed state database cannot be trusted, and only a restart rebuilds it.
         why = once_seen(|| state.failed()) => RunError::ViewFailed(why),
         why = raft_died(raft) => match state.failed() {
-            // A view that failed stops Raft too, and is the reason.
+            // A state database failure also stops Raft, so report it as the root cause.
             Some(error) => RunError::ViewFailed(error),
             None => RunError::Raft(why),
         },
     }
 }
 
-/// Looks every half second, until there is something to return.
+/// Calls `look` every 500 ms until it returns a value.
 async fn once_seen<T>(look: impl Fn() -> Option<T>) -> T {
     const LOOK: Duration = Duration::from_millis(500);
     loop {
@@ -213,7 +218,7 @@ async fn once_seen<T>(look: impl Fn() -> Option<T>) -> T {
     }
 }
 
-/// Returns when Raft has stopped by itself.
+/// Waits until Raft stops unexpectedly and returns the reason.
 async fn raft_died(raft: &Raft) -> String {
     let mut metrics = raft.metrics();
     loop {

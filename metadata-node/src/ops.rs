@@ -1,5 +1,5 @@
-//! The answers of a metadata node to its operations endpoint: readiness, and metrics of its own and, from the
-//! leader, of the cluster.
+//! The metadata node's side of the operations endpoint: readiness, node metrics and, on the leader, cluster
+//! metrics.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -19,10 +19,10 @@ use crate::metrics::ClusterMetrics;
 use crate::raft::leads_majority;
 use crate::status::StatusSource;
 
-/// The role, as `/version` and the metrics name it.
+/// Role name reported in `/version` and in the metrics.
 pub(crate) const ROLE: &str = "metadata-node";
 
-/// The answers.
+/// Serves the operations endpoint's requests on a metadata node.
 pub(crate) struct MetadataOps {
     status: StatusSource,
     endpoint: Endpoint,
@@ -35,7 +35,7 @@ pub(crate) struct MetadataOps {
     cluster: ClusterMetrics,
     backups: Arc<BackupWatch>,
     read_back: Gauge,
-    /// Knows of the chain, if it is configured so.
+    /// Source of the chain's health findings, if the dashboard is configured with a chain.
     dashboard: Option<Arc<Dashboard>>,
 }
 
@@ -78,7 +78,7 @@ impl Ops for MetadataOps {
     }
 
     fn readiness(&self) -> Readiness {
-        // Asked first: to read the metrics while they are held can hold up Raft for good.
+        // Call this before borrowing the metrics below: a nested borrow can deadlock Raft.
         let leads = leads_majority(&self.status.raft);
         let metrics = self.status.raft.metrics();
         let metrics = metrics.borrow();
@@ -123,7 +123,7 @@ impl Ops for MetadataOps {
         if !leads {
             return None;
         }
-        // A view that can't be read has failed, which stops the process.
+        // The error can be ignored here: an unreadable state database stops the process.
         let (status, margins) = self.status.with_margins(Instant::now()).ok()?;
         self.cluster.show(&status, &margins);
         let of_chain = self.dashboard.as_ref().and_then(|dashboard| dashboard.chain_findings());

@@ -1,8 +1,9 @@
-//! Where this member is reached, as its configuration says, against what the members have agreed on: once a
-//! start, it has the leader put that right. So a member moves by a changed file and a restart, and so do all
-//! of them at once while everything is off.
+//! Announces this member's configured address once per start, so that the leader updates the Raft membership
+//! if it differs.
 //!
-//! An address that an operator gives a running member (`wmall meta member set-address`) stands until then.
+//! To move a member, edit its configuration and restart it. This also works for all members at once while the
+//! cluster is stopped. An address set on a running member with `wmall meta member set-address` lasts until
+//! that member's next start.
 
 use std::time::{Duration, Instant};
 
@@ -13,22 +14,23 @@ use wmall_transport::{Endpoint, Target};
 use crate::config::Config;
 use crate::members::Members;
 
-/// Between looks, and between tries.
+/// Delay between checks and between attempts.
 const PAUSE: Duration = Duration::from_secs(1);
-/// How long a try may take.
+/// Timeout for one attempt.
 const TRY: Duration = Duration::from_secs(15);
 
-/// Returns once the members know this one where it is. One that is not among them yet waits until it is.
+/// Runs until the Raft membership has this member's configured address. A node that is not a member yet waits
+/// until it is added.
 ///
-/// The leader judges: this member's own log may end before a change of its address.
+/// The request always goes to the leader, because the local log may end before the latest change of address.
 pub(crate) async fn announce(config: Config, members: Members, endpoint: Endpoint) {
     let own = MetadataAddress { name: config.raw.name.clone(), address: config.address.clone() };
-    // Where this member leads, the others name it at the address that they know.
+    // If this member is the leader, the others redirect to its old address, so try the new one as well.
     endpoint.also_at(&[Target::metadata(&own.name, &own.address)]);
     let mut is_compared = false;
     loop {
         let agreed = members.agreed();
-        // A new member's log names none yet.
+        // A new member's log contains no membership yet.
         if !is_compared && agreed.iter().any(|member| member.name == own.name) {
             compare(&config, &agreed);
             is_compared = true;
@@ -69,8 +71,8 @@ async fn forward_change(
     members.call_until(&MetadataRequest::Member(command).into(), Instant::now() + TRY).await
 }
 
-/// Warns where the file and this member's log disagree on others. Either they have moved and will say so, or
-/// the file misleads its readers.
+/// Warns about differences between the configured `members` and the membership in the local log. Either
+/// another member has moved and has yet to announce it, or the configuration is out of date.
 fn compare(config: &Config, agreed: &[MetadataAddress]) {
     for configured in config.raw.members.iter().filter(|m| m.name != config.raw.name) {
         match agreed.iter().find(|member| member.name == configured.name) {

@@ -1,5 +1,4 @@
-//! The parts of a running metadata node, made in the order in which they need each other, and the tasks that
-//! go by them.
+//! Builds the components of a metadata node in dependency order and starts their background tasks.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -40,21 +39,22 @@ use crate::status::StatusSource;
 use crate::types::{Raft, target};
 use crate::{gauge, own_address};
 
-/// Raft's heartbeat and election timeouts, in milliseconds. Generous: two cores may have to share ten
-/// processes, and an fsync may take a while.
+/// Raft heartbeat interval and election timeouts, in milliseconds. They are generous because ten processes
+/// may share two cores and an fsync can be slow.
 const HEARTBEAT_MS: u64 = 300;
 const ELECTION_MIN_MS: u64 = 1_200;
 const ELECTION_MAX_MS: u64 = 2_400;
-/// Log entries kept below a snapshot, for members that lag a little.
+/// Number of log entries kept before a snapshot, so that slightly lagging members can catch up from the log.
 const LOG_TAIL: u64 = 2_000;
-/// Bytes of a snapshot in one message.
+/// Maximum number of snapshot bytes per message.
 const SNAPSHOT_PART: u64 = 2 << 20;
-/// Disks that are found down within this part of the grace vanished together, and within this time in any
-/// case: what fell silent at one moment is found so by heartbeats and rounds that are a second apart.
+/// Disks count as having vanished together if they go down within `down_after / TOGETHER` of each other, or
+/// within `TOGETHER_MS` if that is longer. Heartbeats and planning rounds are each a second apart, so
+/// simultaneous failures can be detected that far apart.
 const TOGETHER: u64 = 10;
 const TOGETHER_MS: u64 = 2_500;
 
-/// A member's log, snapshots and state.
+/// A member's Raft log, snapshots and state machine.
 #[derive(Clone)]
 pub(crate) struct Storage {
     pub(crate) log: LogStore,
@@ -62,7 +62,7 @@ pub(crate) struct Storage {
     pub(crate) state: Arc<State>,
 }
 
-/// The parts.
+/// The components of a running metadata node.
 pub(crate) struct Parts {
     config: Config,
     cluster: ClusterId,
@@ -70,7 +70,7 @@ pub(crate) struct Parts {
     storage: Storage,
     pub(crate) peers: Arc<Peers>,
     pub(crate) raft: Raft,
-    /// Sees each new version of the map.
+    /// Notified of each new version of the cluster map.
     map_versions: watch::Receiver<u64>,
     clock: Arc<ClusterClock>,
     volumes: Arc<Volumes>,
@@ -85,7 +85,8 @@ pub(crate) struct Parts {
 }
 
 impl Parts {
-    /// Starts Raft and all that needs no task of its own. A member that others know better is refused.
+    /// Starts Raft and builds the other components. Fails if another member reports that this data directory
+    /// was recreated or rolled back.
     pub(crate) async fn start(
         config: &Config,
         born: Born,
@@ -152,7 +153,7 @@ impl Parts {
         Ok(parts)
     }
 
-    /// The sources of the status.
+    /// Returns the handles needed to compute the cluster status.
     pub(crate) fn status(&self) -> StatusSource {
         StatusSource {
             cluster: self.cluster,
@@ -168,7 +169,7 @@ impl Parts {
         }
     }
 
-    /// Starts the tasks; they run until they are aborted.
+    /// Spawns the background tasks, which run until aborted.
     pub(crate) fn tasks(&self, ballast: Ballast, challenges: IntCounterVec) -> Vec<JoinHandle<()>> {
         let Storage { log, snapshots, state } = self.storage.clone();
         let (raft, raw) = (&self.raft, &self.config.raw);
@@ -236,7 +237,7 @@ impl Parts {
         Members { raft: self.raft.clone(), peers: self.peers.clone(), state }
     }
 
-    /// The service that answers calls.
+    /// Builds the RPC service.
     pub(crate) fn service(&self, endpoint: &Endpoint, metrics: Metrics) -> Result<Service, MetricsError> {
         let calls = metrics.calls(&CallKind::ALL.map(CallKind::as_str))?;
         let (proposer, backups) = (self.proposer.clone(), self.backups.clone());
@@ -313,7 +314,7 @@ fn repairer(
     )
 }
 
-/// The other members, by the membership that was applied last and by the configuration.
+/// Returns the other members, from the last applied membership and from the configuration.
 fn other_members(config: &Config, state: &State) -> Vec<(NodeName, Target)> {
     let applied = state.applied();
     let known = applied.membership.membership.nodes.iter().filter(|(id, _)| **id != config.id);
@@ -347,15 +348,15 @@ async fn start_raft(
     raft.map_err(|e| RunError::Raft(e.to_string()))
 }
 
-/// Lets the endpoint know whose certificates are refused, as the state machine learns of it.
+/// Passes the revocation list to the endpoint whenever the cluster map changes.
 async fn refuse_revoked(state: Arc<State>, mut versions: watch::Receiver<u64>, endpoint: Endpoint) {
     while versions.changed().await.is_ok() {
         endpoint.set_revoked(&state.topology().revoked);
     }
 }
 
-/// Keeps a member from leading while its clock is far off: it stands in no election, and as a leader it falls
-/// silent, so that the others elect another one.
+/// Keeps this member from leading while its clock is badly skewed. It does not stand for election, and if it
+/// is the leader it stops sending appends, so that the others elect a new one.
 async fn step_aside(raft: Raft, clock: Arc<ClusterClock>, peers: Arc<Peers>) {
     const LOOK: Duration = Duration::from_secs(1);
     let mut aside = false;
@@ -375,7 +376,7 @@ async fn step_aside(raft: Raft, clock: Arc<ClusterClock>, peers: Arc<Peers>) {
     }
 }
 
-/// Tells the table of heartbeats when this member begins and ceases to lead.
+/// Notifies the heartbeat table when this member gains or loses leadership.
 async fn watch_leadership(raft: Raft, liveness: Arc<Liveness>) {
     let mut metrics = raft.metrics();
     loop {

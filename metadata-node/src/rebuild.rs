@@ -1,14 +1,14 @@
-//! `wmall meta rebuild`: metadata from data nodes alone, for the day when every metadata node and every
-//! backup is gone. The result is a snapshot file; `wmall meta snapshot restore` makes a cluster of it.
+//! `wmall meta rebuild`: reconstructs the metadata from the data nodes alone, after all metadata nodes and
+//! backups are lost. The result is a snapshot file for `wmall meta snapshot restore`.
 //!
-//! 1. Each data node is asked for the map that it kept; the newest one that two of them have alike, or that
-//!    the operator chooses, has the pools, rows and disks.
-//! 2. Each is asked for what its disks hold. One that does not answer holds the rebuild up, unless the
-//!    operator goes on without it: files that only it could name are not in the result.
-//! 3. Roots of manifests are read, checked by their hashes, and lead to the files of many chunks. Every other
-//!    chunk is a file by itself.
+//! 1. Fetch each data node's saved cluster map. The pools, replica sets and disks come from the newest map
+//!    that two nodes agree on, or from the one the operator chooses.
+//! 2. List the pieces on each node's disks. An unresponsive node fails the rebuild, unless the operator
+//!    chooses to go on without it. Files that only that node could identify are then missing from the result.
+//! 3. Read the manifests' root blocks, verify their hashes, and recover the multi-chunk files from them.
+//!    Every remaining chunk becomes a single-chunk file.
 //!
-//! Memory: some 400 bytes a chunk, in the operator's process (`docs/limits.md`).
+//! The operator's process needs about 400 bytes of memory per chunk (`docs/limits.md`).
 
 mod agree;
 mod ask;
@@ -35,9 +35,11 @@ use ask::{Addresses, all_maps, list, read_blocks, target_of};
 use wmall_state::State;
 use write::Writer;
 
-/// Asks the data nodes, beginning with `seeds`, and writes what they know to `out`, with a list of the files
-/// beside it (`out` and `.files`). The identity is an operator's. `map_of` is the node whose map counts, if
-/// the operator has chosen one.
+/// Rebuilds the metadata from the data nodes, starting with `seeds`, and writes a snapshot to `out`. A list
+/// of the recovered files is written next to it, with the extension `.files`.
+///
+/// `identity` is an operator's identity directory. `map_of`, if given, names the node whose cluster map to
+/// use.
 pub async fn rebuild(
     identity: &Path,
     seeds: &[MetadataAddress],
@@ -92,7 +94,8 @@ pub async fn rebuild(
     Ok(report)
 }
 
-/// Makes a state of it all, and a snapshot file of the state, which is checked before it has its name.
+/// Builds a state from the collected data and writes it as a snapshot, which is verified before it gets its
+/// final name.
 fn write(
     folder: &ScratchFolder,
     cluster: [u8; 16],

@@ -1,18 +1,18 @@
-//! `wmall meta recover`: a new life of the metadata, from the one member that is left when a majority is
-//! lost.
+//! `wmall meta recover`: starts a new incarnation of the metadata from one surviving member after a majority
+//! is lost.
 //!
-//! It begins as a restored cluster does (`State::begin_again`), with this member as the only one. Entries
-//! that the lost members alone had acknowledged are not in it, and can't be had. The order, each step durable
-//! before the next:
+//! The cluster starts as it does after a restore (`State::begin_again`), with this node as its only member.
+//! Entries that only the lost members had acknowledged cannot be recovered. Each step is durable before the
+//! next begins:
 //!
-//! 1. Make `DIR.recovering`, with the born record as its last file. The node never looks at it. One that an
-//!    earlier run left is removed first.
+//! 1. Build `DIR.recovering`, writing the identity record last. The node never reads this directory. One left
+//!    by an earlier run is removed first.
 //! 2. Rename it to `DIR.before-recover-MS`.
-//! 3. Have that and `DIR` change places, in one step of the file system.
+//! 3. Atomically exchange that directory with `DIR`.
 //!
-//! `DIR` is the old folder up to the third step, and the whole new one from then on, whenever a crash comes.
-//! The old folder is never removed. A crash before the third step may leave a new folder under one of the
-//! other names, where it is of no use and does no harm.
+//! Whenever a crash occurs, `DIR` is either the old directory (before step 3) or the complete new one. The
+//! old directory is never removed. A crash before step 3 may leave a new directory under one of the other
+//! names, where it is unused and harmless.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -36,9 +36,9 @@ use crate::raft::{LogStore, LogStoreError, SnapshotError, SnapshotFolder, Snapsh
 use crate::survivor::{Standing, Survivor, SurvivorError, beside, sync_parent};
 use crate::types::Member;
 
-/// Why no new life was begun.
+/// An error from recovering a cluster from one member.
 #[derive(Debug, thiserror::Error)]
-#[allow(missing_docs)] // Each is the error of the part it names.
+#[allow(missing_docs)] // The error messages document the variants.
 pub enum RecoverError {
     #[error("{name} with id {id} is not a member according to its own Raft log (members: {members})")]
     NotAMember { name: String, id: u64, members: String },
@@ -62,27 +62,28 @@ pub enum RecoverError {
     Exchange { folder: String, new: String, source: io::Error },
 }
 
-/// A new life that was begun.
+/// Result of a successful recovery.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct Recovered {
-    /// Where the member stood before.
+    /// The member's Raft position and membership before the recovery.
     #[serde(flatten)]
     pub standing: Standing,
-    /// Where it listens in the new life.
+    /// The member's address in the recovered cluster.
     pub address: Address,
-    /// The folder of before.
+    /// Path at which the old data directory is kept.
     pub kept: PathBuf,
-    /// The snapshot that the new life begins with.
+    /// The snapshot from which the recovered cluster starts.
     pub snapshot: SnapshotSummary,
 }
 
 impl Survivor {
-    /// Checks that this member is one of several by its own log, so that a new life may begin with it.
+    /// Checks that recovery applies: according to its own log, this node is a member and not the only voter.
     pub fn may_recover(&self) -> Result<(), RecoverError> {
         self.alone().map(|_| ())
     }
 
-    /// This member as the last membership knows it, where its configuration says that it listens now.
+    /// Returns this node's entry in the last membership, with its currently configured address. Fails if the
+    /// node is not a member or is already the only voter.
     fn alone(&self) -> Result<Member, RecoverError> {
         let (id, name) = (self.config.id, self.config.raw.name.as_str());
         let Some(own) = self.membership.get_node(&id).filter(|own| own.name == name) else {
@@ -98,11 +99,12 @@ impl Survivor {
         Ok(own)
     }
 
-    /// Begins the new life, and keeps the folder of before beside it.
+    /// Replaces the data directory with that of a new single-member cluster, and keeps the old directory next
+    /// to it.
     pub async fn recover(mut self) -> Result<Recovered, RecoverError> {
         let own = self.alone()?;
         let address = own.address.clone();
-        // Follow links: a link stays one, and the folders change places where they are.
+        // Resolve symlinks, so that a link stays a link and its target is the directory that is swapped.
         let folder = &self.config.raw.data_dir;
         let folder = fs::canonicalize(folder).map_err(cannot_change(folder))?;
         let building = beside(&folder, ".recovering");
@@ -116,19 +118,20 @@ impl Survivor {
         let permissions = fs::metadata(&folder).map(|m| m.permissions());
         let same = permissions.and_then(|p| fs::set_permissions(&building, p));
         same.map_err(cannot_change(&building))?;
-        // Close all files before the folder changes its name: a view may make files by their paths.
+        // Close all files before renaming the directory: the state database may create files by path.
         let Self { lock: _lock, log, snapshots, state, standing, .. } = self;
         drop((log, snapshots, state));
         let kept = swap(&folder, &building)?;
         Ok(Recovered { standing, address, kept, snapshot })
     }
 
-    /// Makes the whole folder of the new life.
+    /// Builds the complete data directory of the recovered cluster in `folder`.
     async fn begin_in(&mut self, folder: &Path, mut own: Member) -> Result<SnapshotSummary, RecoverError> {
         let mut config: Config = self.config.clone();
         config.raw.data_dir = folder.to_path_buf();
         let id = config.id;
-        // Should the lost majority come back, it knows another life of this member, and lets it be.
+        // Use a new incarnation, so that the lost members, should they return, do not accept this node as
+        // theirs.
         let born = Born::new(id);
         own.incarnation = born.incarnation;
         crate::init::prepare(&config)?;
@@ -143,13 +146,13 @@ impl Survivor {
         if let Some(error) = state.failed() {
             return Err(error.into());
         }
-        // Close the view before the folder gets another name.
+        // Close the state database before the directory is renamed.
         drop(state);
         let failed = |e: openraft::StorageError<u64>| RecoverError::Raft(e.to_string());
         let mut log = LogStore::open(&folder.join("raft"), self.cluster, id, config.raw.name.as_str())?;
-        // Have elections go on above every term that this member has heard of.
+        // New elections must use terms above every term this member has seen.
         log.save_vote(&Vote::new(self.standing.term + 1, id)).await.map_err(failed)?;
-        // Have the log begin behind the snapshot, so that a view which ends before it is not believed.
+        // Start the log after the snapshot, so that a state database older than the snapshot is not trusted.
         if let Some(last) = meta.last_log_id {
             log.purge(last).await.map_err(failed)?;
         }
@@ -159,7 +162,7 @@ impl Survivor {
     }
 }
 
-/// Puts the new folder in the place of the old one, and returns where the old one is.
+/// Swaps the new directory into the place of the old one and returns the old directory's new path.
 fn swap(folder: &Path, new: &Path) -> Result<PathBuf, RecoverError> {
     let kept = beside(folder, &format!(".before-recover-{}", now_ms()));
     let named = fs::rename(new, &kept).and_then(|()| sync_parent(folder));

@@ -1,4 +1,4 @@
-//! Why a metadata node does not run.
+//! The top-level error type of a metadata node.
 
 use wmall_kv::StoreError;
 use wmall_proto::RpcError;
@@ -10,9 +10,9 @@ use wmall_transport::{AuthorityError, BindError, IdentityError};
 use crate::raft::{LogStoreError, NotAMember};
 use crate::view::ViewError;
 
-/// Why a metadata node did not run, or stopped.
+/// An error that prevented a metadata node from starting, or stopped it.
 #[derive(Debug, thiserror::Error)]
-#[allow(missing_docs)] // Each is the error of the part it names.
+#[allow(missing_docs)] // The error messages document the variants.
 pub enum RunError {
     #[error(
         "{0} is not an initialised metadata node directory; create one with `wmall metadata-node init \

@@ -1,4 +1,4 @@
-//! The cluster's status: one function that the CLI, the metrics and the dashboard all print from.
+//! Computes the cluster status, from which the CLI, the metrics and the dashboard are all derived.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
@@ -21,10 +21,11 @@ use crate::leader::{Clocks, ClusterClock, Failures, Liveness, Repairer, Space, V
 use crate::raft::Peers;
 use crate::types::Raft;
 
-/// A metadata node that runs answers the leader three times a second.
+/// Milliseconds since its last response within which a member counts as running. A running member responds to
+/// the leader three times a second.
 const ANSWERS_WITHIN_MS: u64 = 2_000;
 
-/// The sources of the status.
+/// Handles to the components from which the cluster status is computed.
 #[derive(Clone)]
 pub(crate) struct StatusSource {
     pub(crate) cluster: ClusterId,
@@ -44,7 +45,8 @@ impl StatusSource {
         Ok(self.with_grades(self.state.grades(&self.silent(now))?, now))
     }
 
-    /// The status, and the chunks of each pool by how many more pieces each may lose.
+    /// Returns the cluster status, and each pool's chunk counts by margin: the number of further pieces a
+    /// chunk can lose.
     pub(crate) fn with_margins(&self, now: Instant) -> Result<(ClusterStatus, Margins), StoreError> {
         let (chunks, margins) = self.state.grades_and_margins(&self.silent(now))?;
         Ok((self.with_grades(chunks, now), margins))
@@ -102,8 +104,8 @@ impl StatusSource {
         }
     }
 
-    /// Computes the effect of a stop of these nodes, metadata nodes among them. Refuses one that would leave
-    /// no quorum of those: nothing could be read or written then.
+    /// Predicts the effect of stopping the given data and metadata nodes. Fails if the remaining metadata
+    /// nodes would have no quorum, since all reads and writes would then stop.
     pub(crate) fn stop_view(&self, stopped: BTreeSet<NodeName>, now: Instant) -> Result<StopView, RpcError> {
         let voters: BTreeSet<u64> = self.raft.metrics().borrow().membership_config.voter_ids().collect();
         let members = self.members(now);
@@ -115,7 +117,8 @@ impl StatusSource {
         }
         let stays = |member: &&MemberStatus| {
             let is_stopped = metadata.iter().any(|name| name.as_str() == member.name);
-            // The silence of one that has never answered this leader counts from its election only.
+            // Require a report too: for a member that never responded, `silent_ms` counts only from the
+            // election.
             let answers = member.facts.is_some() && member.silent_ms <= ANSWERS_WITHIN_MS;
             let follows = member.behind.is_some_and(|behind| behind <= MEMBER_BEHIND);
             voters.contains(&member.id) && answers && follows && !is_stopped
@@ -132,7 +135,7 @@ impl StatusSource {
         self.without(&data, now).map_err(RpcError::internal)
     }
 
-    /// Computes the effect of a stop of these data nodes.
+    /// Predicts the effect of stopping the given data nodes, in addition to those in maintenance.
     pub(crate) fn without(&self, stopped: &BTreeSet<NodeName>, now: Instant) -> Result<StopView, StoreError> {
         let topology = self.state.topology();
         let (_, counters) = self.state.counters();
@@ -157,7 +160,7 @@ impl StatusSource {
         })
     }
 
-    /// Computes how full the cluster would be with other hardware.
+    /// Computes the capacity report and forecast for a hypothetical hardware change.
     pub(crate) fn plan(&self, plan: &CapacityPlan, now: Instant) -> Result<PlannedCapacity, RpcError> {
         let (topology, (_, counters)) = (self.state.topology(), self.state.counters());
         let space = Space::now(&topology, &counters, &self.liveness, now).changed(plan)?;
@@ -185,8 +188,8 @@ impl StatusSource {
         }
     }
 
-    /// Returns the disks that take new chunks. A disk that this leader has yet to hear gets the benefit of
-    /// the doubt.
+    /// Returns the disks that accept new chunks. A disk whose node has not contacted this leader yet is
+    /// assumed to accept them.
     fn taking(&self, nodes: &[NodeStatus]) -> HashSet<DiskId> {
         let now_ms = self.clock.now_ms();
         let takes = |node: &NodeStatus, disk: &DiskStatus| {
@@ -212,17 +215,17 @@ impl StatusSource {
         }
     }
 
-    /// The metadata nodes, as the leader sees them.
+    /// Returns the status of the metadata nodes, as the leader sees them.
     pub(crate) fn members(&self, now: Instant) -> Vec<MemberStatus> {
-        // Copies the metrics first: the clock looks at them again below. Raft waits to write while they are
-        // borrowed, and that second look would wait for Raft.
+        // Clone the metrics to avoid a deadlock. The clock borrows them again below, and that borrow would
+        // wait behind Raft's write, which waits for this one.
         let metrics = self.raft.metrics().borrow().clone();
         let matched = |id: u64| match &metrics.replication {
             _ if id == metrics.id => metrics.last_log_index,
             Some(replication) => replication.get(&id).copied().flatten().map(|l| l.index),
             None => None,
         };
-        // A member that does not lead hears no node, and reports none as silent.
+        // A member that is not the leader gets no responses, so it reports no member as unresponsive.
         let led = self.liveness.led_for(now).unwrap_or_default();
         self.peers.answers().retain(|name| metrics.membership_config.nodes().any(|(_, m)| m.name == name));
         let member = |(id, node): (&u64, &crate::types::Member)| {
@@ -304,7 +307,7 @@ impl StatusSource {
     }
 }
 
-/// A job, and how far it is; `stuck` slots of its disks have no place to go.
+/// Returns a job with its progress. `stuck` is the number of slots on its disks that cannot be moved.
 pub(crate) fn job_view(topology: &Topology, job: Job, stuck: u64, now_ms: u64) -> JobView {
     let parts = job.disks.iter().map(|disk| slots_and_sources(topology, *disk));
     let (slots_left, leaving) = parts.fold((0, 0), |sum, (slots, sources)| (sum.0 + slots, sum.1 + sources));
@@ -313,21 +316,22 @@ pub(crate) fn job_view(topology: &Topology, job: Job, stuck: u64, now_ms: u64) -
     JobView { job, slots_left, leaving, stuck: if ended { 0 } else { stuck }, eta_ms }
 }
 
-/// The jobs that have not ended, the newest first, as any member knows them.
+/// Returns the unfinished jobs, newest first. Works on any member, so stuck slots are not counted.
 pub(crate) fn jobs_under_way(state: &State, now_ms: u64) -> Vec<JobView> {
     let topology = state.topology();
     let jobs = state.jobs().into_iter().rev().filter(|job| !job.state.has_ended());
     jobs.map(|job| job_view(&topology, job, 0, now_ms)).collect()
 }
 
-/// Slots of a disk.
+/// The number of slots on a disk: in total, and dirty.
 #[derive(Debug, Clone, Copy, Default)]
 struct Slots {
     all: u64,
     dirty: u64,
 }
 
-/// Counts the slots of all disks in one look at the rows: a thousand disks share tens of thousands of these.
+/// Counts every disk's slots in a single pass, since a thousand disks can share tens of thousands of replica
+/// sets.
 fn slots_by_disk(topology: &Topology) -> HashMap<DiskId, Slots> {
     let mut by_disk: HashMap<DiskId, Slots> = HashMap::new();
     for row in topology.pools.values().flat_map(|t| &t.rows) {
@@ -347,7 +351,7 @@ fn redundant_bytes(topology: &Topology, counters: &Counters) -> u64 {
     counters.pools.iter().map(of_pool).sum()
 }
 
-/// The part of the sentence about the completeness ratio, if there is one.
+/// Returns the summary's sentence about the completeness ratio, or an empty string if the level is safe.
 fn fullness(capacity: &CapacityReport) -> String {
     let ratio = match capacity.ratio_ppm {
         CapacityReport::NO_ROOM_PPM => "there is no usable capacity".to_string(),
@@ -362,7 +366,8 @@ fn fullness(capacity: &CapacityReport) -> String {
     }
 }
 
-/// Days until the alarm, and whether there would be room without the largest node.
+/// Returns the summary's sentences about the days left until the capacity alarm, and about whether the data
+/// would fit without the largest node.
 fn outlook(capacity: &CapacityReport, forecast: Option<&Forecast>, now_ms: u64) -> String {
     const DAY_MS: u64 = 86_400_000;
     let days = match forecast {
@@ -393,7 +398,7 @@ fn outlook(capacity: &CapacityReport, forecast: Option<&Forecast>, now_ms: u64) 
     days + &largest
 }
 
-/// One sentence: safe or not, and why.
+/// Returns the status summary: whether the data is safe and, if not, why.
 fn summary(chunks: &GradeCounts, nodes: &[NodeStatus], capacity: &CapacityReport) -> String {
     let silent: Vec<&str> =
         nodes.iter().filter(|n| n.state != NodeState::Up).map(|n| n.name.as_str()).collect();

@@ -1,12 +1,12 @@
-//! A member's folder, opened while its node does not run: its standing, and its state up to the end of its
+//! Offline access to a stopped member's data directory: its Raft position, and its state up to the end of its
 //! log.
 //!
-//! Entries behind the last applied one count. Only a majority could tell whether they were agreed on, and
-//! there is none to ask. The member may yet come back among the others, so its own view never gets these
-//! entries: the state is brought up in another folder. Its own folder is left as a start of the node would
-//! leave it.
+//! Entries after the last applied one are included. Only a majority could confirm that they were committed,
+//! and none is available. The member may still rejoin the others, so these entries never go into its own
+//! state database; the state is built in another directory. The member's own directory is left as a normal
+//! start would leave it.
 //!
-//! Deliberately absent: the new life that may begin with that state (`recover.rs`).
+//! Starting a new cluster from this state is done in `recover.rs`.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -33,9 +33,9 @@ use crate::view::{self, ViewError};
 
 type Entry = openraft::Entry<TypeConfig>;
 
-/// Why a stopped member's folder can't be read.
+/// An error from reading a stopped member's data directory.
 #[derive(Debug, thiserror::Error)]
-#[allow(missing_docs)] // Each is the error of the part it names.
+#[allow(missing_docs)] // The error messages document the variants.
 pub enum SurvivorError {
     #[error("{0} is not an initialised metadata node directory")]
     NotInitialised(String),
@@ -69,41 +69,41 @@ impl From<StorageError<u64>> for SurvivorError {
     }
 }
 
-/// A member, as the last membership knows it.
+/// A member as listed in the last Raft membership.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct KnownMember {
-    /// Its Raft id.
+    /// The member's Raft id.
     pub id: u64,
-    /// Its name.
+    /// The member's node name.
     pub name: String,
-    /// Where it listens.
+    /// The member's address.
     pub address: Address,
-    /// Whether it votes. One that does not was being taken in.
+    /// Whether the member is a voter. A non-voter was still being added.
     pub voter: bool,
 }
 
-/// Where a stopped member stands.
+/// The Raft position and membership of a stopped member.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct Standing {
-    /// Its name.
+    /// The member's node name.
     pub member: String,
-    /// Its Raft id.
+    /// The member's Raft id.
     pub id: u64,
-    /// Index of the last entry that is in its view, and so was agreed on.
+    /// Index of the last entry applied to the state database. Entries up to it are known to be committed.
     pub applied: u64,
-    /// Index of the last entry of its log.
+    /// Index of the last entry in the member's log.
     pub last: u64,
-    /// Term of that entry.
+    /// Term of the last entry in the log.
     pub last_term: u64,
-    /// The latest term that it has heard of.
+    /// The highest term that the member has seen.
     pub term: u64,
-    /// Entries behind the applied one, of which it does not know whether they were agreed on.
+    /// Number of log entries after the last applied one. They may or may not have been committed.
     pub past_applied: u64,
-    /// The members, by the last membership in its log.
+    /// The members in the last membership in the log.
     pub members: Vec<KnownMember>,
 }
 
-/// An opened folder. Locked as long as this value is there.
+/// A stopped member's open data directory, which stays locked until this value is dropped.
 pub struct Survivor {
     pub(crate) config: Config,
     pub(crate) cluster: [u8; 16],
@@ -111,22 +111,22 @@ pub struct Survivor {
     pub(crate) snapshots: SnapshotFolder,
     pub(crate) state: State,
     pub(crate) standing: Standing,
-    /// The last membership in its log, agreed on or not, as openraft counts it too.
+    /// The last membership in the log. As in openraft, it applies whether or not it is committed.
     pub(crate) membership: Membership<u64, Member>,
-    /// Index of the first entry that is not in the view, and of the one behind the log's last.
+    /// Indexes of the log entries that have not been applied to the state database.
     unapplied: std::ops::Range<u64>,
-    /// Let go of last, when all files are closed.
+    /// Declared last, so that the lock is released after all files are closed.
     pub(crate) lock: FolderLock,
 }
 
 impl Survivor {
-    /// Opens the folder that a configuration names, unless its node runs.
+    /// Opens the configured data directory. Fails if the node is running.
     pub async fn open(config: &Config) -> Result<Self, SurvivorError> {
         let cluster = Identity::load(&config.raw.identity_dir)?.cluster();
         Self::open_as(config, cluster.0).await
     }
 
-    /// Opens the folder of a member of this cluster.
+    /// Opens the configured data directory as that of a member of `cluster`.
     pub(crate) async fn open_as(config: &Config, cluster: [u8; 16]) -> Result<Self, SurvivorError> {
         let folder = &config.raw.data_dir;
         let read = |source| SurvivorError::Io { path: folder.display().to_string(), source };
@@ -167,19 +167,21 @@ impl Survivor {
         Ok(Self { config, cluster, log, snapshots, state, standing, membership, unapplied, lock })
     }
 
-    /// Where it stands.
+    /// Returns the member's Raft position and membership.
     pub fn standing(&self) -> &Standing {
         &self.standing
     }
 
-    /// Makes a view and a folder of snapshots in `folder`, with the state up to the end of this member's log.
+    /// Creates a state database and a snapshot directory in `folder`, and applies this member's whole log to
+    /// that database.
     pub(crate) async fn carry_over(
         &mut self,
         folder: &Path,
     ) -> Result<(Arc<SnapshotFolder>, Arc<State>), SurvivorError> {
         let snapshots = SnapshotFolder::open(&folder.join("snapshots"), self.cluster);
         let snapshots = Arc::new(snapshots.map_err(SnapshotError::Io)?);
-        // Use a name that passes for no snapshot: a start must never go back to it.
+        // Use a temporary name, so that a later start never mistakes this file for a snapshot to fall back
+        // to.
         let base = snapshots.exporting(wmall_runtime::random::bytes());
         self.snapshots.write(&self.state, &base)?;
         let state = State::open(crate::view::anew(&folder.join("view"))?)?;
@@ -196,8 +198,8 @@ impl Survivor {
         state.failed().map_or(Ok((snapshots, state)), |error| Err(error.into()))
     }
 
-    /// Writes the state up to the end of this member's log to a snapshot file, as [`crate::restore`] takes
-    /// it. The file has its name once it is whole, checked, and on disk.
+    /// Writes the state up to the end of this member's log to a snapshot file for [`crate::restore`]. The
+    /// file gets its final name only once it is complete, verified and durable.
     pub async fn save(mut self, out: &Path) -> Result<SnapshotSummary, SurvivorError> {
         let building = ScratchFolder::beside(out).map_err(cannot_write(out))?;
         let file = OutFile::create(out).map_err(cannot_write(out))?;
@@ -210,7 +212,7 @@ impl Survivor {
     }
 }
 
-/// Entries of a range from its beginning on, as many as one message would carry.
+/// Reads entries from the start of `range`, as many as fit in one message. Fails if an entry is missing.
 async fn page(log: &mut LogStore, range: std::ops::Range<u64>) -> Result<Vec<Entry>, SurvivorError> {
     let entries = log.limited_get_log_entries(range.start, range.end).await?;
     let mut places = (range.start..).zip(&entries);
@@ -222,7 +224,7 @@ async fn page(log: &mut LogStore, range: std::ops::Range<u64>) -> Result<Vec<Ent
     }
 }
 
-/// The last membership among these entries, all of which have to be there.
+/// Returns the last membership entry in `range`. Fails if any entry in the range is missing.
 async fn last_membership(
     log: &mut LogStore,
     mut range: std::ops::Range<u64>,
@@ -250,14 +252,14 @@ fn known(membership: &Membership<u64, Member>) -> Vec<KnownMember> {
     membership.nodes().map(member).collect()
 }
 
-/// A path with something behind its last name.
+/// Returns `path` with `suffix` appended to its last component.
 pub(crate) fn beside(path: &Path, suffix: &str) -> PathBuf {
     let mut name = path.as_os_str().to_owned();
     name.push(suffix);
     PathBuf::from(name)
 }
 
-/// Makes durable what happened to a name.
+/// Syncs the parent directory of `path`, which makes a rename durable.
 pub(crate) fn sync_parent(path: &Path) -> io::Result<()> {
     let parent = path.parent().filter(|p| !p.as_os_str().is_empty()).unwrap_or(Path::new("."));
     File::open(parent)?.sync_all()

@@ -6,7 +6,8 @@ use wmall_proto::{NodeName, Role};
 pub use wmall_state::Member;
 
 openraft::declare_raft_types!(
-    /// Entries and answers are bytes, encoded before they reach openraft.
+    /// openraft's type configuration. Commands and responses are opaque bytes, encoded before they reach
+    /// openraft.
     pub TypeConfig:
         D = Bytes,
         R = Bytes,
@@ -16,10 +17,10 @@ openraft::declare_raft_types!(
         SnapshotData = tokio::fs::File,
 );
 
-/// The Raft instance.
+/// Handle to this member's Raft instance.
 pub type Raft = openraft::Raft<TypeConfig>;
 
-/// How to call a member, if its name is a valid one.
+/// Returns the call target for a member, or `None` if its name is invalid.
 pub fn target(member: &Member) -> Option<wmall_transport::Target> {
     let node = NodeName::new(member.name.as_str()).ok()?;
     Some(wmall_transport::Target { role: Role::Metadata, node, address: member.address.clone() })

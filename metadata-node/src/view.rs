@@ -1,5 +1,5 @@
-//! Opening the view: as it is if it can be trusted, else anew from the newest snapshot. The Raft log
-//! brings it from there to the present.
+//! Opens the state database, or rebuilds it from the newest snapshot if it cannot be trusted. Replaying the
+//! Raft log then brings it up to date.
 
 use std::path::Path;
 
@@ -12,27 +12,27 @@ use crate::raft::{LogStore, SnapshotError, SnapshotFolder};
 #[cfg(test)]
 mod tests;
 
-/// Why there is no state.
+/// An error from opening the state database.
 #[derive(Debug, thiserror::Error)]
 pub enum ViewError {
-    /// The map can't be made even in an empty folder.
+    /// The state database cannot be created, even in an empty directory.
     #[error(transparent)]
     Store(#[from] StoreError),
-    /// The newest snapshot can't be loaded.
+    /// The newest snapshot cannot be loaded.
     #[error(transparent)]
     Snapshot(#[from] SnapshotError),
-    /// The log below this entry is gone, and no snapshot reaches it.
+    /// The log was purged further than any usable snapshot reaches.
     #[error(
         "the Raft log was purged up to entry {purged}, and no usable snapshot reaches that entry; restore \
          this node's data directory, or remove this member and add it again under a new id"
     )]
     Gap {
-        /// Index of the last entry that is gone.
+        /// Index of the last purged entry.
         purged: u64,
     },
 }
 
-/// Opens the state of a node.
+/// Opens the state database in the data directory `folder`, rebuilding it if necessary.
 pub fn open(folder: &Path, log: &LogStore, snapshots: &SnapshotFolder) -> Result<State, ViewError> {
     let path = folder.join("view");
     let purged = log.purged().map_or(0, |id| id.index);
@@ -48,7 +48,7 @@ pub fn open(folder: &Path, log: &LogStore, snapshots: &SnapshotFolder) -> Result
     rebuild(&path, purged, snapshots)
 }
 
-/// Makes an empty map in this folder, of the kind that a node keeps its state in.
+/// Creates an empty key-value store at `path`, of the kind that backs a node's state database.
 pub(crate) fn anew(path: &Path) -> Result<Box<dyn Store>, StoreError> {
     Ok(Box::new(Buffered::new(LsmStore::create_anew(path)?)))
 }

@@ -1,30 +1,32 @@
-//! The state of this member's backups, as the task that writes them found it last.
+//! The status of this member's backups, as last observed by the backup task.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use wmall_proto::status::BackupStatus;
 
-/// Bytes of a reason that are kept: it goes with every answer to the leader.
+/// Maximum length in bytes of a stored failure reason, which is sent with every response to the leader.
 const MAX_REASON: usize = 200;
 
-/// Knowledge of the task. None until it has begun; a member without `[backup]` has none.
+/// Shared status of the backup task. Empty until the task starts, and always empty on a member without
+/// `[backup]`.
 #[derive(Default)]
 pub(crate) struct BackupWatch(Mutex<Option<KnownBackups>>);
 
 struct KnownBackups {
     every_ms: u64,
-    /// When the task began, by the cluster's clock; unset while that has no reading.
+    /// Cluster time at which the task started. `None` until the cluster clock has a reading.
     begun_ms: Option<u64>,
-    /// When the newest file was written that was read back, by the cluster's clock.
+    /// Cluster time at which the newest backup was written. A backup counts only after its initial
+    /// verification.
     newest_ms: Option<u64>,
-    /// When a file was last read back and found good.
+    /// When a backup last passed verification.
     good_at: Option<Instant>,
-    /// Why the last try failed; none if it did not.
+    /// Why the last attempt to write a backup failed. `None` if it succeeded.
     write_failed: Option<String>,
-    /// Why the folder could not be looked at.
+    /// Why the last scan of the backup directory failed. `None` if it succeeded.
     look_failed: Option<String>,
-    /// The last file that could not be read back, by its name, with the reason.
+    /// Name of the last backup that failed verification, and the reason.
     damaged: Option<(String, String)>,
 }
 
@@ -33,7 +35,7 @@ impl BackupWatch {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Backups are to be written from now on.
+    /// Records that the backup task has started with the given interval.
     pub(super) fn begin(&self, every_ms: u64) {
         let (begun_ms, newest_ms, good_at) = (None, None, None);
         let (write_failed, look_failed, damaged) = (None, None, None);
@@ -41,7 +43,7 @@ impl BackupWatch {
             Some(KnownBackups { every_ms, begun_ms, newest_ms, good_at, write_failed, look_failed, damaged });
     }
 
-    /// A look at the folder has found this as the newest file of this member.
+    /// Records the result of a directory scan: the time of this member's newest backup, or an error.
     pub(super) fn looked(&self, newest: Result<Option<u64>, String>) {
         if let Some(known) = &mut *self.lock() {
             match newest {
@@ -51,7 +53,7 @@ impl BackupWatch {
         }
     }
 
-    /// A try has ended so.
+    /// Records the result of an attempt to write a backup: its timestamp, or an error.
     pub(super) fn wrote(&self, outcome: Result<u64, String>) {
         if let Some(known) = &mut *self.lock() {
             match outcome {
@@ -64,7 +66,7 @@ impl BackupWatch {
         }
     }
 
-    /// A file was read back, and is good or not.
+    /// Records the result of verifying `file`.
     pub(super) fn read_back(&self, file: String, outcome: Result<(), String>) {
         if let Some(known) = &mut *self.lock() {
             if outcome.is_ok() {
@@ -80,19 +82,20 @@ impl BackupWatch {
         }
     }
 
-    /// The files that there are now: one that is gone is damaged no more.
+    /// Clears the damage report if the damaged file no longer exists.
     pub(super) fn retain(&self, is_there: impl Fn(&str) -> bool) {
         if let Some(known) = &mut *self.lock() {
             known.damaged.take_if(|(file, _)| !is_there(file));
         }
     }
 
-    /// How long ago a file was last read back and found good; none if there was none since the start.
+    /// Returns the time since a backup last passed verification, or `None` if none has since the process
+    /// started.
     pub(crate) fn since_good(&self) -> Option<Duration> {
         self.lock().as_ref()?.good_at.map(|at| at.elapsed())
     }
 
-    /// For the status, at this reading of the cluster's clock.
+    /// Returns the backup status at cluster time `now_ms`, or `None` if the backup task is not running.
     pub(crate) fn status(&self, now_ms: u64) -> Option<BackupStatus> {
         let mut known = self.lock();
         let known = known.as_mut()?;
@@ -107,8 +110,12 @@ impl BackupWatch {
     }
 }
 
-/// When a file is to be written: an interval after the newest one, which may be of a process before, or after
-/// the last try; soon where there is none; and after a failure a tenth of an interval after the last try.
+/// Returns whether a backup is due.
+///
+/// - After a failed attempt, it is due a tenth of the interval later.
+/// - If a backup exists, even one from an earlier process, it is due one interval after that backup or after
+///   the last attempt, whichever comes first.
+/// - If there is no backup, it is due within a minute.
 pub(super) fn is_due(
     every_ms: u64,
     now_ms: u64,

@@ -1,5 +1,5 @@
-//! The chain as its validators tell it, asked each second while somebody reads, and less often for the
-//! metrics.
+//! Polls the validators for the chain's status: every second while the dashboard is being viewed, and less
+//! often otherwise, for the metrics.
 
 use std::time::{Duration, Instant};
 
@@ -8,40 +8,40 @@ use wmall_client::{ChainClient, ChainConfig, ChainError, chain_health};
 use wmall_dashboard::{BlockFacts, Validator, ValidatorAnswer};
 use wmall_proto::health::Finding;
 
-/// Between questions while somebody reads, and otherwise.
+/// Polling interval while the dashboard is being viewed. `IDLE` applies otherwise.
 const LIVE: Duration = Duration::from_secs(1);
 const IDLE: Duration = Duration::from_secs(15);
-/// An answer that is older is shown no more.
+/// Age at which a cached response is no longer shown.
 const OLD: Duration = Duration::from_secs(10);
-/// How long a page waits for the first answer.
+/// How long a page waits for a poll when no recent response is cached.
 const PATIENCE: Duration = Duration::from_millis(500);
-/// How long a validator may take, and a proof.
+/// Timeout for a request to a validator.
 const LIMIT: Duration = Duration::from_secs(3);
 const PROOF_LIMIT: Duration = Duration::from_secs(10);
 
-/// The answers of the validators, and when they came.
+/// The result of one poll of the validators, and its time.
 struct Heard {
     validators: Vec<Validator>,
     findings: Vec<Finding>,
     at: Instant,
 }
 
-/// The task's knowledge.
+/// Polls the validators and caches the latest result.
 pub(super) struct ChainWatch {
     client: ChainClient,
     latest: watch::Sender<Option<Heard>>,
-    /// Somebody wants to know now.
+    /// Wakes the polling task early.
     asked: Notify,
 }
 
 impl ChainWatch {
-    /// The error is that of the genesis, or of the files for access.
+    /// Creates the poller. Fails if the genesis or the credential files cannot be loaded.
     pub(super) fn new(config: &ChainConfig) -> Result<Self, ChainError> {
         let client = ChainClient::new(config, LIMIT)?;
         Ok(Self { client, latest: watch::Sender::new(None), asked: Notify::new() })
     }
 
-    /// Asks until the future is dropped.
+    /// Polls the validators until the future is dropped.
     pub(super) async fn run(&self) {
         loop {
             let _ = tokio::time::timeout(IDLE, self.asked.notified()).await;
@@ -66,7 +66,7 @@ impl ChainWatch {
         }
     }
 
-    /// The validators as they were a moment ago; empty if none has been heard.
+    /// Returns the validators' recent status, or an empty list if no recent poll has completed.
     pub(super) async fn validators(&self) -> Vec<Validator> {
         let mut latest = self.latest.subscribe();
         let recent = |heard: &Option<Heard>| {
@@ -81,13 +81,13 @@ impl ChainWatch {
         recent(&latest.borrow()).unwrap_or_default()
     }
 
-    /// The findings by the last answers. It does not wait, and has the validators asked for the next time.
+    /// Returns the health findings from the latest poll without waiting, and triggers a new poll.
     pub(super) fn findings(&self) -> Vec<Finding> {
         self.asked.notify_one();
         self.latest.borrow().as_ref().map(|heard| heard.findings.clone()).unwrap_or_default()
     }
 
-    /// A final block, once its proof has been checked.
+    /// Fetches the final block at `height` and verifies its proof.
     pub(super) async fn block(&self, height: u64) -> Result<BlockFacts, ChainError> {
         let found = tokio::time::timeout(PROOF_LIMIT, self.client.export(height)).await;
         let (found, epochs) =

@@ -1,11 +1,12 @@
-//! The dashboard: pages for people, served by every metadata node that is told to.
+//! The web dashboard, served by every metadata node that has a `[dashboard]` section.
 //!
-//! A page is made from the last status that a leader gave (`watch.rs`) and from this member's own copy of the
-//! metadata; the words are those of the crate `dashboard`. Readers sign in with a link from `wmall dashboard`
-//! (`sessions.rs`), or under TLS with the certificate of an operator or a viewer. All requests are GET, and
-//! none changes anything.
+//! Pages are built from the latest status from the leader (`watch.rs`) and from this member's copy of the
+//! metadata. The `dashboard` crate renders them. Users sign in with a link from `wmall dashboard`
+//! (`sessions.rs`) or, over TLS, with an operator or viewer certificate. All requests are GET requests, and
+//! none modifies the cluster.
 //!
-//! Bounds: [`CONNECTIONS`] at once, none for longer than [`LIFE`], after which a browser asks again.
+//! At most [`CONNECTIONS`] connections are open at a time. Each is closed after [`LIFE`], and the browser
+//! then reconnects.
 
 mod chain;
 mod pages;
@@ -35,33 +36,34 @@ use crate::status::StatusSource;
 const CONNECTIONS: usize = 128;
 const LIFE: Duration = Duration::from_secs(600);
 
-/// `[dashboard]`.
+/// `[dashboard]`: settings of the web dashboard.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct DashboardConfig {
-    /// Where to listen for HTTP.
+    /// Address to listen on for HTTP.
     pub listen: SocketAddr,
-    /// Where browsers reach it, such as `https://storage-1.example:7600`. [default: by `listen`]
+    /// URL at which browsers reach the dashboard, such as `https://storage-1.example:7600`. Derived from
+    /// `listen` by default.
     pub url: Option<String>,
-    /// The certificate for HTTPS. Only on loopback can it be left out.
+    /// Certificate and key for HTTPS. Required unless `listen` is a loopback address.
     pub tls: Option<TlsFiles>,
-    /// The chain whose validators and blocks are shown. As in a client's configuration.
+    /// The chain whose validators and blocks are shown. Same format as in a client configuration.
     pub chain: Option<ChainConfig>,
 }
 
 impl DashboardConfig {
-    /// A dashboard for the browsers of this machine.
+    /// Returns the configuration of a dashboard without TLS, for browsers on this machine.
     pub fn at(listen: SocketAddr) -> Self {
         Self { listen, url: None, tls: None, chain: None }
     }
 
-    /// Takes paths as relative to the folder of the configuration that names them.
+    /// Resolves relative paths against the directory of the configuration file `file`.
     pub(crate) fn beside(&mut self, file: &Path) {
         self.tls.iter_mut().for_each(|tls| tls.beside(file));
         self.chain.iter_mut().for_each(|chain| chain.resolve(file));
     }
 
-    /// Refuses to have sign-in links and cookies travel in the clear.
+    /// Rejects a configuration that would send sign-in links and cookies over the network unencrypted.
     pub(crate) fn check(&self) -> Result<(), String> {
         if self.tls.is_none() && !self.listen.ip().is_loopback() {
             return Err("`[dashboard]` requires `tls` because `listen` is not a loopback address".into());
@@ -69,8 +71,7 @@ impl DashboardConfig {
         Ok(())
     }
 
-    /// Has a dashboard that listens on all addresses be reached at the host of its member, unless `url` is
-    /// set.
+    /// Derives `url` from the member's host if `url` is unset and `listen` is a wildcard address.
     pub(crate) fn of_member(mut self, member: &wmall_proto::Address) -> Self {
         if self.url.is_none() && self.listen.ip().is_unspecified() {
             self.url = Some(format!("https://{}", member.at_port(self.listen.port())));
@@ -84,7 +85,7 @@ impl DashboardConfig {
     }
 }
 
-/// The dashboard of a member.
+/// The dashboard server of one member.
 pub(crate) struct Dashboard {
     config: DashboardConfig,
     cluster: ClusterId,
@@ -96,7 +97,7 @@ pub(crate) struct Dashboard {
 }
 
 impl Dashboard {
-    /// The error is that of the chain's files.
+    /// Creates the dashboard. Fails if the files named in the chain configuration cannot be loaded.
     pub(crate) fn new(
         config: DashboardConfig,
         source: StatusSource,
@@ -109,7 +110,8 @@ impl Dashboard {
         Ok(Arc::new(Self { config, cluster, member, state, sessions: Sessions::default(), watch, chain }))
     }
 
-    /// Binds and serves until shutdown. The error is that of the bind, or of the certificate.
+    /// Binds the listener and spawns tasks that serve until shutdown. Fails if the address cannot be bound or
+    /// the certificate cannot be loaded.
     pub(crate) async fn serve(self: &Arc<Self>, shutdown: Shutdown) -> std::io::Result<()> {
         let DashboardConfig { listen, tls, .. } = &self.config;
         let listener = Bounded::bind(*listen, tls.as_ref(), (CONNECTIONS, LIFE)).await?;
@@ -123,7 +125,7 @@ impl Dashboard {
         });
         let app = pages::router(self.clone()).into_make_service_with_connect_info::<Caller>();
         tokio::spawn(async move {
-            // Pages that wait for news would hold a graceful end up.
+            // No graceful shutdown: open live-update streams would block it.
             let served = shutdown.or(async { axum::serve(listener, app).await }).await;
             if let Some(Err(error)) = served {
                 tracing::warn!(%error, "the dashboard server failed");
@@ -132,12 +134,12 @@ impl Dashboard {
         Ok(())
     }
 
-    /// The findings about the chain; none if this member knows of no chain.
+    /// Returns the chain's health findings, or `None` if no chain is configured.
     pub(crate) fn chain_findings(&self) -> Option<Vec<Finding>> {
         self.chain.as_ref().map(ChainWatch::findings)
     }
 
-    /// A link by which somebody signs in, once and within a few minutes.
+    /// Creates a single-use sign-in link for `by` that expires after a few minutes.
     pub(crate) fn link(&self, by: Peer) -> Result<String, RpcError> {
         let full = || {
             RpcError::new(ErrorCode::Busy, "too many unused sign-in links are pending")

@@ -1,4 +1,4 @@
-//! The requests of browsers, and their answers.
+//! HTTP routes and handlers of the dashboard.
 
 use std::collections::BTreeSet;
 use std::convert::Infallible;
@@ -29,21 +29,21 @@ use super::Dashboard;
 use super::sessions::SESSION;
 use super::watch::Seen;
 
-/// Events on the first page.
+/// Number of events on the overview page.
 const EVENTS: u32 = 20;
-/// Lines of a listing.
+/// Number of entries per page of a listing.
 const PAGE: u32 = 100;
-/// Chunks of a file on one page.
+/// Number of chunks per page of a file's details.
 const CHUNKS: usize = 100;
-/// Nothing from elsewhere, and nothing that a page could be made to do.
+/// Content security policy: no external resources, inline scripts, forms or framing.
 const POLICY: &str = "default-src 'none'; style-src 'self'; script-src 'self'; connect-src 'self'; img-src data:; \
                       frame-ancestors 'none'; base-uri 'none'; form-action 'none'";
 
 type Shared = State<Arc<Dashboard>>;
-/// A page, or the one that takes its place.
+/// A rendered page, or an error page.
 type Page = Result<Html<String>, Refusal>;
 
-/// A page that says why there is no other.
+/// An error page that explains why the requested page is not shown.
 struct Refusal(Box<Response>);
 
 impl IntoResponse for Refusal {
@@ -52,10 +52,10 @@ impl IntoResponse for Refusal {
     }
 }
 
-/// A browser's request, as far as it says who asks.
+/// The parts of an HTTP request that identify the user.
 struct Visitor {
     headers: HeaderMap,
-    /// Of the certificate that the browser has shown.
+    /// Identity from the browser's client certificate, if it presented one.
     certificate: Option<Peer>,
 }
 
@@ -106,12 +106,13 @@ fn missing(what: &str) -> Refusal {
 }
 
 impl Dashboard {
-    /// The name of this member's cookie: browsers don't tell ports of one host apart.
+    /// Returns the session cookie's name. It includes the member name because browsers share cookies between
+    /// the ports of a host.
     fn cookie(&self) -> String {
         format!("wmall-{}", self.member)
     }
 
-    /// The reader, by a certificate of this cluster, or by the cookie of their session.
+    /// Authenticates the user by a client certificate of this cluster or by a session cookie.
     fn reader(&self, visitor: &Visitor) -> Result<Peer, Refusal> {
         let topology = self.state.topology();
         let may_read = |peer: &&Peer| {
@@ -134,7 +135,7 @@ impl Dashboard {
         })
     }
 
-    /// The reader, if they may see files and their names.
+    /// Authenticates the user and requires the operator role, which is needed to see buckets and files.
     fn operator(&self, visitor: &Visitor) -> Result<Peer, Refusal> {
         let reader = self.reader(visitor)?;
         let text = "Only operators can see buckets and files. Viewers can see the cluster's status.";
@@ -154,8 +155,8 @@ impl Dashboard {
         Head { member: &self.member, user, status: &seen.status, age_ms }
     }
 
-    /// Reads this member's own copy of the metadata. Only the leader knows who is silent, and the status has
-    /// it.
+    /// Queries this member's local copy of the metadata. The set of unresponsive disks is taken from
+    /// `status`, because only the leader tracks it.
     async fn read(&self, query: Query, status: &ClusterStatus) -> Result<QueryReply, Refusal> {
         let (state, silent) = (self.state.clone(), silent(status));
         let answered = tokio::task::spawn_blocking(move || state.query(&query, &silent)).await;
@@ -171,7 +172,7 @@ impl Dashboard {
         }
     }
 
-    /// The last events, the newest first.
+    /// Returns the most recent events, newest first.
     async fn events(&self, status: &ClusterStatus) -> Vec<wmall_proto::event::Event> {
         let last = self.state.counters().1.events;
         let first = last.saturating_sub(u64::from(EVENTS)) + 1;
@@ -227,7 +228,7 @@ async fn overview(State(dashboard): Shared, visitor: Visitor) -> Page {
     Ok(Html(dashboard.overview(&seen, &reader.actor().to_string(), overview_page).await))
 }
 
-/// Sends the sections of the first page again with each status that comes.
+/// Streams the sections of the overview page as server-sent events, once per status update.
 async fn live(State(dashboard): Shared, visitor: Visitor) -> Result<Response, Refusal> {
     dashboard.reader(&visitor)?;
     let seen = dashboard.watch.subscribe();
@@ -235,12 +236,12 @@ async fn live(State(dashboard): Shared, visitor: Visitor) -> Result<Response, Re
         futures_util::stream::unfold((dashboard, visitor, seen), async |(dashboard, visitor, mut seen)| {
             loop {
                 seen.changed().await.ok()?;
-                // A session that ended, or a certificate refused since, ends the stream too.
+                // End the stream if the session has expired or the certificate has been revoked.
                 let reader = dashboard.reader(&visitor).ok()?.actor().to_string();
                 let latest = seen.borrow_and_update().clone();
                 if let Some(latest) = latest {
                     let sections = dashboard.overview(&latest, &reader, overview_sections).await;
-                    // An event's data can't hold carriage returns.
+                    // The data of a server-sent event cannot contain carriage returns.
                     let event = Event::default().data(sections.replace('\r', " "));
                     return Some((Ok::<_, Infallible>(event), (dashboard, visitor, seen)));
                 }
@@ -280,7 +281,7 @@ async fn bucket(
     Ok(Html(bucket_page(dashboard.head(&seen, &reader), &bucket, &entries, more)))
 }
 
-/// The text behind `%41`, as the page of a bucket writes each byte of a name.
+/// Decodes an object name in which every byte is percent-encoded (`%41`), as in the links on a bucket page.
 fn decoded(text: &str) -> Option<String> {
     let bytes = text.split('%').skip(1).map(|byte| u8::from_str_radix(byte, 16).ok());
     String::from_utf8(bytes.collect::<Option<Vec<u8>>>()?).ok()

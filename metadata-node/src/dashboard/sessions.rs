@@ -1,5 +1,7 @@
-//! Readers of the dashboard: links that are used once, and the sessions that they begin. All of it is memory
-//! of this process. A session ends after half a day, with the process, and with the holder's certificate.
+//! Dashboard sign-in: single-use links and the sessions they open, all kept in memory.
+//!
+//! A session ends after 12 hours, when the process exits, or when the user's certificate expires or is
+//! revoked.
 
 use std::collections::HashMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -10,13 +12,14 @@ use wmall_proto::ids::to_hex;
 use wmall_runtime::clock::now_ms;
 use wmall_transport::Peer;
 
-/// A link is good for so long, and a session.
+/// How long a sign-in link is valid.
 const LINK: Duration = Duration::from_secs(300);
 pub(super) const SESSION: Duration = Duration::from_secs(12 * 3600);
-/// Links that wait, and sessions.
+/// Maximum number of unused links.
 const MOST_LINKS: usize = 512;
 const MOST_SESSIONS: usize = 512;
-/// Links, and sessions, of one person. Beyond these the oldest ends, so that one person can't use up all.
+/// Maximum number of links, and of sessions, per user. The oldest is evicted beyond that, so that one user
+/// cannot exhaust the global limits.
 const MOST_EACH: usize = 8;
 
 #[derive(Default)]
@@ -25,16 +28,16 @@ struct Known {
     sessions: HashMap<String, (Peer, Instant)>,
 }
 
-/// The readers.
+/// Unused sign-in links and open sessions.
 #[derive(Default)]
 pub(super) struct Sessions(Mutex<Known>);
 
-/// 32 random bytes, as text.
+/// Returns 32 random bytes in hex.
 fn secret() -> String {
     to_hex(&wmall_runtime::random::bytes::<32>())
 }
 
-/// Has the oldest go, if there is no room for one more of those that count.
+/// Evicts the oldest entry that matches `counts` if `most` or more entries match.
 fn make_way(all: &mut HashMap<String, (Peer, Instant)>, most: usize, counts: impl Fn(&Peer) -> bool) {
     let those = || all.iter().filter(|(_, (peer, _))| counts(peer));
     if those().count() >= most {
@@ -52,7 +55,7 @@ impl Sessions {
         known
     }
 
-    /// The key of a new link; none while too many wait.
+    /// Creates a sign-in link and returns its key, or `None` if too many links are unused.
     pub(super) fn invite(&self, who: Peer) -> Option<String> {
         let mut known = self.lock();
         make_way(&mut known.links, MOST_EACH, |peer| peer.actor() == who.actor());
@@ -63,7 +66,8 @@ impl Sessions {
         })
     }
 
-    /// Uses a link up. Returns the cookie of the session that begins; none if the link is unknown, or used.
+    /// Redeems a link and returns the new session's cookie. Returns `None` if the link is unknown, expired or
+    /// already used.
     pub(super) fn enter(&self, key: &str) -> Option<String> {
         let mut known = self.lock();
         let (who, _) = known.links.remove(key)?;
@@ -74,8 +78,8 @@ impl Sessions {
         Some(cookie)
     }
 
-    /// The reader with this cookie, unless the certificate that the link was asked for with has ended, or is
-    /// refused by now.
+    /// Returns the user of the session with this cookie, unless the certificate used to request the sign-in
+    /// link has expired or been revoked.
     pub(super) fn reader(&self, cookie: &str, revoked: &[Revocation]) -> Option<Peer> {
         let (who, _) = self.lock().sessions.get(cookie)?.clone();
         (!who.is_revoked(revoked) && !who.remaining(now_ms()).is_zero()).then_some(who)
@@ -113,7 +117,7 @@ mod tests {
         assert_eq!(sessions.reader(&cookie, &refused(6)), None);
         let cookie = sessions.enter(&sessions.invite(late).unwrap()).unwrap();
         assert_eq!(sessions.reader(&cookie, &[]), None, "its certificate has ended");
-        // A person who asks for many links takes none from others.
+        // A user who requests many links does not evict other users' links.
         let other = Peer { node: "ops".parse().unwrap(), ..eve.clone() };
         let theirs = sessions.invite(other).unwrap();
         let all: Vec<String> = (0..=MOST_EACH).map(|_| sessions.invite(eve.clone()).unwrap()).collect();

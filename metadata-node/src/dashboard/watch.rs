@@ -1,5 +1,5 @@
-//! The status as a leader gave it last, asked for each second while somebody reads, and each minute for the
-//! history.
+//! Polls the leader for the cluster status: every second while the dashboard is being viewed, and every
+//! minute otherwise, for the history.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -15,29 +15,29 @@ use crate::raft::{is_leader, leader, leads_majority};
 use crate::status::StatusSource;
 use crate::types::target;
 
-/// Between questions while somebody reads, and for the history.
+/// Polling interval while the dashboard is being viewed. `HISTORY` applies otherwise.
 const LIVE: Duration = Duration::from_secs(1);
 const HISTORY: Duration = Duration::from_secs(60);
-/// Samples of the history: 24 hours.
+/// Number of history samples to keep, covering 24 hours.
 const SAMPLES: usize = 1440;
-/// How long a leader may take.
+/// Timeout for a status request to the leader.
 const LIMIT: Duration = Duration::from_secs(3);
 
-/// A status, and when it came.
+/// A cluster status and the time it was received.
 #[derive(Clone)]
 pub(super) struct Seen {
     pub(super) status: Arc<ClusterStatus>,
     pub(super) at: Instant,
 }
 
-/// The task's knowledge.
+/// Polls the cluster status, and keeps the latest result and a history.
 pub(super) struct StatusWatch {
     source: StatusSource,
     endpoint: Endpoint,
-    /// Changes with each answer, and with each question that had none.
+    /// The latest status. Subscribers are notified after every poll, even a failed one.
     latest: watch::Sender<Option<Seen>>,
     samples: Mutex<VecDeque<Sample>>,
-    /// Somebody wants to know now.
+    /// Wakes the polling task early.
     asked: Notify,
 }
 
@@ -47,7 +47,7 @@ impl StatusWatch {
         Self { source, endpoint, latest, samples, asked }
     }
 
-    /// Asks until the future is dropped.
+    /// Polls the status until the future is dropped.
     pub(super) async fn run(&self) {
         let mut sampled = None::<Instant>;
         loop {
@@ -62,7 +62,7 @@ impl StatusWatch {
                 samples.drain(..surplus);
             }
             self.latest.send_modify(|latest| *latest = seen.or(latest.take()));
-            // A page that is asked for just now holds no receiver.
+            // Poll quickly while there are subscribers. A new page request wakes the task through `asked`.
             if self.latest.receiver_count() > 0 {
                 tokio::time::sleep(LIVE).await;
             } else {
@@ -73,7 +73,7 @@ impl StatusWatch {
 
     async fn ask(&self) -> Option<ClusterStatus> {
         if is_leader(&self.source.raft) {
-            // The state of the cluster is not known while no majority answers.
+            // A leader without a majority does not know the cluster's current state.
             if !leads_majority(&self.source.raft) {
                 return None;
             }
@@ -87,7 +87,8 @@ impl StatusWatch {
         }
     }
 
-    /// A status that is no older than a second, or the last one there was; none if there has been none.
+    /// Returns the latest status, first trying to refresh it if it is more than a second old. Returns `None`
+    /// if no status has ever been received.
     pub(super) async fn fresh(&self) -> Option<Seen> {
         let mut latest = self.latest.subscribe();
         let is_fresh = |seen: &Option<Seen>| seen.as_ref().is_some_and(|seen| seen.at.elapsed() < LIVE);
@@ -98,13 +99,13 @@ impl StatusWatch {
         latest.borrow().clone()
     }
 
-    /// Hears of each answer.
+    /// Subscribes to status updates and triggers a poll.
     pub(super) fn subscribe(&self) -> watch::Receiver<Option<Seen>> {
         self.asked.notify_one();
         self.latest.subscribe()
     }
 
-    /// The last 24 hours.
+    /// Returns the samples of the last 24 hours.
     pub(super) fn samples(&self) -> Vec<Sample> {
         self.samples.lock().unwrap_or_else(PoisonError::into_inner).iter().copied().collect()
     }

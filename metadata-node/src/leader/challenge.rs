@@ -1,16 +1,16 @@
-//! Random challenges: the leader has each disk prove, every few seconds, that it has some piece which it is
-//! said to have: 64 KiB of it that nobody could foresee, with the way up to what the piece hashes to, signed
-//! with a nonce.
+//! Random storage challenges. Every few seconds the leader asks each disk to prove that it stores one of its
+//! pieces. The disk must return an unpredictable 64 KiB leaf, the Merkle path to the piece's digest, and a
+//! signature over a nonce.
 //!
-//! A piece that is not proven becomes a ticket. It counts against its disk only if that has vouched for it:
-//! it has heard of the chunk's commit, by the feed, and did not say that it lacks the piece. A disk that
-//! fails several of its last challenges is put into quarantine: what it says it holds does not count any
-//! more, its receipts do not either, and what it should hold is made anew elsewhere. An answer that does not
-//! come counts too as long as the node's heartbeats do: who withholds is of no more use than who lies. Busy
-//! nodes are asked again later.
+//! A failed proof creates a repair ticket. It counts against the disk only if the disk has vouched for the
+//! piece: its node has seen the chunk's commit in the commit feed and has not reported the piece missing. A
+//! disk that fails several of its recent challenges is quarantined: its pieces and receipts no longer count,
+//! and its data is rebuilt elsewhere. An unanswered challenge also counts against the disk while its node
+//! keeps sending heartbeats, since withheld data is as useless as wrong data. Busy nodes are challenged again
+//! later.
 //!
-//! One task, [`AT_ONCE`] challenges under way. Memory: the last outcomes of each disk; a new leader begins
-//! without.
+//! One task runs up to [`AT_ONCE`] challenges concurrently. Each disk's recent outcomes are kept in memory
+//! only, so a new leader starts without them.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
@@ -35,35 +35,35 @@ use wmall_transport::{Endpoint, Target};
 use super::{Liveness, Proposer};
 use crate::types::Raft;
 
-/// How long an answer may take.
+/// Timeout for the response to a challenge.
 const DEADLINE: Duration = Duration::from_secs(5);
-/// Challenges under way.
+/// Maximum number of concurrent challenges.
 const AT_ONCE: usize = 16;
-/// Outcomes that are remembered of a disk.
+/// Number of recent outcomes kept per disk.
 const REMEMBERED: usize = 16;
-/// So many bad ones among them are too many.
+/// Number of failures among the recent outcomes at which a disk is quarantined.
 const TOO_MANY: usize = 3;
-/// So often in a row a disk may say that it can't just now.
+/// Number of consecutive `Evaded` outcomes that are tolerated. The next one counts as `Withheld`.
 const PATIENCE: usize = 10;
 
 /// The outcome of a challenge.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Outcome {
     Proven,
-    /// The answer is not what it should be, or the disk says that it has no such piece.
+    /// The proof is invalid, or the disk reports the piece as missing or unreadable.
     Failed,
-    /// No answer came in time.
+    /// The node did not respond in time.
     Withheld,
-    /// It said that it can't just now.
+    /// The node returned another error, for example because it is busy.
     Evaded,
-    /// It can't be told.
+    /// The challenge was inconclusive and does not count.
     Unclear,
 }
 
 impl Outcome {
     const ALL: [Self; 5] = [Self::Proven, Self::Failed, Self::Withheld, Self::Evaded, Self::Unclear];
 
-    /// The name, as metrics have it.
+    /// Returns the outcome's metric label.
     fn as_str(self) -> &'static str {
         match self {
             Self::Proven => "proven",
@@ -75,13 +75,13 @@ impl Outcome {
     }
 }
 
-/// Counts challenges by their outcomes, from the start of the process on.
+/// Registers the counter of challenges by outcome.
 pub(crate) fn outcomes(metrics: &Metrics) -> Result<IntCounterVec, MetricsError> {
     let help = "Disk challenges that this member issued as leader, by outcome.";
     metrics.counters("wmall_challenges_total", help, "outcome", &Outcome::ALL.map(Outcome::as_str))
 }
 
-/// The challenger.
+/// The task that challenges disks while this member is the leader.
 pub(crate) struct Challenger {
     pub(crate) outcomes: IntCounterVec,
     pub(crate) cluster: ClusterId,
@@ -90,23 +90,23 @@ pub(crate) struct Challenger {
     pub(crate) liveness: Arc<Liveness>,
     pub(crate) proposer: Proposer,
     pub(crate) endpoint: Endpoint,
-    /// Between challenges of one disk.
+    /// Interval between challenges of each disk.
     pub(crate) every: Duration,
 }
 
-/// A disk's last outcomes, and how often in a row it has evaded.
+/// A disk's recent outcomes and its number of consecutive `Evaded` outcomes.
 #[derive(Default)]
 struct Record {
     last: VecDeque<Outcome>,
     evaded: usize,
 }
 
-/// Of all disks. Bounded by those of the map.
+/// The challenge history of all disks. Bounded by the number of disks in the cluster map.
 #[derive(Default)]
 struct Memory(HashMap<(DiskId, Incarnation), Record>);
 
 impl Memory {
-    /// Notes an outcome; the reason, if it is one too many.
+    /// Records an outcome. Returns the reason for a quarantine if the disk has failed too often.
     fn record(&mut self, disk: (DiskId, Incarnation), outcome: Outcome) -> Option<String> {
         let record = self.0.entry(disk).or_default();
         let outcome = match outcome {
@@ -115,7 +115,7 @@ impl Memory {
                 record.evaded += 1;
                 return None;
             }
-            // A node that is busy for ever withholds.
+            // A node that is always busy is in effect withholding the piece.
             Outcome::Evaded => Outcome::Withheld,
             outcome => outcome,
         };
@@ -125,7 +125,7 @@ impl Memory {
         if last.len() > REMEMBERED {
             last.pop_front();
         }
-        // Only a new failure is a reason: what was failed before has been judged.
+        // Only a new failure can trigger a quarantine. Earlier failures were evaluated when they occurred.
         if outcome == Outcome::Proven {
             return None;
         }
@@ -135,7 +135,7 @@ impl Memory {
 }
 
 impl Challenger {
-    /// Runs as long as it is not aborted.
+    /// Runs challenge rounds until aborted.
     pub(crate) async fn run(self) {
         let _frame = Frame::enter("challenges");
         let (this, room) = (Arc::new(self), Arc::new(Semaphore::new(AT_ONCE)));
@@ -147,7 +147,7 @@ impl Challenger {
                 continue;
             }
             let topology = this.state.topology();
-            // One that comes out of quarantine begins anew.
+            // Forget quarantined disks, so that a released disk starts with a clean history.
             let is_known = |disk: &DiskId, life: &Incarnation| {
                 let known = topology.disks.get(disk);
                 known.is_some_and(|d| d.incarnation == *life && d.is_trusted())
@@ -168,7 +168,7 @@ impl Challenger {
                 this.outcomes.with_label_values(&[done.1.as_str()]).inc();
                 outcomes.push(done);
             }
-            // If most of them say nothing, the way to them is cut, and not their word broken.
+            // If most disks do not respond, the likely cause is the leader's network, so do not blame them.
             let withheld = outcomes.iter().filter(|(_, outcome)| *outcome == Outcome::Withheld).count();
             let cut_off = withheld > 1 && withheld * 2 > outcomes.len();
             for (disk, outcome) in outcomes {
@@ -190,7 +190,7 @@ impl Challenger {
         crate::raft::is_leader(&self.raft)
     }
 
-    /// Disks that answer and are believed.
+    /// Returns the disks to challenge: those that are responsive and not quarantined.
     fn to_ask(&self, topology: &Topology) -> Vec<DiskInfo> {
         let silent = self.liveness.silent(topology, Instant::now());
         topology.disks.values().filter(|d| !silent.contains(&d.id)).cloned().collect()
@@ -218,7 +218,8 @@ impl Challenger {
         let target = Target::data(&node.name, &node.address);
         let mut outcome = self.ask(&target, disk, &challenge, &expected).await;
         if outcome == Outcome::Withheld {
-            // A node that stops or starts says nothing either, and its silence is seen a little later.
+            // A node that is stopping or starting does not respond either. Wait until its missing heartbeats
+            // would show.
             tokio::time::sleep(DEADLINE).await;
             let silent = self.liveness.silent(&self.state.topology(), Instant::now());
             outcome = match silent.contains(&disk.id) {
@@ -229,8 +230,7 @@ impl Challenger {
         if matches!(outcome, Outcome::Proven | Outcome::Unclear | Outcome::Evaded) {
             return outcome;
         }
-        // A fact may have changed since the question: the piece was deleted, or has moved, or the node has
-        // died.
+        // The piece may have been deleted or moved, or the node may have died, since the challenge was sent.
         let silent = self.liveness.silent(&self.state.topology(), Instant::now());
         if silent.contains(&disk.id) || !self.state.still_expects(disk.id, &expected).unwrap_or(false) {
             return Outcome::Unclear;
@@ -307,7 +307,7 @@ mod tests {
         (0..20).for_each(|_| assert_eq!(note(Outcome::Unclear), None));
         (0..13).for_each(|_| assert_eq!(note(Outcome::Proven), None));
         assert!(note(Outcome::Failed).unwrap().contains("3 of its last 16"));
-        // The first ones are forgotten by then.
+        // Push the earlier failures out of the history.
         (0..16).for_each(|_| drop(note(Outcome::Proven)));
         assert_eq!(note(Outcome::Failed), None);
         assert_eq!(

@@ -1,10 +1,11 @@
-//! The cluster's clock. It is a number in the replicated state, and the leader moves it on with each entry:
-//! no faster than twice its monotonic clock, and never above the median of what members and data nodes say.
-//! So no single clock, and no minority of them, moves anything that goes by time: what is kept, locked,
-//! fenced or forgotten.
+//! The cluster clock: a timestamp in the replicated state that the leader advances with each Raft entry.
 //!
-//! Two functions decide; the rest is memory: what was heard of each node's clock, and the last reading.
-//! Bounded by the members and the nodes that are registered.
+//! It advances at most twice as fast as the leader's monotonic clock, and never past the median of the clocks
+//! that members and data nodes report. A minority of wrong clocks therefore cannot affect retention, locks,
+//! fences or expiry.
+//!
+//! `advance` and `followed` hold the rules. The rest is in-memory state: each node's last reported time and
+//! the last reading. It is bounded by the number of members and registered data nodes.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
@@ -18,20 +19,21 @@ use wmall_state::{Clock, State};
 use crate::raft::is_leader;
 use crate::types::Raft;
 
-/// A clock that was heard counts for so long.
+/// How long a node's reported time stays usable.
 const HEARD_FOR: Duration = Duration::from_secs(30);
 
-/// A member whose clock is off by more does not lead: certificates have an hour of slack.
+/// Clock skew, in milliseconds, beyond which a member avoids leadership. Certificates tolerate an hour of
+/// skew.
 const ASIDE_MS: u64 = 1_800_000;
 
-/// The lower median; none of nothing.
+/// Returns the lower median, or `None` if there are no readings.
 fn median(mut readings: Vec<u64>) -> Option<u64> {
     readings.sort_unstable();
     readings.get(readings.len().checked_sub(1)? / 2).copied()
 }
 
-/// The clock `elapsed_ms` of the leader's monotonic clock after it was `before`. Without a median it stands
-/// still.
+/// Returns the cluster time that follows `before` once `elapsed_ms` have passed on the leader's monotonic
+/// clock. Without a median, the clock does not advance.
 fn advance(before: Clock, elapsed_ms: u64, median: Option<u64>) -> u64 {
     let Some(median) = median else { return before.now_ms };
     let latest = match before.may_jump {
@@ -41,14 +43,16 @@ fn advance(before: Clock, elapsed_ms: u64, median: Option<u64>) -> u64 {
     before.now_ms.max(latest)
 }
 
-/// The clock of a member that does not lead: as of the last entry, moved on since by its monotonic clock to
-/// `moved_ms`. While the cluster's clock stands still that would run ahead of it without bound, so it goes no
-/// further than the member's own.
+/// Returns a follower's estimate of the cluster time.
+///
+/// `moved_ms` is the last entry's time, `stored_ms`, plus the monotonic time elapsed since. It is capped at
+/// the member's wall clock, `own_ms`, because it would otherwise run ahead without bound while the cluster
+/// clock is stopped.
 fn followed(stored_ms: u64, moved_ms: u64, own_ms: u64) -> u64 {
     stored_ms.max(moved_ms.min(own_ms))
 }
 
-/// A node's clock as it was heard.
+/// A time that a node reported, and when the report arrived.
 #[derive(Clone, Copy)]
 struct Heard {
     now_ms: u64,
@@ -56,7 +60,7 @@ struct Heard {
 }
 
 impl Heard {
-    /// Reading of the node's clock now, if it goes on.
+    /// Extrapolates the node's clock to `now`.
     fn now_ms(&self, now: Instant) -> u64 {
         self.now_ms.saturating_add(now.saturating_duration_since(self.at).as_millis() as u64)
     }
@@ -64,16 +68,16 @@ impl Heard {
 
 #[derive(Default)]
 struct Memory {
-    /// By name. Members and data nodes share no names.
+    /// The last reported time of each node, by name. Members and data nodes never share a name.
     heard: HashMap<String, Heard>,
-    /// The last reading, and when; none while this member does not lead.
+    /// The last reading and when it was taken. `None` unless this member is the leader.
     last: Option<(Clock, Instant)>,
-    /// The last entry's clock, and when this member saw it first.
+    /// The time in the last applied entry, and when this member first saw it.
     seen: Option<(u64, Instant)>,
     leading_since: Option<Instant>,
 }
 
-/// The clock.
+/// This member's source of cluster time.
 pub struct ClusterClock {
     name: NodeName,
     state: Arc<State>,
@@ -81,24 +85,25 @@ pub struct ClusterClock {
     memory: Mutex<Memory>,
 }
 
-/// How the clocks are, for the status.
+/// The cluster time and each node's clock skew, for the cluster status.
 #[derive(Default)]
 pub(crate) struct Clocks {
     pub(crate) now_ms: u64,
-    /// How far the cluster's clock is behind the median.
+    /// How far the cluster clock lags the median of the nodes' clocks, in milliseconds.
     pub(crate) behind_ms: u64,
-    /// How far it is ahead of it.
+    /// How far the cluster clock is ahead of the median, in milliseconds.
     pub(crate) ahead_ms: u64,
     pub(crate) all: Vec<ClockStatus>,
 }
 
 impl ClusterClock {
-    /// A clock that stands as the state says until this member takes part.
+    /// Creates a clock that follows the replicated state. It cannot act as the leader's clock until
+    /// `take_part` is called.
     pub(crate) fn new(name: NodeName, state: Arc<State>) -> Arc<Self> {
         Arc::new(Self { name, state, raft: OnceLock::new(), memory: Mutex::default() })
     }
 
-    /// From now on this member may lead.
+    /// Attaches the Raft handle, after which the clock can tell when this member is the leader.
     pub(crate) fn take_part(&self, raft: Raft) {
         let _ = self.raft.set(raft);
     }
@@ -107,12 +112,12 @@ impl ClusterClock {
         self.memory.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Another node has said what its clock is.
+    /// Records the wall-clock time that another node reported.
     pub(crate) fn hear(&self, name: &str, now_ms: u64) {
         self.lock().heard.insert(name.to_string(), Heard { now_ms, at: Instant::now() });
     }
 
-    /// The clock for an entry that is proposed now. A member that does not lead moves nothing.
+    /// Returns the timestamp for a new Raft entry. Only the leader advances the clock.
     pub(crate) fn stamp(&self) -> u64 {
         match self.raft.get().is_some_and(is_leader) {
             true => self.now_ms(),
@@ -120,17 +125,17 @@ impl ClusterClock {
         }
     }
 
-    /// Whether the clock has yet to begin, in a new cluster or after a restore: nothing is decided by time
-    /// before it has.
+    /// Returns whether the clock still awaits its first reading, in a new or restored cluster. No time-based
+    /// decision is made until then.
     pub(crate) fn is_pending(&self) -> bool {
         self.state.clock().may_jump && self.now_ms() <= self.state.clock().now_ms
     }
 
-    /// Whether this member's own clock is so far off that it had better not lead: by its clock it refuses
-    /// certificates that are good.
+    /// Returns whether this member's clock is so skewed that it should not lead, because it could reject
+    /// valid certificates.
     pub(crate) fn steps_aside(&self) -> bool {
         let readings = self.readings(&self.lock(), Instant::now()).unwrap_or_default();
-        // Of two clocks none is the wrong one.
+        // With only two clocks, there is no way to tell which one is wrong.
         if readings.len() < 3 {
             return false;
         }
@@ -139,14 +144,17 @@ impl ClusterClock {
             .is_some_and(|middle| own.abs_diff(middle) > ASIDE_MS)
     }
 
-    /// The clock as it is told to others: none where it may be of long ago.
+    /// Returns the cluster time to report to other processes. Returns `None` if it may be stale, because no
+    /// leader is known or the clock has not started.
     pub(crate) fn told_ms(&self) -> Option<u64> {
         let led = self.raft.get()?.metrics().borrow().current_leader.is_some();
         (led && !self.state.clock().may_jump).then(|| self.now_ms())
     }
 
-    /// The cluster's clock, in milliseconds since the Unix epoch: for a new entry where this member leads,
-    /// else as of the last entry and moved on since, as far as this member's own clock.
+    /// Returns the cluster time in milliseconds since the Unix epoch.
+    ///
+    /// On the leader, this is the time for a new entry. On other members, it is the last entry's time plus
+    /// the time elapsed since, capped at the member's wall clock.
     pub(crate) fn now_ms(&self) -> u64 {
         let (now, stored) = (Instant::now(), self.state.clock());
         let mut memory = self.lock();
@@ -162,7 +170,7 @@ impl ClusterClock {
         memory.leading_since.get_or_insert(now);
         let (last, at) =
             memory.last.filter(|(last, _)| last.now_ms >= stored.now_ms).unwrap_or((stored, seen_at));
-        // It may jump once, so it should be by the word of many.
+        // The clock may jump only once, so wait until enough nodes have reported their time.
         let enough = !last.may_jump || self.has_heard_enough(&memory, now);
         let readings = if enough { self.readings(&memory, now) } else { None };
         let elapsed_ms = now.saturating_duration_since(at).as_millis() as u64;
@@ -172,15 +180,16 @@ impl ClusterClock {
             readings.map(|r| r.into_iter().map(|(_, ms)| ms).collect()).and_then(median),
         );
         memory.heard.retain(|_, heard| now.saturating_duration_since(heard.at) < HEARD_FOR);
-        // Less than a millisecond is not lost by many readings.
+        // Keep the old reading until the clock advances, so that frequent calls do not lose fractions of a
+        // millisecond.
         if now_ms > last.now_ms || last.may_jump {
             memory.last = Some((Clock { now_ms, may_jump: last.may_jump && now_ms == last.now_ms }, now));
         }
         now_ms
     }
 
-    /// Whether most of the data nodes have said what their clocks are since this member leads, or have had
-    /// the time.
+    /// Returns whether at least half of the data nodes have reported their time, or this member has been the
+    /// leader long enough for them to do so.
     fn has_heard_enough(&self, memory: &Memory, now: Instant) -> bool {
         let topology = self.state.topology();
         let heard = topology.nodes.keys().filter(|node| memory.heard.contains_key(node.as_str())).count();
@@ -189,8 +198,8 @@ impl ClusterClock {
         waited || heard * 2 >= topology.nodes.len()
     }
 
-    /// Readings of the clocks that were heard of lately, this member's own among them; none unless those of a
-    /// majority of the voters are.
+    /// Returns the current readings of all recently reported clocks, including this member's. Returns `None`
+    /// unless they include a majority of the voters.
     fn readings(&self, memory: &Memory, now: Instant) -> Option<Vec<(String, u64)>> {
         let own = (self.name.to_string(), wmall_runtime::clock::now_ms());
         let fresh =
@@ -207,7 +216,7 @@ impl ClusterClock {
         (heard * 2 > members.len()).then_some(readings)
     }
 
-    /// How the clocks are.
+    /// Returns the cluster time and each node's offset from the median.
     pub(crate) fn clocks(&self) -> Clocks {
         let (now_ms, now) = (self.now_ms(), Instant::now());
         let readings = self.readings(&self.lock(), now).unwrap_or_default();
@@ -266,7 +275,7 @@ mod tests {
             now = clock(advance(now, 100, Some(now.now_ms + YEAR)));
         }
         assert_eq!(now.now_ms, 1000 + 6000);
-        // Right again, it waits for them.
+        // Once the clocks are correct again, the cluster clock waits for them to catch up.
         assert_eq!(advance(now, 100, Some(4100)), 7000);
         assert_eq!(advance(now, 100, Some(7100)), 7100);
     }

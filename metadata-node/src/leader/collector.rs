@@ -1,7 +1,8 @@
-//! Removals by the clock: the leader looks for items that have fallen due and proposes that they go. Applying
-//! decides again, so a proposal that comes late does no harm.
+//! Garbage collection: the leader finds items that have expired and proposes their removal. The state machine
+//! checks each item again when it applies the command, so a stale proposal is harmless.
 //!
-//! One task. A round a second; each looks at [`PAGE`] of each kind and goes on at once while there is more.
+//! One task runs a round every second. A round handles a bounded batch of each kind of item (see [`PAGE`]),
+//! and the next round starts immediately if more remain.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,49 +17,50 @@ use super::ClusterClock;
 use super::propose::Proposer;
 use crate::types::Raft;
 
-/// Between rounds.
+/// Interval between rounds when there is no backlog.
 const ROUND: Duration = Duration::from_secs(1);
-/// The clock of the last entry is no older than this, in milliseconds.
+/// Maximum age of the last entry's timestamp, in milliseconds, before the leader proposes a `Tick`.
 const TICK_MS: u64 = 60_000;
-/// Of each kind, in one command.
+/// Maximum number of expired items per command. `CHUNKS` is the limit for chunks and upload parts.
 const PAGE: usize = 256;
 const CHUNKS: usize = 4096;
-/// Chunks of lists that one command releases.
+/// Maximum number of chunk references that one `ReleaseLists` command releases.
 const RELEASED: u64 = 8192;
 
-/// A life of the metadata; never [`NO_EPOCH`], and never 0, which is the first.
+/// Generates a random feed epoch for a new incarnation of the metadata. It is never [`NO_EPOCH`], and never
+/// 0, which is the first epoch.
 pub(crate) fn new_epoch() -> u64 {
     (u64::from_le_bytes(wmall_runtime::random::bytes()) >> 1) | 1
 }
 
-/// Where the rows of a life of the metadata that begins now go on: above all of lives that began before,
-/// since no row changes 65,536 times in a millisecond.
+/// Returns the first replica set version for a metadata incarnation that starts at `now_ms`. It exceeds all
+/// versions of earlier incarnations, because no replica set changes 65,536 times in a millisecond.
 fn rows_from(now_ms: u64) -> u64 {
     now_ms << 16
 }
 
-/// How long things are kept.
+/// Grace periods of the garbage collector.
 #[derive(Debug, Clone, Copy)]
 pub struct Graces {
-    /// Between a chunk's last reference and its deletion.
+    /// Time from the release of a chunk's last reference to its deletion, in milliseconds.
     pub condemned_ms: u64,
-    /// Between an upload's begin and its fence.
+    /// Time from the start of an upload until it is fenced, in milliseconds.
     pub upload_ms: u64,
 }
 
-/// The collector.
+/// The garbage collection task, active while this member is the leader.
 pub struct Collector {
     pub(crate) raft: Raft,
     pub(crate) state: Arc<State>,
     pub(crate) proposer: Proposer,
     pub(crate) clock: Arc<ClusterClock>,
     pub(crate) graces: Graces,
-    /// The feature level that a new cluster begins with.
+    /// Initial feature level of a new cluster.
     pub(crate) first_level: u32,
 }
 
 impl Collector {
-    /// Runs as long as it is not aborted.
+    /// Runs garbage collection rounds until aborted.
     pub async fn run(self) {
         let _frame = Frame::enter("garbage collection");
         loop {
@@ -79,7 +81,7 @@ impl Collector {
         crate::raft::is_leader(&self.raft)
     }
 
-    /// One round. True if there is more of something.
+    /// Runs one round. Returns `true` if more work remains.
     async fn round(&self) -> Result<bool, RpcError> {
         let _frame = Frame::enter("round");
         let now = self.clock.now_ms();
@@ -88,14 +90,16 @@ impl Collector {
         }
         let (_, counters) = self.state.counters();
         if counters.feed_epoch == NO_EPOCH {
-            // A clock that is behind must not bring back versions of a life before.
+            // Use the later of the two clocks, so that a lagging one cannot reuse versions of an earlier
+            // incarnation.
             let (epoch, rows_from) = (new_epoch(), rows_from(now.max(wmall_runtime::clock::now_ms())));
             self.proposer.propose(None, Command::BeginEpoch { epoch, rows_from }).await?;
         }
         if counters.feature_level == 0 {
             let raise = |level| Command::Operate(Operate::RaiseFeatureLevel(level));
             match self.proposer.propose(None, raise(self.first_level)).await {
-                // A node of an earlier release was faster.
+                // A node of an earlier release has already registered, so fall back to the oldest supported
+                // level.
                 Err(error) if error.code == ErrorCode::Unsafe => {
                     self.proposer.propose(None, raise(Release::own().oldest_level)).await?;
                 }
@@ -108,7 +112,7 @@ impl Collector {
         let mut more = false;
         let due = self.state.due(now, PAGE).map_err(RpcError::internal)?;
         if !due.is_empty() {
-            // A bucket goes in steps, and is due as long as there is another one.
+            // A bucket is removed in steps and stays due until the last one.
             more |= due.len() == PAGE || due.iter().any(|(_, what)| matches!(what, Due::Bucket(_)));
             self.proposer.propose(None, Command::Expire(due)).await?;
         }
@@ -126,7 +130,7 @@ impl Collector {
             more |= chunks.len() == CHUNKS;
             self.proposer.propose(None, Command::DeleteChunks(chunks)).await?;
         }
-        // An entry for every 24th of the grace, not for every round.
+        // Advance the fence in steps of 1/24 of the grace period, to avoid a Raft entry in every round.
         let before_ms = now.saturating_sub(self.graces.upload_ms);
         if before_ms > counters.fenced_before_ms.saturating_add(self.graces.upload_ms / 24) {
             self.proposer.propose(None, Command::FenceUploads { before_ms }).await?;

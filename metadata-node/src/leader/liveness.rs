@@ -1,5 +1,7 @@
-//! The nodes that have been heard, and when. This is the leader's memory only: a new leader counts a node's
-//! silence from its own election, so that a change of leaders makes no node suspect.
+//! Tracks the heartbeats of data nodes, in the leader's memory only.
+//!
+//! A new leader measures each node's silence from its own election, so a leader change does not make nodes
+//! suspect.
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -11,51 +13,54 @@ use wmall_proto::topology::Topology;
 use wmall_proto::{DiskId, NodeName};
 use wmall_state::UnavailableDisks;
 
-/// A node that is heard of for so long has had the time to follow the feed, whatever it says of its place in
-/// it.
+/// A node that has sent heartbeats continuously for this long is assumed to have caught up with the commit
+/// feed, whatever position it reports.
 const FOLLOW_GRACE: Duration = Duration::from_secs(600);
-/// A process that runs is heard of every second.
+/// Silence after which a process is considered gone. A running process sends a heartbeat every second.
 const GONE_AFTER: Duration = Duration::from_millis(2500);
-/// A second process asks again every five seconds, so one that has not asked for so long is gone.
+/// Time after which a rejected duplicate process is considered gone. A running one retries every five
+/// seconds.
 const ASKS_AGAIN: Duration = Duration::from_secs(30);
-/// How long a leader that has heard nothing of a process waits for it: it may have to find that leader first.
+/// How long the leader waits for a process from which it has had no heartbeat yet. The process may still be
+/// looking for the leader.
 const UNHEARD_FOR: Duration = Duration::from_secs(5);
 
-/// Returns of a node are counted for so long, and up to so many.
+/// Window over which a node's returns from silence are counted, up to `MOST_RETURNS`.
 const RETURNS_FOR: Duration = Duration::from_secs(3600);
 const MOST_RETURNS: usize = 32;
 
-/// The last heartbeat of a node.
+/// A node's last heartbeat and recent history.
 #[derive(Clone)]
 struct Heard {
     at: Instant,
-    /// Since when without a gap.
+    /// Start of the current unbroken run of heartbeats.
     since: Instant,
-    /// How far it has followed the feed, and in which life of the metadata.
+    /// The node's position in the commit feed, as epoch and index.
     feed: (u64, u64),
     facts: ProcessFacts,
     disks: BTreeMap<DiskId, DiskHeartbeat>,
-    /// When it was heard of again after a silence.
+    /// Times at which the node's heartbeats resumed after a gap.
     returns: VecDeque<Instant>,
 }
 
 #[derive(Default)]
 struct Memory {
-    /// Since when this member leads; none when it does not.
+    /// When this member became the leader. `None` while it is not the leader.
     leading_since: Option<Instant>,
-    // Bounded by the nodes that registered: others are refused before they are noted.
+    // Bounded by the number of registered nodes: other heartbeats are rejected before they get here.
     heard: HashMap<NodeName, Heard>,
-    /// Processes that want the place of another one at the same host name, and since when. As bounded.
+    /// Per node, the process that wants to replace the registered one at the same host name, and when it
+    /// first asked. Bounded like `heard`.
     successors: HashMap<NodeName, ([u8; 16], Instant)>,
-    /// Names that another process was refused, since when, and when last. As bounded.
+    /// Per node, the first and last time a duplicate process was rejected. Bounded like `heard`.
     refused: HashMap<NodeName, (Instant, Instant)>,
 }
 
-/// How long a node may take to find a new leader, on top of the silence that makes it suspect: its connection
-/// to one that died ends after four seconds.
+/// Time a node gets to find a new leader, in addition to `suspect_after`. Its connection to a dead leader
+/// takes four seconds to time out.
 const FINDS_LEADER: Duration = Duration::from_secs(3);
 
-/// The table of heartbeats.
+/// The leader's table of data node heartbeats.
 pub struct Liveness {
     suspect_after: Duration,
     down_after: Duration,
@@ -63,7 +68,7 @@ pub struct Liveness {
 }
 
 impl Liveness {
-    /// An empty table.
+    /// Creates an empty table.
     pub fn new(suspect_after: Duration, down_after: Duration) -> Self {
         Self { suspect_after, down_after, memory: Mutex::default() }
     }
@@ -72,7 +77,7 @@ impl Liveness {
         self.memory.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// This member leads from now on, or does not any more.
+    /// Records whether this member is the leader. Any change clears the table.
     pub fn leads(&self, leads: bool, now: Instant) {
         let mut memory = self.lock();
         if leads != memory.leading_since.is_some() {
@@ -80,17 +85,18 @@ impl Liveness {
         }
     }
 
-    /// For how long this member has led; none if it does not.
+    /// Returns how long this member has been the leader, or `None` if it is not.
     pub fn led_for(&self, now: Instant) -> Option<Duration> {
         self.lock().leading_since.map(|since| now.saturating_duration_since(since))
     }
 
-    /// True if a heartbeat of this node has come since then.
+    /// Returns whether a heartbeat from `node` arrived after `then`.
     pub fn heard_after(&self, node: &NodeName, then: Instant) -> bool {
         self.lock().heard.get(node).is_some_and(|heard| heard.at > then)
     }
 
-    /// Whether this leader's picture is whole: it has heard every node, or has waited long enough for it.
+    /// Returns whether the leader's liveness information is complete: every node has sent a heartbeat or has
+    /// had enough time to do so.
     pub fn is_settled(&self, topology: &Topology, now: Instant) -> bool {
         const MARGIN: Duration = Duration::from_secs(5);
         let memory = self.lock();
@@ -99,13 +105,13 @@ impl Liveness {
         waited || topology.nodes.keys().all(|node| memory.heard.contains_key(node))
     }
 
-    /// Whether a silence of so long is more than the grace.
+    /// Returns whether a node or disk that has been unresponsive for `silence` counts as down.
     pub fn is_down_after(&self, silence: Duration) -> bool {
         silence >= self.down_after
     }
 
-    /// Whether the process that goes by this node's name is silent when another one asks for its place; none
-    /// where it is too early to tell.
+    /// Returns whether the process registered as `node` has stopped sending heartbeats, so that `successor`
+    /// may replace it. Returns `None` if it is too early to tell.
     pub fn has_gone(&self, node: &NodeName, successor: [u8; 16], now: Instant) -> Option<bool> {
         let mut memory = self.lock();
         let heard = memory.heard.get(node).map(|heard| heard.at);
@@ -122,8 +128,11 @@ impl Liveness {
         (at > asked.1).then_some(false)
     }
 
-    /// A process was refused, since another goes by its name. True if that one has been heard since: a node
-    /// that was started again at another address is refused as well until its silence shows.
+    /// Records that a process was rejected because another is registered under the same name.
+    ///
+    /// Returns `true` if the registered process has sent a heartbeat since the first rejection, which proves
+    /// that both are running. A rejection alone does not: a node restarted at a new address is also rejected
+    /// until its old process times out.
     pub fn refuse(&self, node: &NodeName, now: Instant) -> bool {
         let mut memory = self.lock();
         let heard = memory.heard.get(node).map(|heard| heard.at);
@@ -135,12 +144,12 @@ impl Liveness {
         heard.is_some_and(|at| at > *since)
     }
 
-    /// A process has its name: whatever was refused was it, or has given up.
+    /// Clears the record of rejections for `node` after a process has registered under that name.
     pub fn admit(&self, node: &NodeName) {
         self.lock().refused.remove(node);
     }
 
-    /// A node is alive.
+    /// Records a heartbeat.
     pub fn hear(&self, heartbeat: Heartbeat, now: Instant) {
         let disks = heartbeat.disks.into_iter().map(|d| (d.disk, d)).collect();
         let feed = (heartbeat.feed_epoch, heartbeat.feed);
@@ -157,19 +166,20 @@ impl Liveness {
         memory.heard.insert(heartbeat.node, heard);
     }
 
-    /// How often a node was heard again in the last hour after a silence.
+    /// Returns how often the node's heartbeats resumed after a gap in the last hour.
     pub fn returns(&self, node: &NodeName, now: Instant) -> u64 {
         let memory = self.lock();
         let Some(heard) = memory.heard.get(node) else { return 0 };
         heard.returns.iter().filter(|at| now.saturating_duration_since(**at) < RETURNS_FOR).count() as u64
     }
 
-    /// The facts in a node's last heartbeat.
+    /// Returns the process information from the node's last heartbeat.
     pub fn facts(&self, node: &NodeName) -> Option<ProcessFacts> {
         self.lock().heard.get(node).map(|heard| heard.facts)
     }
 
-    /// Whether a node has heard of this entry, or has had [`FOLLOW_GRACE`] for it.
+    /// Returns whether the node has read the commit feed up to the given position, or has had
+    /// [`FOLLOW_GRACE`] to do so.
     pub fn has_followed(&self, node: &NodeName, (epoch, index): (u64, u64), now: Instant) -> bool {
         let memory = self.lock();
         let Some(heard) = memory.heard.get(node) else { return false };
@@ -177,7 +187,8 @@ impl Liveness {
         followed || now.saturating_duration_since(heard.since) >= FOLLOW_GRACE
     }
 
-    /// How a node is, how long it has been silent, and what its disks said last.
+    /// Returns a node's state, the time since its last heartbeat (`None` if this leader has received none),
+    /// and its disks' last reports.
     pub fn of(
         &self,
         node: &NodeName,
@@ -199,14 +210,15 @@ impl Liveness {
         (state, heard.map(|_| silent), disks)
     }
 
-    /// All nodes of the topology that are not up. Empty on a member that does not lead.
+    /// Returns the nodes in the cluster map that are not up. Empty unless this member is the leader.
     pub fn silent_nodes(&self, topology: &Topology, now: Instant) -> Vec<NodeName> {
         let silent = |n: &&NodeName| self.of(n, now).0 != NodeState::Up;
         topology.nodes.keys().filter(silent).cloned().collect()
     }
 
-    /// All disks that do not count: of nodes that are not up, those that failed or that their node came up
-    /// without, and those in quarantine. But for the last, empty on a member that does not lead.
+    /// Returns the unavailable disks: those on nodes that are not up, those that have failed or are missing
+    /// from their node's heartbeat, and those in quarantine. A member that is not the leader returns only the
+    /// quarantined disks.
     pub fn silent(&self, topology: &Topology, now: Instant) -> UnavailableDisks {
         let mut silent = UnavailableDisks::new();
         for node in topology.nodes.keys() {
@@ -251,7 +263,7 @@ mod tests {
         liveness.hear(heartbeat.clone(), at(4));
         assert!(liveness.heard_after(&node, at(3)) && !liveness.heard_after(&node, at(4)));
         assert_eq!(liveness.led_for(at(5)), Some(Duration::from_secs(5)));
-        // It was heard of last at 4 s. A successor to its name has to wait for some silence.
+        // The last heartbeat was at 4 s. A successor must wait until the node has been silent long enough.
         let has_gone = |successor, at_s| liveness.has_gone(&node, [successor; 16], at(at_s));
         assert_eq!([3, 5, 7].map(|at_s| has_gone(1, at_s)), [Some(false), Some(false), Some(true)]);
         assert_eq!([5, 6, 7].map(|at_s| has_gone(2, at_s)), [None, None, Some(true)]);

@@ -1,6 +1,7 @@
-//! The leader's own work: gathering commands into entries, sharing read-index rounds, counting heartbeats,
-//! looking for what has fallen due, planning repairs, challenging disks, calling nodes. All of it is memory
-//! that a new leader starts without.
+//! The leader's duties: batching commands into Raft entries, sharing read-index rounds, tracking heartbeats,
+//! collecting garbage, planning repairs, challenging disks and probing nodes.
+//!
+//! These tasks keep their state in memory only, so a new leader starts without it.
 
 mod challenge;
 mod clock;

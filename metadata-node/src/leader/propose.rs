@@ -1,9 +1,9 @@
-//! Group commit for the Raft log: commands that arrive while an entry is under way share the next one.
+//! Group commit for the Raft log: commands that arrive while an entry is in flight share the next entry.
 //!
-//! One task. The queue before it holds as many commands and bytes as [`COMMANDS`] and [`BYTES`] say, of one
-//! holder and of all; a full queue answers `busy`. Part of both is kept for operators and nodes, so that who
-//! fills the rest can be revoked. A command whose caller has given up before its turn is dropped. Up to
-//! [`IN_FLIGHT`] entries are under way at once.
+//! One task drains a queue that [`COMMANDS`] and [`BYTES`] limit, both per principal and in total. A full
+//! queue returns `busy`. Part of the capacity is reserved for operators and nodes, so that a user who fills
+//! the rest can still be revoked. A command is dropped if its caller gives up while it is queued. Up to
+//! [`IN_FLIGHT`] entries are in flight concurrently.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -26,23 +26,25 @@ use crate::types::Raft;
 
 const MIB: u64 = 1 << 20;
 
-/// Commands that may wait.
+/// Limits on the number of queued commands.
 const COMMANDS: Bounds = Bounds { room: 3584, most: 1536, kept: 1024, first: 64, reserve: 512 };
-/// Bytes of commands that may wait.
+/// Limits on the total size of queued commands, in bytes.
 const BYTES: Bounds =
     Bounds { room: 48 * MIB, most: 24 * MIB, kept: 16 * MIB, first: 4 * MIB, reserve: 16 * MIB };
-/// Commands in one entry.
+/// Maximum number of commands in one Raft entry.
 const MAX_COMMANDS: usize = 256;
-/// Bytes of commands after which an entry is closed.
+/// Size in bytes at which no further commands are added to an entry.
 const MAX_BYTES: usize = 1 << 20;
-/// Bytes that one command may have: an entry must fit in a message, with room for the next command.
+/// Maximum size of one command, in bytes. An entry must fit in one message even when such a command is added
+/// to an almost full batch.
 const MAX_COMMAND: usize = 4 << 20;
-/// Entries above this are decoded once more before they are proposed: a value takes at most a few times in
-/// memory what it takes encoded, and memory is what the decoder's limit counts.
+/// Size in bytes above which an entry is test-decoded before it is proposed. The decoder limits memory use,
+/// and a decoded value is at most a few times larger than its encoding, so smaller entries always decode.
 const CHECKED: usize = 512 << 10;
-/// Entries under way.
+/// Maximum number of Raft entries in flight.
 const IN_FLIGHT: usize = 3;
-/// How long a command may take; after that its caller does not know and asks again with the same id.
+/// Timeout for committing a command. After it the outcome is unknown, and the caller retries with the same
+/// request id.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
 struct Waiting {
@@ -52,20 +54,20 @@ struct Waiting {
     reply: oneshot::Sender<Result<Response, RpcError>>,
 }
 
-/// The way into the log.
+/// Handle for proposing commands to the Raft log.
 #[derive(Clone)]
 pub struct Proposer {
     queue: mpsc::Sender<Waiting>,
     commands: Room<Holder>,
     bytes: Room<Holder>,
-    /// Holder of the commands that this member makes by itself.
+    /// Principal to which this member's own commands are charged.
     own: Holder,
     volumes: Arc<Volumes>,
     state: Arc<State>,
 }
 
 impl Proposer {
-    /// Starts the task.
+    /// Spawns the batching task and returns a handle to it.
     pub(crate) fn start(
         raft: Raft,
         clock: Arc<ClusterClock>,
@@ -80,12 +82,12 @@ impl Proposer {
         Self { queue, commands, bytes, own, volumes, state }
     }
 
-    /// Proposes a command of this member's own and waits for its answer.
+    /// Proposes a command on this member's own behalf and waits for the result.
     pub async fn propose(&self, request: Option<RequestId>, command: Command) -> Result<Response, RpcError> {
         self.queue(self.own.clone(), Envelope { request, by: None, command }).await
     }
 
-    /// Proposes a command of somebody else, whom it counts for.
+    /// Proposes a command on behalf of `by`, charging it to that principal's share of the queue.
     pub async fn propose_for(
         &self,
         request: Option<RequestId>,
@@ -95,7 +97,7 @@ impl Proposer {
         self.queue(Arc::new(by), Envelope { request, by: None, command }).await
     }
 
-    /// Proposes an act of a user or operator, which goes into the audit log.
+    /// Proposes a user's or operator's command, which is recorded in the audit log.
     pub async fn propose_act(
         &self,
         request: Option<RequestId>,
@@ -105,14 +107,14 @@ impl Proposer {
         self.queue(Arc::new(by.clone()), Envelope { request, by: Some(by), command }).await
     }
 
-    /// Commands that wait and their bytes, each with how much there is room for.
+    /// Returns the name, current use and capacity of both queue limits: commands and bytes.
     pub(crate) fn queues(&self) -> [(&'static str, u64, u64); 2] {
         let (commands, most_commands) = self.commands.filled();
         let (bytes, most_bytes) = self.bytes.filled();
         [("commands", commands, most_commands), ("command_bytes", bytes, most_bytes)]
     }
 
-    /// Places in both rooms, or none.
+    /// Reserves queue capacity for one command and its bytes. Reserves both or neither.
     fn places(&self, holder: &Holder, bytes: usize) -> Result<[Reservation<Holder>; 2], RpcError> {
         let privileged = holder.role.is_privileged();
         let full = |refusal| {
@@ -133,7 +135,8 @@ impl Proposer {
 
     async fn agree(&self, holder: Holder, envelope: Envelope) -> Result<Response, RpcError> {
         let _frame = Frame::enter("waiting for a quorum");
-        // A retry whose first try took effect is to hear of it: its answer makes nothing grow.
+        // Let the retry of an applied command through even when space is low: it only returns the stored
+        // response.
         let answered = envelope.request.as_ref().is_some_and(|request| self.state.has_answer(request));
         if envelope.command.grows() && !answered {
             self.volumes.check()?;
@@ -162,7 +165,7 @@ impl Proposer {
 async fn run(raft: Raft, clock: Arc<ClusterClock>, mut commands: mpsc::Receiver<Waiting>) {
     let places = Arc::new(Semaphore::new(IN_FLIGHT));
     while let Some(first) = commands.recv().await {
-        // Waiting for a place first lets the batch grow while the entries before it are written.
+        // Wait for an in-flight slot first, so that the batch can grow while earlier entries are written.
         let Ok(place) = places.clone().acquire_owned().await else { return };
         if first.reply.is_closed() {
             continue;
@@ -178,7 +181,7 @@ async fn run(raft: Raft, clock: Arc<ClusterClock>, mut commands: mpsc::Receiver<
         }
         let (envelopes, replies): (Vec<_>, Vec<_>) = batch.into_iter().map(|w| (w.envelope, w.reply)).unzip();
         let payload = Bytes::from(codec::encode(&Batch { now_ms: clock.stamp(), items: envelopes }));
-        // A command that an apply could not decode would stop every member for good.
+        // A committed entry that cannot be decoded would halt every member permanently.
         if payload.len() > CHECKED && codec::decode::<Batch>(&payload).is_err() {
             let code = if replies.len() > 1 { ErrorCode::Busy } else { ErrorCode::OutOfBounds };
             let error = RpcError::new(code, "the commands are too large for one Raft log entry")
@@ -232,7 +235,7 @@ fn refused(error: &RaftError<u64, ClientWriteError<u64, crate::types::Member>>) 
     }
 }
 
-/// The answer of a member that does not lead; the hint is the leader's name, or empty.
+/// Builds the error that a non-leader returns. It identifies the leader, if one is known.
 pub(crate) fn not_leader(leader: Option<&crate::types::Member>) -> RpcError {
     RpcError::not_leader(leader.and_then(|m| m.known_at()).as_ref())
 }
@@ -241,7 +244,7 @@ pub(crate) fn not_leader(leader: Option<&crate::types::Member>) -> RpcError {
 mod tests {
     use super::*;
 
-    /// Places for as many commands of so many bytes as this holder gets.
+    /// Reserves queue capacity for commands of `bytes` each until the principal is rejected.
     fn fill(proposer: &Proposer, role: Role, name: &str, bytes: usize) -> Vec<[Reservation<Holder>; 2]> {
         let holder = Arc::new(Actor { role, name: name.parse().unwrap() });
         std::iter::from_fn(|| proposer.places(&holder, bytes).ok()).collect()

@@ -1,9 +1,12 @@
-//! Calls each data node where it says that it is. Its heartbeats are calls of its own, so a wrong address,
-//! a firewall or a full table of connections stops everybody but the node itself, which looks well by them.
+//! Probes each data node at its advertised address.
 //!
-//! One task on the leader: every [`Reach::run`] round it calls each node that is up, [`AT_ONCE`] at a time. A
-//! failed call counts only if a heartbeat came after it began: a node that stops or starts is silent, and
-//! that is seen elsewhere. Memory: failures in a row of each node of the map; a new leader begins without.
+//! Heartbeats are outgoing calls, so a node with a wrong address, a firewall or a full connection table looks
+//! healthy although nothing can reach it.
+//!
+//! One task on the leader ([`Reach::run`]) probes every node that is up in each round, [`AT_ONCE`] at a time.
+//! A failed probe counts only if a heartbeat arrived after the probe began; a node that is stopping or
+//! starting is reported as unresponsive instead. Consecutive failures per node are kept in memory only, so a
+//! new leader starts without them.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -21,14 +24,14 @@ use wmall_transport::{Endpoint, Target};
 use super::Liveness;
 use crate::types::Raft;
 
-/// How long an answer may take.
+/// Timeout for a probe.
 const DEADLINE: Duration = Duration::from_secs(5);
-/// How long after a failed call a heartbeat is waited for: two of them.
+/// How long to wait for a heartbeat after a failed probe: two heartbeat intervals.
 const BEATS: Duration = Duration::from_secs(2);
-/// Calls under way.
+/// Maximum number of concurrent probes.
 const AT_ONCE: usize = 16;
 
-/// Calls that failed in a row, by node.
+/// The number of consecutive failed probes of each node, with the address that was probed.
 #[derive(Default)]
 pub(crate) struct Failures(Mutex<HashMap<NodeName, (Address, u64)>>);
 
@@ -37,7 +40,7 @@ impl Failures {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// How many calls to this address of the node have failed since the last one that did not.
+    /// Returns the number of consecutive failed probes of the node's current address.
     pub(crate) fn of(&self, node: &NodeInfo) -> u64 {
         self.lock().get(&node.name).filter(|(at, _)| *at == node.address).map_or(0, |(_, failed)| *failed)
     }
@@ -49,24 +52,24 @@ impl Failures {
             return;
         }
         let entry = failures.entry(node.name.clone()).or_insert_with(|| (node.address.clone(), 0));
-        // At another address it has another chance.
+        // A new address restarts the count.
         *entry = (node.address.clone(), if entry.0 == node.address { entry.1 + 1 } else { 1 });
     }
 }
 
-/// The task.
+/// The task that probes data nodes while this member is the leader.
 pub(crate) struct Reach {
     pub(crate) raft: Raft,
     pub(crate) state: Arc<State>,
     pub(crate) liveness: Arc<Liveness>,
     pub(crate) endpoint: Endpoint,
     pub(crate) failures: Arc<Failures>,
-    /// Between rounds.
+    /// Interval between probe rounds.
     pub(crate) every: Duration,
 }
 
 impl Reach {
-    /// Runs as long as it is not aborted.
+    /// Runs probe rounds until aborted.
     pub(crate) async fn run(self) {
         let (this, room) = (Arc::new(self), Arc::new(Semaphore::new(AT_ONCE)));
         loop {
@@ -89,7 +92,7 @@ impl Reach {
         }
     }
 
-    /// True if this leader has heard it lately.
+    /// Returns whether this leader has received a recent heartbeat from the node.
     fn is_up(&self, node: &NodeName) -> bool {
         let (state, heard, _) = self.liveness.of(node, Instant::now());
         state == NodeState::Up && heard.is_some()
@@ -112,8 +115,8 @@ impl Reach {
     }
 }
 
-/// True if the error means that the node was not reached. `Denied` is such an error: a data node never denies
-/// this call to a metadata node, so another process answers at its address.
+/// Returns whether the error means that the node was not reached. That includes `Denied`: a data node never
+/// denies this call to a metadata node, so another process must be listening at its address.
 fn is_unreached(error: &RpcError) -> bool {
     matches!(error.code, ErrorCode::Unreachable | ErrorCode::Timeout | ErrorCode::Denied)
 }

@@ -1,5 +1,5 @@
-//! Linearizable reads: readers that arrive while a round with the quorum is under way share the next one
-//! (Raft dissertation section 6.4).
+//! Linearizable reads. Readers that arrive while a read-index round is in flight share the next round (Raft
+//! dissertation, section 6.4).
 
 use std::time::Duration;
 
@@ -11,21 +11,21 @@ use wmall_traces::Frame;
 use super::propose::not_leader;
 use crate::types::Raft;
 
-/// Readers that may wait.
+/// Maximum number of queued readers.
 const QUEUE: usize = 8192;
-/// How long a round may take.
+/// Timeout for one read-index round.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 type Waiting = oneshot::Sender<Result<(), RpcError>>;
 
-/// The way to a linearizable read.
+/// Handle for waiting until a local read is linearizable.
 #[derive(Clone)]
 pub struct ReadIndex {
     queue: mpsc::Sender<Waiting>,
 }
 
 impl ReadIndex {
-    /// Starts the task.
+    /// Spawns the task that runs read-index rounds and returns a handle to it.
     pub fn start(raft: Raft) -> Self {
         let (queue, waiting) = mpsc::channel(QUEUE);
         tokio::spawn(run(raft, waiting));

@@ -1,9 +1,11 @@
-//! The leader's care for disks that are lost, to be emptied, or unevenly filled: once a second, and more
-//! often while slots wait for others, it takes a snapshot of the facts, has a plan made
-//! ([`wmall_placement::plan_repairs`]) and proposes it. Applying passes over whatever has changed since, so a
-//! plan that comes late does no harm.
+//! Moves data off lost and draining disks, and rebalances unevenly filled ones.
 //!
-//! One task; memory: the last plan, and since when a disk has been missing or failed on a node that answers.
+//! Once a second, and more often while slots are waiting to move, the leader takes a snapshot of disks and
+//! placement groups, computes a plan ([`wmall_placement::plan_repairs`]) and proposes it. The state machine
+//! skips any move whose inputs have changed since, so a stale plan is harmless.
+//!
+//! One task does this. It keeps in memory the last plan and, for each disk that is failed or missing on a
+//! responsive node, when that began.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -22,33 +24,34 @@ use wmall_traces::Frame;
 use super::{ClusterClock, Liveness, Proposer, Space};
 use crate::types::Raft;
 
-/// Between rounds.
+/// Normal interval between planning rounds.
 const ROUND: Duration = Duration::from_secs(1);
-/// The least, while slots wait and others move or arrive; and so many times what a round takes, of which a
-/// part stops commits.
+/// Minimum interval between rounds while moves are making progress. The interval is also `BUSY_FACTOR` times
+/// the duration of the last round, up to `ROUND`, because part of each round blocks commits.
 const BUSY_ROUND: Duration = Duration::from_millis(250);
 const BUSY_FACTOR: u32 = 10;
-/// How far drains and balance fill a disk, in percent of its room: below where a full disk stops ordinary
-/// writes.
+/// How full drains and balancing may make a disk, in percent of its capacity. This is below the level at
+/// which a disk rejects ordinary writes.
 const FILLED_PERCENT: u64 = 85;
-/// How far lost pieces of other disks fill it. Repairs go on where ordinary writes are refused.
+/// How full repairs of lost pieces may make a disk, in percent of its capacity. Repairs continue past the
+/// level at which ordinary writes are rejected.
 const LAST_PERCENT: u64 = 97;
 
-/// The settings by which repairs are planned. An operator may change them at any time.
+/// Settings for repair planning, which an operator can change at runtime.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct RepairRules {
     pub(crate) policy: Policy,
     pub(crate) budget: Budget,
 }
 
-/// The repairer. Clones share what they know.
+/// The repair planning task. Clones share their state.
 #[derive(Clone)]
 pub(crate) struct Repairer {
     raft: Raft,
     state: Arc<State>,
     liveness: Arc<Liveness>,
     rules: Arc<Mutex<RepairRules>>,
-    /// Between samples for the forecast.
+    /// Interval between usage samples for the capacity forecast, in milliseconds.
     sample_ms: u64,
     clock: Arc<ClusterClock>,
     known: Arc<Mutex<RepairMemory>>,
@@ -57,10 +60,11 @@ pub(crate) struct Repairer {
 #[derive(Default)]
 struct RepairMemory {
     plan: RepairPlan,
-    /// Version of the map that it was made of.
+    /// Version of the cluster map from which `plan` was computed.
     map: u64,
     level: Option<CapacityLevel>,
-    /// Bounded by the disks that registered.
+    /// When each disk of a responsive node was first seen failed or missing. Bounded by the number of
+    /// registered disks.
     absent_since: HashMap<DiskId, Instant>,
 }
 
@@ -80,12 +84,12 @@ impl Repairer {
         self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The last plan, for the status. Empty on a member that does not lead.
+    /// Returns the last plan, for the cluster status. Empty unless this member is the leader.
     pub(crate) fn last_plan(&self) -> RepairPlan {
         if self.leads() { self.known().plan.clone() } else { RepairPlan::default() }
     }
 
-    /// How full the cluster was in the last round.
+    /// Returns the cluster's capacity level as of the last round.
     pub(crate) fn level(&self) -> CapacityLevel {
         self.known().level.unwrap_or(CapacityLevel::Safe)
     }
@@ -94,14 +98,14 @@ impl Repairer {
         crate::raft::is_leader(&self.raft)
     }
 
-    /// Runs as long as it is not aborted.
+    /// Runs planning rounds until aborted.
     pub(crate) async fn run(self, proposer: Proposer) {
         let _frame = Frame::enter("repair");
         loop {
             let begun = Instant::now();
             let mut goes_on = false;
             if !self.leads() {
-                // Observations of an earlier term say nothing about the next one.
+                // Discard the observations of an earlier term, which may be stale by the next one.
                 *self.known() = RepairMemory::default();
             } else {
                 match self.round(&proposer).instrument(wmall_traces::task("repair", None, None)).await {
@@ -114,7 +118,8 @@ impl Repairer {
         }
     }
 
-    /// Whether it goes on: slots move, or some wait, and since the last round others have moved or arrived.
+    /// Runs one planning round. Returns `true` if the next should follow soon: moves were proposed, or slots
+    /// are waiting and the cluster map has changed since the last round.
     async fn round(&self, proposer: &Proposer) -> Result<bool, RpcError> {
         let _frame = Frame::enter("round");
         let this = self.clone();
@@ -154,7 +159,8 @@ impl Repairer {
         if let Some(conditions) = conditions {
             proposer.propose(None, conditions).await?;
         }
-        // After a restore the places of all pieces are unknown.
+        // Move nothing until liveness is known, or after a restore, when the locations of all pieces are
+        // uncertain.
         let settled = self.liveness.is_settled(&topology, Instant::now());
         if plan.moves.is_empty() || !settled || self.state.counters().1.deletion_held {
             return Ok(!plan.waiting.is_empty() && before != topology.version);
@@ -168,8 +174,10 @@ impl Repairer {
         proposer.propose(None, Command::MoveSlots(moves)).await.map(|_| true)
     }
 
-    /// Disks whose nodes said last that they failed, and that are vouched for yet. Records that a disk failed
-    /// to write may look written after a restart, so the failure is noted down while it can be told.
+    /// Returns the disks that were last reported as failed but whose contents the cluster map still trusts.
+    ///
+    /// Records that a disk failed to write may look written after a restart, so the failure must be recorded
+    /// while the node can still report it.
     fn failed(&self, topology: &Topology) -> Vec<DiskId> {
         let failed = |disk: &&DiskInfo| {
             let (_, _, beats) = self.liveness.of(&disk.node, Instant::now());
@@ -179,7 +187,7 @@ impl Repairer {
         topology.disks.values().filter(failed).map(|d| d.id).collect()
     }
 
-    /// Jobs whose disks are empty.
+    /// Completes the jobs whose disks no longer hold any slots.
     async fn end_jobs(&self, topology: &Topology, proposer: &Proposer) -> Result<(), RpcError> {
         let is_empty = |disk: &DiskId| slots_and_sources(topology, *disk) == (0, 0);
         let active = self.state.jobs().into_iter().filter(|j| !j.state.has_ended());
@@ -190,7 +198,7 @@ impl Repairer {
         Ok(())
     }
 
-    /// A sample for the forecast, when it is time for one.
+    /// Records a usage sample for the capacity forecast, if one is due.
     async fn record_usage(&self, proposer: &Proposer) -> Result<(), RpcError> {
         let (now, last) = (self.clock.now_ms(), self.state.samples().last().map_or(0, |s| s.at_ms));
         if now < last.saturating_add(self.sample_ms) {
@@ -213,14 +221,14 @@ impl Repairer {
         }
     }
 
-    /// Whether the disk's node answers this leader and says that the disk is well.
+    /// Returns whether the disk's node is sending heartbeats to this leader and reports the disk as healthy.
     pub(crate) fn heard_well(&self, topology: &Topology, disk: DiskId) -> bool {
         let Some(info) = topology.disks.get(&disk) else { return false };
         let (state, heard, beats) = self.liveness.of(&info.node, Instant::now());
         state == NodeState::Up && heard.is_some() && beats.get(&disk).is_some_and(|b| !b.failed)
     }
 
-    /// The present facts.
+    /// Captures the current state of disks and placement groups as input for the planner.
     pub(crate) fn snapshot(&self, topology: &Topology, now: Instant) -> Snapshot {
         let silent = self.liveness.silent(topology, now);
         let disks =
@@ -237,14 +245,15 @@ impl Repairer {
         let well = heartbeat.is_some_and(|b| !b.failed);
         let state = match (node, heard) {
             (NodeState::Up, Some(_)) if well => self.present(disk.id, true, now),
-            // This leader has not waited for it, but one before has.
+            // An earlier leader already waited out the timeout and recorded the disk as down.
             _ if disk.down_since_ms.is_some() => DiskState::Down,
             (NodeState::Up, Some(_)) => self.present(disk.id, false, now),
             (NodeState::Up, None) => DiskState::Up,
             (NodeState::Suspect, _) => DiskState::Suspect,
             (NodeState::Down, _) => DiskState::Down,
         };
-        // Its silence is expected: it has more time, but for what the next loss would lose.
+        // A node in maintenance is expected to be unresponsive. Its disks stay suspect, so only data that one
+        // more failure would destroy is repaired.
         let expected = info.maintenance_until_ms.is_some_and(|until| until > self.clock.now_ms());
         let state = match state {
             _ if disk.quarantined_ms.is_some() => DiskState::Down,
@@ -278,8 +287,8 @@ impl Repairer {
         })
     }
 
-    /// A disk of a node that answers: one that failed or is absent has the same grace as a node that is
-    /// silent.
+    /// Returns the state of a disk on a responsive node. A failed or missing disk gets the same grace period
+    /// as an unresponsive node before it counts as down.
     fn present(&self, disk: DiskId, well: bool, now: Instant) -> DiskState {
         let mut known = self.known();
         if well {
@@ -295,13 +304,14 @@ impl Repairer {
     }
 }
 
-/// Whether a disk is the source of a slot and vouched for.
+/// Returns whether the disk is a trusted (`vouched`) source of any moving slot.
 fn speaks_as_source(topology: &Topology, disk: DiskId) -> bool {
     let rows = topology.pools.values().flat_map(|t| &t.rows);
     rows.flat_map(|row| row.sources.iter().flatten()).any(|source| source.disk == disk && source.vouched)
 }
 
-/// Disks that are down and not noted as such, and those that are noted and well again.
+/// Returns the disks that are down but not yet recorded as down, and the disks that are recorded as down but
+/// healthy again.
 fn changes(
     topology: &Topology,
     snapshot: &Snapshot,
@@ -309,7 +319,7 @@ fn changes(
 ) -> (Vec<DiskId>, Vec<DiskId>) {
     let noted = |disk: &DiskId| topology.disks.get(disk).is_some_and(|d| d.down_since_ms.is_some());
     let all = || snapshot.disks.iter();
-    // A disk in quarantine is noted as that.
+    // A quarantined disk is already recorded as quarantined, so do not also record it as down.
     let down =
         all().filter(|(disk, fact)| fact.state == DiskState::Down && !noted(disk) && topology.trusts(**disk));
     let back = all().filter(|(disk, fact)| fact.state == DiskState::Up && noted(disk) && well(**disk));

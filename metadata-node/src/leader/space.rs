@@ -1,4 +1,4 @@
-//! How full the cluster is, from the map, the counters and the last heartbeats.
+//! Computes the cluster's capacity and usage from the cluster map, the counters and the latest heartbeats.
 
 use std::collections::HashSet;
 use std::time::Instant;
@@ -11,10 +11,10 @@ use wmall_state::Counters;
 
 use super::Liveness;
 
-/// Nodes that a plan may add.
+/// Maximum number of nodes that a capacity plan may add.
 const MAX_NEW_NODES: u64 = 1_000;
 
-/// The disks, and what the pools keep.
+/// The space on each disk and the amount of data in each pool.
 #[derive(Debug, Clone)]
 pub(crate) struct Space {
     pub(crate) disks: Vec<DiskSpace>,
@@ -22,9 +22,11 @@ pub(crate) struct Space {
 }
 
 impl Space {
-    /// As of now. A disk counts until it is noted to be down: a node that restarts, or that a new leader has
-    /// not heard yet, takes no room away. A disk without slots takes nothing, whatever it says, once there
-    /// are pools.
+    /// Captures the current capacity and usage.
+    ///
+    /// A disk counts until it is recorded as down, so capacity does not drop when a node restarts or has yet
+    /// to contact a new leader. Once pools exist, a disk without slots does not count, whatever capacity it
+    /// reports.
     pub(crate) fn now(topology: &Topology, counters: &Counters, liveness: &Liveness, now: Instant) -> Self {
         let rows = || topology.pools.values().flat_map(|table| &table.rows);
         let in_rows: HashSet<_> = rows().flat_map(|row| &row.slots).collect();
@@ -55,7 +57,8 @@ impl Space {
         }
     }
 
-    /// Changes the hardware. The new disks are empty, and take their share.
+    /// Applies a hypothetical hardware change. Added disks are empty and are assumed to take their share of
+    /// the data.
     pub(crate) fn changed(mut self, plan: &CapacityPlan) -> Result<Self, RpcError> {
         for node in &plan.remove {
             let before = self.disks.len();
@@ -90,7 +93,7 @@ impl Space {
         capacity(&self.disks, &self.pools)
     }
 
-    /// When it will be full, by these samples of the past.
+    /// Forecasts from past usage samples when the cluster will be full.
     pub(crate) fn forecast(
         &self,
         samples: &[UsageSample],
@@ -115,7 +118,7 @@ mod tests {
 
     use super::*;
 
-    /// Three disks of 1,000 bytes by their configurations, of which the first two have the slots.
+    /// Builds a cluster map with three disks, each configured with 1,000 bytes.
     fn map() -> Topology {
         let mut map = Topology::empty();
         for i in 1..=3u32 {

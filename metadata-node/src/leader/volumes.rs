@@ -1,9 +1,12 @@
-//! The room on the members' volumes. Each member looks at its own and says it with its answers to Raft; the
-//! leader refuses what makes the metadata grow while a quorum would be at risk by it, long before a log finds
-//! no room: a member whose log can't be written ends, and all of them have the same to write.
+//! Tracks free space on the members' volumes. Each member measures its own and reports it in its Raft
+//! responses.
 //!
-//! One function decides; the rest is memory: what this member measured, and what it has heard of each other
-//! one. Bounded by the members.
+//! The leader rejects commands that grow the metadata while too few voters have enough space to form a
+//! quorum. It does so well before a volume is full, because a member exits if it cannot write its log, and
+//! all members write the same data.
+//!
+//! `refusal` holds the rule. The rest is in-memory state: this member's measurements and each other member's
+//! last report.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
@@ -15,11 +18,13 @@ use wmall_proto::{ErrorCode, NodeName, RpcError};
 use crate::raft::is_leader;
 use crate::types::Raft;
 
-/// A member's word counts for so long.
+/// How long a member's report stays valid.
 const HEARD_FOR: Duration = Duration::from_secs(30);
 
-/// Why nothing that grows may be taken; none if it may. `voters` says of each what it has said lately. One
-/// that has not been heard of is no help to a quorum, whatever room it has.
+/// Returns why commands that grow the metadata must be rejected, or `None` if they are allowed.
+///
+/// `voters` holds each voter's recent report. A voter without one does not count towards the quorum, however
+/// much space it has.
 fn refusal(voters: &[(String, Option<MemberVolumes>)]) -> Option<String> {
     let is_low = |said: &MemberVolumes| said.data.is_some_and(|room| room.is_low());
     let well = voters.iter().filter(|(_, said)| said.is_some_and(|said| !is_low(&said))).count();
@@ -35,7 +40,7 @@ fn refusal(voters: &[(String, Option<MemberVolumes>)]) -> Option<String> {
     (!low.is_empty()).then(|| low.join("; "))
 }
 
-/// The members' volumes, as far as they are known.
+/// The last known free space on each member's volumes.
 pub struct Volumes {
     name: NodeName,
     own: Mutex<MemberVolumes>,
@@ -44,12 +49,12 @@ pub struct Volumes {
 }
 
 impl Volumes {
-    /// An empty table.
+    /// Creates an empty table.
     pub(crate) fn new(name: NodeName) -> Arc<Self> {
         Arc::new(Self { name, own: Mutex::default(), heard: Mutex::default(), raft: OnceLock::new() })
     }
 
-    /// From now on this member may lead.
+    /// Attaches the Raft handle, which provides the list of voters and the leadership state.
     pub(crate) fn take_part(&self, raft: Raft) {
         let _ = self.raft.set(raft);
     }
@@ -62,22 +67,22 @@ impl Volumes {
         self.own.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Changes what this member says of its own.
+    /// Updates this member's own measurements.
     pub(crate) fn measure(&self, change: impl FnOnce(&mut MemberVolumes)) {
         change(&mut self.own_mut());
     }
 
-    /// This member's word on its own.
+    /// Returns this member's own measurements.
     pub(crate) fn own(&self) -> MemberVolumes {
         *self.own_mut()
     }
 
-    /// Another member has said what room it has.
+    /// Records the free space that another member reported.
     pub(crate) fn hear(&self, name: &str, volumes: MemberVolumes) {
         self.heard().insert(name.to_string(), (volumes, Instant::now()));
     }
 
-    /// The voters, and what each has said lately.
+    /// Returns each voter's name and its recent report, if any.
     fn voters(&self) -> Vec<(String, Option<MemberVolumes>)> {
         let Some(raft) = self.raft.get() else { return Vec::new() };
         let names: Vec<String> = {
@@ -96,14 +101,14 @@ impl Volumes {
         names.iter().map(|name| (name.clone(), said(name))).collect()
     }
 
-    /// Why commands that make the metadata grow are refused; none if they are not, or if this member does not
-    /// lead.
+    /// Returns why commands that grow the metadata are being rejected. Returns `None` if they are allowed or
+    /// this member is not the leader.
     pub(crate) fn full(&self) -> Option<String> {
         self.raft.get().filter(|raft| is_leader(raft))?;
         refusal(&self.voters())
     }
 
-    /// Answers such a command.
+    /// Fails with `ClusterFull` if commands that grow the metadata are being rejected.
     pub(crate) fn check(&self) -> Result<(), RpcError> {
         self.full().map_or(Ok(()), |reason| {
             Err(RpcError::new(ErrorCode::ClusterFull, reason)
@@ -111,7 +116,7 @@ impl Volumes {
         })
     }
 
-    /// All volumes that are known, for the status.
+    /// Returns all known volumes of the voters, for the cluster status.
     pub(crate) fn all(&self) -> Vec<VolumeStatus> {
         let mut all = Vec::new();
         for (member, said) in self.voters() {
@@ -130,7 +135,8 @@ mod tests {
 
     use super::*;
 
-    /// Members by their free MiB, of which 256 are to stay free; none for one that is not heard.
+    /// Runs `refusal` for members with the given free MiB, of which 256 are required. `None` is a member
+    /// without a report.
     fn verdict(free: &[Option<u64>]) -> Option<String> {
         let said = |mib: u64| MemberVolumes {
             data: Some(VolumeRoom { free_bytes: mib << 20, bound_bytes: 256 << 20 }),

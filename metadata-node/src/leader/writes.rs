@@ -1,5 +1,5 @@
-//! Tells which groups take no new chunks: by their rows, and by the disks that take writes. A function of
-//! values; nothing is written to find out.
+//! Determines which placement groups cannot accept new chunks, from their replica sets and the set of
+//! writable disks. This is a pure computation that makes no test writes.
 
 use std::collections::HashSet;
 
@@ -9,14 +9,14 @@ use wmall_proto::status::RefusingPool;
 use wmall_proto::topology::{PoolTable, Topology};
 use wmall_proto::{DiskId, PgRow};
 
-/// Pools with groups in which a put can't get the receipts that a commit of a quorum asks for
-/// (`proto/src/durability.rs`), when only these disks give any.
+/// Returns the pools with placement groups in which a put cannot collect enough receipts for a quorum commit
+/// (`proto/src/durability.rs`), given that only the disks in `takes` accept writes.
 pub(crate) fn refusing_pools(topology: &Topology, takes: &HashSet<DiskId>) -> Vec<RefusingPool> {
     let takes_writes = |disk: &DiskId| takes.contains(disk);
     let of_pool = |table: &PoolTable| {
         let rule = (table.pool.scheme, Ack::Quorum);
         let refuses = |row: &&PgRow| {
-            // Usually all disks take writes, and nothing is to be counted.
+            // Fast path: usually every disk of the replica set is writable.
             if row.slots.iter().all(takes_writes) {
                 return false;
             }
@@ -37,7 +37,7 @@ mod tests {
     use wmall_proto::topology::{DiskInfo, NodeInfo};
     use wmall_proto::{Incarnation, Pool, PoolId};
 
-    /// Six nodes of one disk each, two to a zone.
+    /// Builds a cluster map with six single-disk nodes, two per zone.
     fn topology(scheme: &str, rows: &[&[u32]]) -> Topology {
         let mut topology = Topology::empty();
         for i in 1..=6u32 {

@@ -1,5 +1,7 @@
-//! When the other members answered last, and what they said of themselves. The replicated position of a
-//! member that is gone stays as it was; the time since its last answer does not.
+//! Tracks when each other member last responded and what it reported.
+//!
+//! A dead member's replication position simply stops changing, so the time since its last response is what
+//! shows that it is gone.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
@@ -7,12 +9,12 @@ use std::time::{Duration, Instant};
 
 use wmall_proto::rpc::MemberReport;
 
-/// Answers by the member's name. Bounded by the members.
+/// The last response of each member, by name. Bounded by the number of members.
 #[derive(Default)]
 pub(crate) struct Answers(Mutex<BTreeMap<String, (Instant, MemberReport)>>);
 
 impl Answers {
-    /// A member has answered.
+    /// Records a member's response.
     pub(super) fn hear(&self, member: &str, report: MemberReport, now: Instant) {
         let mut answers = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         match answers.get_mut(member) {
@@ -21,17 +23,18 @@ impl Answers {
         }
     }
 
-    /// Forgets all but these.
+    /// Discards the entries of nodes that are no longer members.
     pub(crate) fn retain(&self, is_member: impl Fn(&str) -> bool) {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).retain(|name, _| is_member(name));
     }
 
-    /// How long a member has been silent to one that has led for so long, and what it said last.
+    /// Returns how long a member has been unresponsive, and its last report. `led` is how long this member
+    /// has been the leader, and caps the result.
     pub(crate) fn of(&self, member: &str, led: Duration, now: Instant) -> (Duration, Option<MemberReport>) {
         let answers = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let Some((at, report)) = answers.get(member) else { return (led, None) };
         let silent = now.saturating_duration_since(*at);
-        // An answer to an earlier term of this leader may be out of date.
+        // Ignore a report from before this leadership began, since it may be stale.
         (led.min(silent), (silent <= led).then(|| report.clone()))
     }
 }

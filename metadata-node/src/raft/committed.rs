@@ -1,8 +1,9 @@
-//! How far the log was known to be committed: a member that starts applies as much before it answers.
+//! Persists the Raft commit position, so that a restarting member applies the log up to it before serving
+//! requests.
 //!
-//! Its view may lie a minute behind, and the leader says only later how far it has come. The mark is a hint:
-//! it is written without an fsync, and holds only for an entry that the log has. After a power cut it may be
-//! older, or gone.
+//! The state database can be a minute behind after a restart, and the leader's commit index arrives only
+//! later. The stored position is a hint: it is written without fsync, and is used only if the log contains
+//! that entry. After a power failure it may be stale or missing.
 
 use std::fs::File;
 use std::os::unix::fs::FileExt;
@@ -13,14 +14,14 @@ use openraft::LogId;
 use super::wire::{decode_log_id, encode_log_id};
 
 const NAME: &str = "committed";
-/// A log id, and its checksum.
+/// Size of the file: a log id followed by its checksum.
 const BYTES: usize = 28;
 
-/// The mark, in a file beside the log's segments. Without the file nothing is noted.
+/// The commit position file, next to the log's segments. If the file could not be opened, writes do nothing.
 pub(super) struct CommittedMark(Option<File>);
 
 impl CommittedMark {
-    /// Opens it, or makes one.
+    /// Opens or creates the file in `folder`.
     pub(super) fn open(folder: &Path) -> Self {
         let mut options = File::options();
         let file = options.read(true).write(true).create(true).truncate(false).open(folder.join(NAME));
@@ -30,17 +31,17 @@ impl CommittedMark {
         )
     }
 
-    /// Notes an entry.
+    /// Records `id` as the last committed entry.
     pub(super) fn write(&self, id: &LogId<u64>) {
         let id = encode_log_id(id);
         let checksum = wmall_journal::checksum(&id).to_le_bytes();
         if let Some(file) = &self.0 {
-            // A failure leaves an older mark, or one whose checksum is wrong.
+            // A failed write is harmless: it leaves an older position or a bad checksum.
             let _ = file.write_all_at(&[&id[..], &checksum].concat(), 0);
         }
     }
 
-    /// The entry that was noted last.
+    /// Returns the last recorded position, or `None` if it is missing or corrupt.
     pub(super) fn read(&self) -> Option<LogId<u64>> {
         let mut bytes = [0; BYTES];
         self.0.as_ref()?.read_exact_at(&mut bytes, 0).ok()?;

@@ -1,8 +1,10 @@
-//! Snapshots that are due by the bytes of the log. openraft counts entries, and an entry has up to 4 MiB: a
-//! log of few long entries would fill a small disk, and take long to apply at the next start.
+//! Triggers snapshots and log purges by the size of the log in bytes.
 //!
-//! One task, which looks at the log once a second. It decides nothing else: openraft takes the snapshot, and
-//! purges what a snapshot covers.
+//! openraft counts only entries, but an entry can be 4 MiB. A log of a few large entries could fill a small
+//! disk and take long to replay at the next start.
+//!
+//! One task checks the log every second and sends the triggers. openraft itself takes the snapshot and purges
+//! the entries it covers.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,10 +14,10 @@ use super::snapshot::SnapshotFolder;
 use super::wanted::{SNAPSHOT_BYTES, TAIL_BYTES, Wanted};
 use crate::types::Raft;
 
-/// Between looks.
+/// Interval between checks of the log's size.
 const LOOK: Duration = Duration::from_secs(1);
 
-/// Has snapshots taken and the log purged by its bytes, as long as it is not aborted.
+/// Triggers snapshots and purges based on the log's size, until aborted.
 pub(crate) async fn snapshots_by_bytes(raft: Raft, log: LogStore, snapshots: Arc<SnapshotFolder>) {
     loop {
         tokio::time::sleep(LOOK).await;
@@ -27,7 +29,8 @@ pub(crate) async fn snapshots_by_bytes(raft: Raft, log: LogStore, snapshots: Arc
         };
         let Wanted { snapshot, overdue, purge } = log.wanted(covered, applied, (SNAPSHOT_BYTES, TAIL_BYTES));
         snapshots.set_overdue(overdue);
-        // Neither does anything while the one before it is under way. Raft itself tells why it has stopped.
+        // Each trigger is a no-op while the previous one is in progress. An error means that Raft has
+        // stopped, which is reported elsewhere.
         if snapshot && raft.trigger().snapshot().await.is_err() {
             return;
         }

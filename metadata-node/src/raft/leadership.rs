@@ -1,25 +1,28 @@
-//! Whether this member leads, by what Raft said last.
+//! Leadership queries, answered from Raft's latest metrics.
 
 use crate::types::{Member, Raft};
 
-/// A leader that no majority has answered for so long is cut off. Followers elect another one by then.
+/// Milliseconds without a quorum acknowledgement after which a leader counts as partitioned. By then the
+/// followers can have elected a new leader.
 const CUT_OFF_MS: u64 = 5_000;
 
-/// Whether this member is the leader that it knows.
+/// Returns whether this member believes that it is the leader.
 pub(crate) fn is_leader(raft: &Raft) -> bool {
     let metrics = raft.metrics();
     let metrics = metrics.borrow();
     metrics.current_leader == Some(metrics.id)
 }
 
-/// Whether this member leads, and a majority has heard so just now. A leader that is cut off goes on for good
-/// by itself, while the others may have another one. It can't speak for the cluster.
+/// Returns whether this member is the leader and a majority has acknowledged it recently.
+///
+/// A partitioned leader never steps down by itself, although the others may have elected a new one, so it
+/// cannot speak for the cluster.
 pub(crate) fn leads_majority(raft: &Raft) -> bool {
     let since = raft.metrics().borrow().millis_since_quorum_ack;
     is_leader(raft) && since.is_some_and(|since| since < CUT_OFF_MS)
 }
 
-/// The member that leads, as far as this one knows.
+/// Returns the current leader, as far as this member knows.
 pub(crate) fn leader(raft: &Raft) -> Option<Member> {
     let metrics = raft.metrics();
     let metrics = metrics.borrow();

@@ -1,11 +1,16 @@
-//! The Raft log and vote, in the journal.
+//! Stores the Raft log and vote in the journal.
 //!
-//! Order: an entry is acknowledged to openraft from the journal's completion, that is after its fdatasync; a
-//! vote, a truncation and a purge are awaited. A purge waits for a published snapshot that reaches as far:
-//! openraft asks for it while a snapshot that it received is still being checked, and a log that is cut off
-//! before that is durable would leave nothing to start from. Votes and the purge mark are written again
-//! before the segments that hold their last copies are retired. A failed sync ends the process: Raft has no
-//! use for a member that forgot what it promised.
+//! Ordering guarantees:
+//!
+//! - An entry is acknowledged to openraft from the journal's completion callback, after its fdatasync. Votes,
+//!   truncations and purges return only once they are durable.
+//! - A purge waits until a published snapshot covers it. openraft requests the purge while a received
+//!   snapshot is still being verified, and a crash at that point would leave nothing to restart from.
+//! - The vote and the purge marker are written again before the segments that hold their last copies are
+//!   retired.
+//!
+//! A failed sync aborts the process, because a member that may have lost acknowledged writes is unsafe for
+//! Raft.
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
@@ -36,23 +41,24 @@ const VOTE: u8 = 16;
 const TRUNCATE: u8 = 17;
 const PURGE: u8 = 18;
 
-/// Bytes of a log segment.
+/// Size of a log segment, in bytes.
 const SEGMENT_BYTES: u64 = 64 << 20;
-/// Bytes of appends that may wait.
+/// Maximum total size of queued appends, in bytes.
 const QUEUE_BYTES: usize = 256 << 20;
-/// Bytes of recent entries that are kept in memory for replication and applying.
+/// Size in bytes of the cache of recent entries, which serves replication and applying.
 const CACHE_BYTES: usize = 8 << 20;
 
-/// Bytes of entries that one message to a follower carries, unless a single entry has more.
+/// Maximum bytes of entries per message to a follower. A larger entry is sent on its own.
 const MESSAGE_BYTES: usize = 1 << 20;
 
-/// Why the log does not open.
+/// An error from opening the Raft log.
 #[derive(Debug, thiserror::Error)]
 pub enum LogStoreError {
-    /// The folder can't be used.
+    /// The log's directory cannot be opened.
     #[error("cannot open the Raft log directory")]
     Folder(#[from] io::Error),
-    /// The journal refuses: see its reason. Acknowledged entries are never cut off to make it open.
+    /// The journal cannot be opened; the source error says why. Acknowledged entries are never discarded to
+    /// make it open.
     #[error(
         "cannot open the Raft log; nothing was modified. If a majority of the members is still up, remove \
          this member (`wmall meta member rm ID`), empty its data directory and add it again under a new \
@@ -61,14 +67,14 @@ pub enum LogStoreError {
     Journal(#[from] OpenError),
 }
 
-/// Where an entry is.
+/// Index record of one log entry: its position in the journal and its cached payload.
 struct Located {
     log_id: LogId<u64>,
     kind: u8,
-    /// Not yet known while it is being written.
+    /// Position in the journal. `None` while the entry is being written.
     place: Option<Position>,
     length: u32,
-    /// Recent entries, and all that are being written.
+    /// The payload, cached for recent entries and for all entries still being written.
     cached: Option<Bytes>,
 }
 
@@ -76,23 +82,23 @@ struct Located {
 struct Index {
     entries: BTreeMap<u64, Located>,
     cached_bytes: usize,
-    /// Entries below this have lost their cached bytes.
+    /// Entries below this index have been evicted from the cache.
     evicted_below: u64,
     vote: Option<Vote<u64>>,
     purged: Option<LogId<u64>>,
 }
 
-/// The log; clones share it.
+/// The Raft log. Clones share the same log.
 #[derive(Clone)]
 pub struct LogStore {
     id: u64,
     journal: Arc<Journal>,
     index: Arc<Mutex<Index>>,
-    /// Ends the process once a write or a sync has failed.
+    /// Terminates the process after a failed write or sync. Tests substitute a no-op.
     stop: fn(),
-    /// Index of the newest snapshot that is durable; none where nothing is purged but by a test.
+    /// Index of the newest durable snapshot. If `None`, purges do not wait for a snapshot.
     published: Option<watch::Receiver<Option<u64>>>,
-    /// None in tests on a simulated disk.
+    /// The commit position file. `None` in tests on a simulated disk.
     committed: Option<Arc<CommittedMark>>,
 }
 
@@ -134,7 +140,8 @@ impl Index {
         Ok(())
     }
 
-    /// Drops the bytes of the oldest entries beyond the cache's bound; only of those that are on disk.
+    /// Evicts the oldest payloads until the cache is within its limit. Entries that are not on disk yet are
+    /// never evicted.
     fn evict(&mut self) {
         while self.cached_bytes > CACHE_BYTES {
             let Some((&at, located)) = self.entries.range_mut(self.evicted_below..).next() else { return };
@@ -160,7 +167,7 @@ impl Index {
 }
 
 impl LogStore {
-    /// Opens the log of member `id` in this folder.
+    /// Opens the log of member `id` in `folder`.
     pub fn open(folder: &Path, identity: [u8; 16], id: u64, name: &str) -> Result<Self, LogStoreError> {
         let disk = Arc::new(TimedDisk::new(RealDisk::open(folder)?, "raft-log"));
         let nonce = |_| wmall_runtime::random::bytes();
@@ -188,7 +195,7 @@ impl LogStore {
         let mut index = Index::default();
         let reader = disk.clone();
         let journal = Journal::open(disk, options, |found| {
-            // Votes are the only records whose content is needed at once.
+            // Votes are the only records whose payload is needed during replay.
             let payload = (found.kind == VOTE).then(|| found.read_payload(&*reader)).transpose();
             index.replay(&found, payload.map_err(|e| e.to_string())?)
         })?;
@@ -200,36 +207,38 @@ impl LogStore {
         self.index.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Purges only what the newest snapshot that is durable covers, from now on.
+    /// Makes every purge wait until a durable snapshot, as reported by `published`, covers it.
     pub fn purge_behind(mut self, published: watch::Receiver<Option<u64>>) -> Self {
         self.published = Some(published);
         self
     }
 
-    /// Index of the last entry, or of the last that was purged; 0 if there was none.
+    /// Returns the index of the last entry, or of the last purged entry if the log is empty, or 0 if there
+    /// never was one.
     pub fn last(&self) -> u64 {
         self.lock().last().unwrap_or(0)
     }
 
-    /// The span that the lengths of the entries ask for; see [`super::wanted::wanted`].
+    /// Decides from the entries' sizes whether to take a snapshot and how far to purge; see
+    /// [`super::wanted::wanted`].
     pub(super) fn wanted(&self, covered: u64, applied: u64, bounds: (u64, u64)) -> super::wanted::Wanted {
         let index = self.lock();
         let entries = index.entries.iter().map(|(&at, located)| (at, u64::from(located.length)));
         super::wanted::wanted(entries, covered, applied, bounds)
     }
 
-    /// The vote that was written last.
+    /// Returns the last saved vote.
     pub fn vote(&self) -> Option<Vote<u64>> {
         self.lock().vote
     }
 
-    /// Whether this member has ever taken part.
+    /// Returns `true` if this member has never voted or stored an entry.
     pub fn is_pristine(&self) -> bool {
         let index = self.lock();
         index.vote.is_none() && index.entries.is_empty() && index.purged.is_none()
     }
 
-    /// The last purged entry: a state machine behind it can't be brought up from this log.
+    /// Returns the last purged entry. A state machine that has not applied it cannot catch up from this log.
     pub fn purged(&self) -> Option<LogId<u64>> {
         self.lock().purged
     }
@@ -272,7 +281,8 @@ impl LogStore {
     }
 }
 
-/// A log whose sync failed may have lost what was promised with it; the process must not go on.
+/// Calls `stop` if the journal is fenced. After a failed sync, acknowledged writes may be lost, so the
+/// process must not continue.
 fn stop_if_fenced(error: AppendError, stop: fn()) -> AppendError {
     if let AppendError::Fenced(why) = &error {
         tracing::error!(%why, "cannot write the Raft log; aborting");
@@ -285,7 +295,8 @@ fn abort() {
     std::process::abort();
 }
 
-/// Entries that do not follow the last one: openraft, or its leader, believes in a log that is not this one.
+/// An appended entry does not directly follow the last one: openraft or the leader has a wrong picture of
+/// this log.
 #[derive(Debug, thiserror::Error)]
 #[error("entry {next} of the Raft log does not follow entry {last}")]
 struct Gap {
@@ -293,7 +304,7 @@ struct Gap {
     next: u64,
 }
 
-/// No snapshot reaches as far as what is to be purged.
+/// No durable snapshot covers the entries to be purged.
 #[derive(Debug, thiserror::Error)]
 #[error("cannot purge the Raft log up to entry {0}: no durable snapshot covers it")]
 struct Uncovered(u64);
@@ -318,7 +329,7 @@ impl RaftLogReader<TypeConfig> for LogStore {
         entries.map_err(|e| read_error(&e))
     }
 
-    /// As many as fit in a message, and at least one.
+    /// Returns as many entries as fit in one message, and at least one.
     async fn limited_get_log_entries(
         &mut self,
         start: u64,
@@ -356,9 +367,12 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         Ok(())
     }
 
-    /// A leader that restarts stands for election again. openraft would let it lead on in its old term, with
-    /// the first entry of that term as the lower bound of a read index and the view's position as what is
-    /// committed; a view that a kill left behind would then answer linearizable reads with the past.
+    /// Returns the saved vote, marked as uncommitted if it is for this member, so that a restarted leader
+    /// must win a new election.
+    ///
+    /// Otherwise openraft would resume leading in the old term. It would use that term's first entry as the
+    /// lower bound of the read index, and the state database's position as the commit index. A state database
+    /// that lags after a crash would then serve stale data to linearizable reads.
     async fn read_vote(&mut self) -> Result<Option<Vote<u64>>, StorageError<u64>> {
         let own = |vote: &Vote<u64>| vote.leader_id.voted_for() == Some(self.id);
         let step_down = |vote: Vote<u64>| Vote { committed: vote.committed && !own(&vote), ..vote };
@@ -393,7 +407,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             for entry in entries {
                 let (kind, payload) = encode_payload(&entry.payload);
                 let log_id = entry.log_id;
-                // openraft's own storage suite, which purges without snapshots, appends out of order too.
+                // Allow gaps without `published`: openraft's storage test suite purges without snapshots and
+                // appends out of order.
                 let gap = |last: &u64| self.published.is_some() && log_id.index != last + 1;
                 if let Some(last) = index.last().filter(gap) {
                     return Err(write_error(&Gap { last, next: log_id.index }));
@@ -412,7 +427,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             Ok(positions) => {
                 let mut index = shared.lock().unwrap_or_else(PoisonError::into_inner);
                 for (log_id, position) in indices.into_iter().zip(positions) {
-                    // It may have been truncated, and even replaced, in the meantime.
+                    // The entry may have been truncated, or even replaced, in the meantime.
                     if let Some(located) = index.entries.get_mut(&log_id.index)
                         && located.log_id == log_id
                     {
@@ -439,7 +454,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         if let Some(published) = &mut self.published {
             let covered =
                 published.wait_for(|reached| reached.is_none_or(|reached| reached >= log_id.index)).await;
-            // A snapshot that could not be taken in fails the state machine as well, and the process ends.
+            // `None` means that installing a snapshot failed. That also fails the state machine, and the
+            // process exits.
             covered.ok().and_then(|reached| *reached).ok_or_else(|| write_error(&Uncovered(log_id.index)))?;
         }
         let meta = encode_log_id(&log_id).to_vec();
@@ -448,7 +464,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             let mut index = self.lock();
             index.drop_up_to(log_id.index);
             index.purged = Some(log_id);
-            // An entry without a place yet is in the newest segment, which is never retired.
+            // An entry that is still being written is in the newest segment, which is never retired.
             let oldest = index.entries.values().find_map(|l| l.place).map(|p| p.segment);
             (index.vote, oldest)
         };

@@ -1,4 +1,4 @@
-//! The state machine behind openraft's traits.
+//! Implements openraft's state machine and snapshot traits on top of `State`.
 
 use std::fs::File;
 use std::io;
@@ -20,31 +20,31 @@ use super::snapshot::SnapshotFolder;
 use super::wire::Entry;
 use crate::types::{Member, TypeConfig};
 
-/// A new snapshot waits for no longer while the one before it is on its way to another member, and looks so
-/// often whether it is. A log that grows long meanwhile ends the wait (`due.rs`).
+/// Maximum time to delay a new snapshot while the previous one is being sent to another member. The transfer
+/// is checked every `LOOK`. The wait also ends if the log grows too large (`due.rs`).
 const LONGEST_HOLD: Duration = Duration::from_secs(600);
 const LOOK: Duration = Duration::from_secs(1);
 
-/// Entries in one atomic batch of the view.
+/// Maximum number of entries applied in one atomic write batch.
 const PIECE: usize = 64;
 
-/// The adapter; clones share the state.
+/// The state machine adapter for openraft. Clones share the state.
 #[derive(Clone)]
 pub struct Machine {
     state: Arc<State>,
     snapshots: Arc<SnapshotFolder>,
-    /// Told of each new version of the map.
+    /// Publishes each new version of the cluster map.
     map_version: watch::Sender<u64>,
 }
 
 impl Machine {
-    /// An adapter for this state.
+    /// Creates an adapter for `state`.
     pub fn new(state: Arc<State>, snapshots: Arc<SnapshotFolder>) -> Self {
         let map_version = watch::Sender::new(state.map_version());
         Self { state, snapshots, map_version }
     }
 
-    /// Sees each new version of the map, and the present one at once.
+    /// Subscribes to cluster map versions. The current version is reported immediately.
     pub fn map_versions(&self) -> watch::Receiver<u64> {
         let mut versions = self.map_version.subscribe();
         versions.mark_changed();
@@ -65,7 +65,7 @@ fn broken_off() -> io::Error {
     io::Error::other("the state machine's worker thread ended unexpectedly")
 }
 
-/// After a start there may be thousands of entries at once; each piece is one atomic batch.
+/// Applies entries in atomic batches of bounded size, since thousands can arrive together after a restart.
 fn apply_in_pieces(
     state: &State,
     entries: Vec<(wmall_state::LogId, wmall_state::Entry)>,
@@ -120,8 +120,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
                 (to_state(&entry.log_id), content)
             })
             .collect::<Vec<_>>();
-        // On a thread that may block: the view's disk holds applying off, and must not hold off everything
-        // else.
+        // Use a blocking thread, so that a slow disk under the state database stalls only applying.
         let state = self.state.clone();
         let applied = tokio::task::spawn_blocking(move || apply_in_pieces(&state, entries)).await;
         let applied = applied.map_err(|_| failed(ErrorVerb::Write, &broken_off()))?;
@@ -155,7 +154,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
             snapshots.restore(&path, &state)
         })
         .await;
-        // The purge of the log below it waits for it.
+        // Fail the log purge that is waiting for this snapshot.
         if !matches!(installed, Ok(Ok(_))) {
             folder.fail();
         }

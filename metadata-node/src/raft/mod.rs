@@ -1,5 +1,5 @@
-//! openraft's shells: the log in the journal, the state machine behind its adapter, the network on our
-//! calls. They translate and decide nothing.
+//! Adapters for openraft: the log on the journal, the state machine, and the network on the cluster's RPC
+//! transport. They only translate between interfaces; the rules for commands are in the state machine.
 
 mod answers;
 mod committed;

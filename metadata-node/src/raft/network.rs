@@ -1,4 +1,4 @@
-//! openraft's messages over our calls.
+//! Carries openraft's messages over the cluster's RPC transport.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,18 +19,19 @@ use super::snapshot::SnapshotFolder;
 use super::wire::{Envelope, WireEntry, decode, from_json, from_wire, malformed, to_json, to_wire};
 use crate::types::{Member, Raft, TypeConfig, target};
 
-/// Makes a [`Peer`] for each member.
+/// Creates a [`Peer`] for each member.
 #[derive(Clone)]
 pub struct Network(Arc<Peers>, Arc<SnapshotFolder>);
 
 impl Network {
-    /// Calls go out as this member's, and its folder of snapshots hears of those that are sent.
+    /// Creates the factory. Calls are sent with this member's identity, and `snapshots` is notified of
+    /// outgoing snapshot transfers.
     pub fn new(peers: Arc<Peers>, snapshots: Arc<SnapshotFolder>) -> Self {
         Self(peers, snapshots)
     }
 }
 
-/// The way to one member.
+/// The Raft RPC client for one member.
 pub struct Peer {
     peers: Arc<Peers>,
     snapshots: Arc<SnapshotFolder>,
@@ -73,7 +74,7 @@ impl Peer {
 
 fn lost<E: std::error::Error>(error: RpcError) -> CallError<E> {
     match error.code {
-        // openraft backs off from a peer that can't be reached at all.
+        // openraft backs off from a peer that is reported as unreachable.
         ErrorCode::Unreachable | ErrorCode::Denied => RPCError::Unreachable(Unreachable::new(&error)),
         _ => RPCError::Network(NetworkError::new(&error)),
     }
@@ -120,7 +121,8 @@ impl RaftNetwork<TypeConfig> for Peer {
     }
 }
 
-/// Answers a message of another member. The sender and the addressee are judged before openraft hears of it.
+/// Handles a Raft message from another member. The sender's and recipient's incarnations are checked before
+/// openraft sees the message.
 pub async fn answer(raft: &Raft, peers: &Peers, call: RaftCall) -> Result<Response, RpcError> {
     peers.judge_call(&call)?;
     let response = match &call.message {
@@ -147,7 +149,8 @@ pub async fn answer(raft: &Raft, peers: &Peers, call: RaftCall) -> Result<Respon
     Ok(peers.answer(response))
 }
 
-/// openraft's answer, to be sent back; one that has stopped answers nothing.
+/// Encodes openraft's result for the response. A fatal error, after which Raft has stopped, becomes an RPC
+/// error.
 fn outcome<T: Serialize, E: Serialize + std::error::Error>(
     outcome: Result<T, RaftError<u64, E>>,
 ) -> Result<Vec<u8>, RpcError> {

@@ -1,14 +1,13 @@
-//! The other members, as far as it matters that they, and this one, are who they were: incarnations are
-//! compared before a message reaches openraft, and a member that has forgotten something that it acknowledged
-//! stops.
+//! Detects members that have lost their durable Raft state. Incarnations are compared before a message
+//! reaches openraft, and a member that has lost entries it acknowledged stops.
 //!
-//! A member's vote and its acknowledgements are promises of its folder. A folder that was made anew has
-//! another incarnation than the membership names, and a folder that was put back to an older copy ends before
-//! what the leader, or another member, has heard it acknowledge. Either is refused here, and neither can be
-//! refused by openraft, which knows members by their ids alone.
+//! Raft relies on a member's data directory to keep its votes and acknowledged entries. A recreated directory
+//! has a different incarnation from the one in the membership. A directory restored from an older copy has a
+//! log that ends before an entry that the leader or another member saw it acknowledge. Both are rejected
+//! here, because openraft identifies members by id alone.
 //!
-//! Deliberately absent: a copy that was put back while no other member runs that has heard of the later one.
-//! It can't be told from the member that it was (docs/limits.md).
+//! Limitation: a rollback goes undetected if no running member knows of the later acknowledgements
+//! (docs/limits.md).
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -34,45 +33,45 @@ use crate::born::Born;
 use crate::leader::{ClusterClock, Volumes};
 use crate::types::{Member, Raft};
 
-/// Why a folder is no member any more.
+/// The reason why this data directory cannot act as a member of the cluster.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum NotAMember {
-    /// The cluster has another incarnation under this id.
+    /// The membership lists a different incarnation under this member's id.
     #[error(
         "{by} knows member {id} under a different incarnation: this data directory was recreated, and the \
          member's votes and acknowledged log entries are lost"
     )]
     Replaced {
-        /// Raft id.
+        /// This member's Raft id.
         id: u64,
-        /// The member that says so.
+        /// Name of the member that reported the mismatch.
         by: String,
     },
-    /// The cluster has members, and this one is none of them.
+    /// A cluster already exists and this node is not a member of it.
     #[error("{by} belongs to an existing cluster that does not include member {id}")]
     Stranger {
-        /// Raft id.
+        /// This node's Raft id.
         id: u64,
-        /// The member that says so.
+        /// Name of the member that reported the cluster.
         by: String,
     },
-    /// The folder ends before what it has acknowledged.
+    /// The local log ends before an entry that this member has acknowledged.
     #[error(
         "the local Raft log ends at entry {last}, but according to {by} this member acknowledged entry \
          {acknowledged}: the data directory was restored from an older copy or has lost writes"
     )]
     RolledBack {
-        /// Last entry of the log.
+        /// Index of the last entry in the local log.
         last: u64,
-        /// Last entry that it acknowledged.
+        /// Index of the last entry that this member acknowledged.
         acknowledged: u64,
-        /// The member that says so.
+        /// The source of that information: another member, or the local state database.
         by: String,
     },
 }
 
 impl NotAMember {
-    /// The advice to an operator.
+    /// Returns advice for the operator.
     pub fn hint(&self) -> String {
         let again = "empty the data directory and add the node again under a new id: `wmall metadata-node init \
              --join TOKEN --id ID`, then `wmall meta member add`";
@@ -83,31 +82,31 @@ impl NotAMember {
     }
 }
 
-/// This member's identity, and the facts about the others.
+/// This member's identity and what it knows about the other members.
 pub struct Peers {
     born: Born,
     endpoint: Endpoint,
     log: LogStore,
     clock: Arc<ClusterClock>,
     volumes: Arc<Volumes>,
-    /// How this member's backups are, which its answers say.
+    /// Status of this member's backups, which is included in its responses.
     backups: Arc<BackupWatch>,
     answers: Answers,
     raft: OnceLock<Raft>,
-    /// Appends to others are held back: they are to elect another leader.
+    /// Whether outgoing appends are suppressed, so that the others elect a new leader.
     silent: AtomicBool,
-    /// The entries that leaders heard each member acknowledge, by Raft id: the last leader that names a
-    /// member counts. Bounded by the members.
+    /// The last entry that each member acknowledged, by Raft id, as last reported by a leader. Bounded by the
+    /// number of members.
     acknowledged: Mutex<BTreeMap<u64, Acknowledged>>,
     stopped: watch::Sender<Option<NotAMember>>,
 }
 
-/// How long a member that starts waits for what the others know of it. Those that run answer at once, and
-/// those that don't can't be waited for.
+/// How long a starting member waits for the others to report what they know about it. Running members respond
+/// immediately, and there is no point in waiting for stopped ones.
 const HELLO: Duration = Duration::from_millis(500);
 
 impl Peers {
-    /// This member, in the life that its folder says.
+    /// Creates the peer state for the member identified by `born`.
     pub(crate) fn new(
         born: Born,
         endpoint: Endpoint,
@@ -131,12 +130,12 @@ impl Peers {
         })
     }
 
-    /// From now on this member takes part.
+    /// Attaches the Raft handle once Raft has started.
     pub(crate) fn take_part(&self, raft: Raft) {
         let _ = self.raft.set(raft);
     }
 
-    /// Appends nothing to the others from now on, or does again.
+    /// Stops or resumes sending appends to the other members.
     pub(crate) fn fall_silent(&self, silent: bool) {
         self.silent.store(silent, Ordering::Release);
     }
@@ -145,17 +144,17 @@ impl Peers {
         self.silent.load(Ordering::Acquire)
     }
 
-    /// When the other members answered last.
+    /// Returns the record of the other members' last responses.
     pub(crate) fn answers(&self) -> &Answers {
         &self.answers
     }
 
-    /// The endpoint that calls go out from.
+    /// Returns the endpoint used for outgoing calls.
     pub(super) fn endpoint(&self) -> &Endpoint {
         &self.endpoint
     }
 
-    /// Returns when this folder has turned out to be no member.
+    /// Waits until this data directory turns out not to be a valid member, and returns the reason.
     pub(crate) async fn stopped(&self) -> NotAMember {
         let mut stopped = self.stopped.subscribe();
         loop {
@@ -182,7 +181,7 @@ impl Peers {
         metrics.membership_config.nodes().map(|(id, member)| (*id, member.clone())).collect()
     }
 
-    /// A message to another member, in the life that the membership names.
+    /// Wraps a message for another member, addressed to the incarnation listed in the membership.
     pub(super) fn address(&self, to: &Member, message: RaftRequest) -> RaftCall {
         RaftCall {
             from: self.born.id,
@@ -197,7 +196,8 @@ impl Peers {
         }
     }
 
-    /// For each member, the last entry that it has acknowledged to this one; empty unless this one leads.
+    /// Returns the index of the last entry that each member has acknowledged. Empty unless this member is the
+    /// leader.
     fn replicated(&self) -> Vec<(u64, u64)> {
         let Some(raft) = self.raft.get() else { return Vec::new() };
         let metrics = raft.metrics();
@@ -206,7 +206,8 @@ impl Peers {
         matched.filter_map(|(id, matched)| Some((*id, matched.as_ref()?.index))).collect()
     }
 
-    /// Holds an answer against the life of the member that was asked.
+    /// Checks that a response comes from the expected incarnation, records the member's clock, report and
+    /// free space, and returns the Raft message.
     pub(super) fn judge_answer(&self, of: &Member, answer: RaftAnswer) -> Result<RaftResponse, RpcError> {
         if answer.incarnation != of.incarnation {
             let reason =
@@ -219,8 +220,11 @@ impl Peers {
         Ok(answer.message)
     }
 
-    /// Refuses a message that is meant for another life of this member, or comes from another life of its
-    /// sender. A greeting is how a folder that was made anew is told so, and promises nothing.
+    /// Rejects a message that is addressed to another incarnation of this member or comes from another
+    /// incarnation of its sender.
+    ///
+    /// `Hello` is exempt from the sender check: it changes no Raft state, and it is how a recreated member
+    /// learns that it is invalid.
     pub(super) fn judge_call(&self, call: &RaftCall) -> Result<(), RpcError> {
         let stranger = |what: &str| {
             RpcError::new(ErrorCode::Denied, format!("{what} does not match the Raft membership"))
@@ -237,10 +241,10 @@ impl Peers {
         Ok(())
     }
 
-    /// Holds what a leader has heard of this member against its log, and remembers what it has heard of the
-    /// others. `vote` is the leader's.
+    /// Records the acknowledgements that the leader reports with an append, and stops this member if its log
+    /// ends before its own. `vote` is the leader's vote.
     pub(super) fn hear(&self, call: &RaftCall, vote: Vote<u64>) -> Result<(), RpcError> {
-        // A leader of before may have heard of entries that the present one has had taken back.
+        // Ignore a deposed leader: it may report entries that the current leader has since truncated.
         if self.log.vote().is_some_and(|own| vote < own) {
             return Ok(());
         }
@@ -262,26 +266,27 @@ impl Peers {
         }
     }
 
-    /// This member's word on itself.
+    /// Returns this member's status report.
     pub(crate) fn report(&self) -> MemberReport {
-        // A follower's view of the cluster's clock is moved on from when it last looked.
+        // On a follower, the cluster time is extrapolated from the last entry it saw.
         let backup = self.backups.status(self.clock.now_ms());
         let facts = self.endpoint.facts(wmall_runtime::clock::now_ms());
         let facts = ProcessFacts { changed_settings: live::changed(), ..facts };
         MemberReport { backup, release: Release::own(), facts }
     }
 
-    /// An answer of this member.
+    /// Wraps a Raft response with this member's incarnation, clock, free space and status report.
     pub(super) fn answer(&self, message: RaftResponse) -> Response {
         let (incarnation, report) = (self.born.incarnation, self.report());
         let (now_ms, volumes) = (wmall_runtime::clock::now_ms(), self.volumes.own());
         Response::Raft(RaftAnswer { incarnation, now_ms, volumes, report, message })
     }
 
-    /// The cluster that this member knows; none if it has never taken part in one.
+    /// Returns what this member knows about its cluster and about member `asking`, or `None` if it has never
+    /// been part of a cluster.
     pub(super) fn known(&self, asking: u64) -> Option<KnownCluster> {
         let members = self.members();
-        // One that has voted, and has yet to hear for whom, knows no cluster either.
+        // A member that has voted but has not received a membership yet does not know a cluster either.
         if self.log.is_pristine() || members.is_empty() {
             return None;
         }
@@ -295,8 +300,8 @@ impl Peers {
         Some(KnownCluster { members, acknowledged: replicated.or(heard), led })
     }
 
-    /// Asks the others what they know of this member before it takes part. Those that do not answer in
-    /// [`HELLO`] are off, as far as this one can tell.
+    /// Checks this member's incarnation and log against what the others know, before it joins Raft. Members
+    /// that do not respond within [`HELLO`] are assumed to be down.
     pub(crate) async fn check_self(&self, others: &[(NodeName, Target)]) -> Result<(), NotAMember> {
         let vote = self.log.vote().unwrap_or_default();
         let (last, voted) = (self.log.last(), (vote.leader_id.term, vote.leader_id.node_id));
@@ -307,8 +312,8 @@ impl Peers {
         Ok(())
     }
 
-    /// Asks a node that is to become a member for its life. It must never have taken part in a cluster.
-    /// It must run at this feature level as well.
+    /// Asks a prospective member for its incarnation. Fails if the node has ever been part of a cluster or
+    /// does not support feature level `level`.
     pub(crate) async fn greet(
         &self,
         target: &Target,
@@ -316,7 +321,7 @@ impl Peers {
         deadline: Duration,
     ) -> Result<Incarnation, RpcError> {
         let ((incarnation, known), release) = hello(&self.endpoint, self.born, target, deadline).await?;
-        // A new cluster has none for its first moments.
+        // A new cluster briefly has no feature level.
         if level > 0 {
             release.check(&target.node, level)?;
         }
@@ -338,9 +343,11 @@ impl Peers {
     }
 }
 
-/// Judges this folder, which ends at an entry and has voted for a leader, by another member's knowledge. One
-/// without a leader may be what is left of a former life, in which this folder's member was another; it has
-/// no say.
+/// Checks this member against what member `by` knows. `last` is the index of the last local entry, and
+/// `voted` is the term and id of the leader in the local vote.
+///
+/// An incarnation mismatch is ignored if `by` has no leader, since `by` may be left over from before the
+/// cluster was restored.
 fn judge_self(
     born: Born,
     (last, voted): (u64, (u64, u64)),
@@ -359,7 +366,7 @@ fn judge_self(
             Ok(())
         }
         _ => match known.acknowledged {
-            // By a later leader's will it may have been taken back.
+            // Not a rollback if this member has voted for a later leader, which may have truncated the entry.
             Some(Acknowledged { leader, index: acknowledged }) if acknowledged > last && voted <= leader => {
                 Err(NotAMember::RolledBack { last, acknowledged, by })
             }
@@ -368,7 +375,7 @@ fn judge_self(
     }
 }
 
-/// A member's life and the cluster that it knows.
+/// The response to `Hello`: the member's incarnation and the cluster it knows, if any.
 pub(crate) type Hello = (Incarnation, Option<KnownCluster>);
 
 async fn hello(
@@ -388,7 +395,7 @@ async fn hello(
     }
 }
 
-/// Those of the others that answer within the deadline.
+/// Sends `Hello` to all `others` concurrently and returns the responses that arrive within the deadline.
 pub(crate) async fn hello_all(
     endpoint: &Endpoint,
     own: Born,
@@ -433,7 +440,7 @@ mod tests {
         assert_eq!(judge_as((6, 1), &known(2, Some(11))), Ok(()), "a later leader has had it taken back");
         let leftover = KnownCluster { led: false, ..known(9, Some(99)) };
         assert_eq!(judge(&leftover), Ok(()), "of a former life of the cluster");
-        // It was let go, or is yet to be taken in.
+        // The member was removed or has not been added yet.
         let without = KnownCluster { members: vec![], acknowledged: None, led: true };
         assert_eq!(judge(&without), Ok(()));
     }

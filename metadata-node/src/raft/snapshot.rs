@@ -1,7 +1,7 @@
-//! Snapshot files: the whole map at one index, checked by a hash before anything is believed.
+//! Snapshot files: the entire state at one log index, verified by a hash before use.
 //!
-//! Layout in `docs/formats.md`. A file is written under a temporary name, fsync'ed, renamed, and its
-//! folder fsync'ed, before openraft hears of it and purges the log below it.
+//! The layout is in `docs/formats.md`. A file is written under a temporary name, fsynced and renamed, and its
+//! directory is fsynced. Only then is openraft told about it and allowed to purge the log entries it covers.
 
 use schemars::JsonSchema;
 use std::fs::{self, File};
@@ -23,64 +23,64 @@ use crate::types::Member;
 const MAGIC: &[u8; 8] = b"WMALLSNP";
 const VERSION: u32 = 5;
 const VERSION_OF_FORMAT_1: u32 = 3;
-/// Ends the list of pairs; no key is that long.
+/// Key length that marks the end of the key-value pairs. No real key is this long.
 const END: u32 = u32::MAX;
-/// Longest key and value that are believed.
+/// Maximum accepted length of a key or value, in bytes.
 const MAX_FIELD: u32 = 64 << 20;
-/// A snapshot is on its way to another member until no part of it was sent for so long.
+/// A snapshot transfer counts as in progress until no part has been sent for this long.
 const ON_ITS_WAY: Duration = Duration::from_secs(15);
-/// Snapshots that are kept.
+/// Number of snapshots to keep.
 const KEEP: usize = 2;
 
 pub(crate) type Meta = SnapshotMeta<u64, Member>;
 
-/// Why a snapshot can't be written or read.
+/// An error from writing or reading a snapshot.
 #[derive(Debug, thiserror::Error)]
 pub enum SnapshotError {
-    /// The disk's error.
+    /// An I/O error on the snapshot file.
     #[error("cannot read or write a snapshot file")]
     Io(#[from] io::Error),
-    /// The map's error.
+    /// An error from the state database.
     #[error(transparent)]
     Store(#[from] StoreError),
-    /// The file is not what was written.
+    /// The file is corrupt or truncated.
     #[error("snapshot {path} is damaged: {why}")]
     Damaged {
-        /// The file or folder.
+        /// Path of the snapshot file.
         path: String,
-        /// The fault.
+        /// What is wrong with the file.
         why: &'static str,
     },
-    /// The first release wrote it.
+    /// The file is in format 1, written by the first release.
     #[error(
         "snapshot {path} was written by the first release (format 1); use `wmall migrate` to copy a \
          cluster of that release"
     )]
     Format1 {
-        /// The file.
+        /// Path of the snapshot file.
         path: String,
     },
-    /// Of another cluster.
+    /// The snapshot belongs to another cluster.
     #[error("snapshot {path} belongs to another cluster")]
     WrongCluster {
-        /// The file or folder.
+        /// Path of the snapshot file.
         path: String,
     },
 }
 
-/// The folder of snapshots.
+/// The directory that holds a member's Raft snapshots.
 pub struct SnapshotFolder {
     folder: PathBuf,
     cluster: [u8; 16],
-    /// Index of the newest snapshot that is durable; none once one that came could not be taken in.
+    /// Index of the newest durable snapshot. `None` after a received snapshot has failed to install.
     published: watch::Sender<Option<u64>>,
-    /// When a part of one was sent to another member last.
+    /// When part of a snapshot was last sent to another member.
     sent: Mutex<Option<Instant>>,
-    /// The next one waits for none that is on its way.
+    /// Whether the next snapshot is too urgent to wait for a transfer in progress.
     overdue: AtomicBool,
 }
 
-/// Hashes what passes through.
+/// A reader or writer that hashes all bytes that pass through it.
 struct Hashing<T> {
     inner: T,
     hasher: blake3::Hasher,
@@ -107,7 +107,7 @@ impl<R: Read> Read for Hashing<R> {
 }
 
 impl SnapshotFolder {
-    /// Opens the folder and removes what a crash left half-written.
+    /// Opens the directory and removes temporary files left by a crash.
     pub fn open(folder: &Path, cluster: [u8; 16]) -> io::Result<Self> {
         fs::create_dir_all(folder)?;
         for entry in fs::read_dir(folder)? {
@@ -123,29 +123,29 @@ impl SnapshotFolder {
         Ok(opened)
     }
 
-    /// Index of the newest snapshot that is durable, as it grows; none once one that came could not be taken
-    /// in.
+    /// Subscribes to the index of the newest durable snapshot. The value becomes `None` if a received
+    /// snapshot fails to install.
     pub fn published(&self) -> watch::Receiver<Option<u64>> {
         self.published.subscribe()
     }
 
-    /// A snapshot that came could not be taken in: nothing waits for one any more.
+    /// Signals that a received snapshot failed to install, so that nothing keeps waiting for it.
     pub fn fail(&self) {
         self.published.send_replace(None);
     }
 
-    /// A part of a snapshot goes to another member.
+    /// Records that part of a snapshot is being sent to another member.
     pub(crate) fn record_sending(&self) {
         *self.sent.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
     }
 
-    /// Says if the log has grown too long for the next snapshot to wait.
+    /// Sets whether the log has grown too large for the next snapshot to be delayed.
     pub(super) fn set_overdue(&self, overdue: bool) {
         self.overdue.store(overdue, Ordering::Relaxed);
     }
 
-    /// True if the next snapshot is to wait, since one is on its way to another member: with the next one the
-    /// log goes that the member has to go on from.
+    /// Returns whether the next snapshot should wait for a transfer in progress. A new snapshot would purge
+    /// the log entries that the receiving member needs next.
     pub(super) fn holds_next(&self) -> bool {
         self.is_sending() && !self.overdue.load(Ordering::Relaxed)
     }
@@ -155,17 +155,18 @@ impl SnapshotFolder {
         sent.is_some_and(|at| at.elapsed() < ON_ITS_WAY)
     }
 
-    /// Where it is.
+    /// Returns the directory's path.
     pub fn folder(&self) -> &Path {
         &self.folder
     }
 
-    /// A name for a file that is sent away and removed; one that a crash leaves is removed at the next start.
+    /// Returns a path for a temporary export file. A file left behind by a crash is removed at the next
+    /// start.
     pub fn exporting(&self, random: [u8; 8]) -> PathBuf {
         self.folder.join(format!("export-{}.new", wmall_proto::ids::to_hex(&random)))
     }
 
-    /// Writes the state as it is at one index, and takes the file in.
+    /// Writes a consistent snapshot of the state and publishes it in the directory.
     pub fn save(&self, state: &State) -> Result<(Meta, File), SnapshotError> {
         let temporary = self.folder.join("building.new");
         let meta = self.write(state, &temporary)?;
@@ -173,9 +174,9 @@ impl SnapshotFolder {
         Ok((meta, File::open(path)?))
     }
 
-    /// Writes the state as it is at one index to a file, and syncs it.
+    /// Writes a consistent snapshot of the state to `path` and syncs the file.
     pub fn write(&self, state: &State, path: &Path) -> Result<Meta, SnapshotError> {
-        // The position is known when the dump ends, so the body goes first and the head says where it is.
+        // The log position is known only when the dump ends, so the snapshot's metadata follows the pairs.
         let file = File::create(path)?;
         let mut out = Hashing { inner: BufWriter::new(file), hasher: blake3::Hasher::new() };
         out.write_all(MAGIC)?;
@@ -208,12 +209,12 @@ impl SnapshotFolder {
         Ok(meta)
     }
 
-    /// Where a snapshot that is being received is written.
+    /// Returns the path to which an incoming snapshot is written.
     pub fn receiving(&self) -> PathBuf {
         self.folder.join("receiving.new")
     }
 
-    /// Copies a snapshot that came from elsewhere, checks it and takes it in.
+    /// Copies a received snapshot, verifies it and publishes it in the directory.
     pub fn accept(&self, received: &mut File) -> Result<PathBuf, SnapshotError> {
         let temporary = self.folder.join("accepting.new");
         let mut copy = File::create(&temporary)?;
@@ -248,7 +249,7 @@ impl SnapshotFolder {
         Ok(paths)
     }
 
-    /// The newest snapshot that checks out. A damaged one is passed over, with a word in the log.
+    /// Returns the newest snapshot that passes verification. Damaged snapshots are logged and skipped.
     pub fn newest(&self) -> Result<Option<(Meta, PathBuf)>, SnapshotError> {
         for path in self.list()?.into_iter().rev() {
             match self.check(&path) {
@@ -260,7 +261,7 @@ impl SnapshotFolder {
         Ok(None)
     }
 
-    /// Replaces the state by a snapshot.
+    /// Verifies a snapshot and replaces the state with its contents.
     pub fn restore(&self, path: &Path, state: &State) -> Result<Meta, SnapshotError> {
         let meta = self.check(path)?;
         let mut reader = BufReader::new(File::open(path)?);
@@ -273,7 +274,7 @@ impl SnapshotFolder {
         Ok(meta)
     }
 
-    /// Reads a file through, holds its hash against its content, and its cluster against ours.
+    /// Reads the whole file, verifies its hash and checks that it belongs to this cluster.
     pub(crate) fn check(&self, path: &Path) -> Result<Meta, SnapshotError> {
         let (cluster, meta) = read_through(path, |_, _| Ok(()))?;
         if cluster != self.cluster {
@@ -282,7 +283,7 @@ impl SnapshotFolder {
         Ok(meta)
     }
 
-    /// The contents of a file, whichever cluster it is of.
+    /// Verifies and summarises a snapshot file of any cluster.
     pub fn summary(path: &Path) -> Result<SnapshotSummary, SnapshotError> {
         let mut auditor = Auditor::default();
         let (cluster, meta) = read_through(path, |key, value| auditor.take(key, value))?;
@@ -294,19 +295,20 @@ impl SnapshotFolder {
     }
 }
 
-/// The contents of a snapshot file.
+/// Summary of a snapshot file.
 #[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, JsonSchema)]
 pub struct SnapshotSummary {
-    /// The cluster it is of.
+    /// Id of the cluster that the snapshot belongs to.
     pub cluster: String,
-    /// Raft index that it is as of.
+    /// Index of the last Raft log entry included in the snapshot.
     pub index: u64,
-    /// The result of a recount.
+    /// Result of recounting the snapshot's contents and references.
     #[serde(flatten)]
     pub audit: Audit,
 }
 
-/// Reads a file through and holds its hash against its content. Returns its cluster and its position.
+/// Reads the whole file, calling `each` for every key-value pair, and verifies its hash. Returns the cluster
+/// id and the snapshot's Raft metadata.
 fn read_through(
     path: &Path,
     mut each: impl FnMut(&[u8], &[u8]) -> Result<(), StoreError>,
@@ -345,7 +347,7 @@ fn file_name(index: u64) -> String {
     format!("{index:020}.snap")
 }
 
-/// The index that a snapshot's name says.
+/// Parses the log index from a snapshot's file name.
 fn index_of(path: &Path) -> Option<u64> {
     path.file_stem()?.to_str()?.parse().ok()
 }

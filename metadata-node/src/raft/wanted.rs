@@ -1,26 +1,29 @@
-//! Decides from the log's length when a snapshot is due, and how much of the log may go.
+//! Decides from the log's size in bytes when a snapshot is due and how much of the log can be purged.
 
-/// Bytes of entries behind the last snapshot with which the next one is due.
+/// Bytes of applied entries since the last snapshot at which a new snapshot is due.
 pub(crate) const SNAPSHOT_BYTES: u64 = 256 << 20;
 
-/// So many times as many bytes no longer wait for a snapshot that is on its way to another member.
+/// Multiple of the snapshot threshold at which a new snapshot no longer waits for a transfer to another
+/// member.
 const OVERDUE: u64 = 4;
 
-/// Bytes of entries that are kept below a snapshot, for members that lag a little.
+/// Bytes of entries kept before a snapshot, so that slightly lagging members can catch up from the log.
 pub(crate) const TAIL_BYTES: u64 = 64 << 20;
 
-/// The span that the log asks for.
+/// The maintenance that the log's size calls for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Wanted {
     pub(super) snapshot: bool,
-    /// It is to wait for nothing.
+    /// Whether the snapshot is too urgent to wait for a transfer in progress.
     pub(super) overdue: bool,
-    /// The entries up to this one may go.
+    /// Index up to which entries can be purged, inclusive.
     pub(super) purge: Option<u64>,
 }
 
-/// Decides by the lengths of the entries, in order, of which those up to `covered` are in a snapshot and
-/// those up to `applied` could be.
+/// Decides whether a snapshot is due and how far to purge.
+///
+/// `entries` yields each entry's index and size, in log order. Entries up to `covered` are in a snapshot, and
+/// entries up to `applied` could be included in the next one.
 pub(super) fn wanted(
     entries: impl DoubleEndedIterator<Item = (u64, u64)>,
     covered: u64,

@@ -1,5 +1,5 @@
-//! openraft's values as bytes. Entries are laid out by hand (their payload is bytes already); the rest is
-//! small and rare enough for JSON.
+//! Serialisation of openraft's types. Log entries use a hand-written layout, since their payload is already
+//! bytes. Everything else is small and infrequent enough for JSON.
 
 use bincode::{Decode, Encode};
 use bytes::Bytes;
@@ -12,12 +12,12 @@ use crate::types::TypeConfig;
 
 pub(super) type Entry = openraft::Entry<TypeConfig>;
 
-/// Journal kinds of entries; what is in the payload.
+/// Journal record kinds of log entries. The kind determines how the payload is decoded.
 pub(super) const BLANK: u8 = 1;
 pub(super) const NORMAL: u8 = 2;
 pub(super) const MEMBERSHIP: u8 = 3;
 
-/// An entry on the wire.
+/// A log entry as sent over the network.
 #[derive(Debug, Encode, Decode)]
 pub(super) struct WireEntry {
     head: [u8; 24],
@@ -25,7 +25,7 @@ pub(super) struct WireEntry {
     payload: Vec<u8>,
 }
 
-/// A message of two parts: JSON of what is small, bytes of what is not.
+/// A two-part message: small fields as JSON in `head`, bulk data in `tail`.
 #[derive(Debug, Encode, Decode)]
 pub(super) struct Envelope<T> {
     pub(super) head: Vec<u8>,
@@ -33,7 +33,7 @@ pub(super) struct Envelope<T> {
 }
 
 pub(super) fn to_json<T: Serialize>(value: &T) -> Vec<u8> {
-    // Values of openraft's own types; serialising them into memory does not fail.
+    // Only openraft's own types are passed in, and serialising them to memory cannot fail.
     serde_json::to_vec(value).unwrap_or_default()
 }
 
@@ -45,7 +45,7 @@ pub(super) fn malformed(error: impl std::fmt::Display) -> RpcError {
     RpcError::new(ErrorCode::BadRequest, format!("malformed Raft message: {error}"))
 }
 
-/// Term, node and index, 8 bytes each, little-endian.
+/// Encodes a log id as term, node id and index, each 8 bytes little-endian.
 pub(super) fn encode_log_id(id: &LogId<u64>) -> [u8; 24] {
     let mut out = [0u8; 24];
     out[..8].copy_from_slice(&id.leader_id.term.to_le_bytes());

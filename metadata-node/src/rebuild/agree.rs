@@ -1,5 +1,5 @@
-//! Chooses among the maps that data nodes have kept: the newest one that two of them have alike. A single
-//! node could have anything in its map, by a fault or by intent, and all of a rebuild goes by it.
+//! Chooses the cluster map for a rebuild: the newest one that two data nodes agree on. The whole rebuild
+//! depends on this map, and a single node's copy could be corrupt or forged.
 
 use std::collections::BTreeMap;
 
@@ -7,29 +7,29 @@ use schemars::JsonSchema;
 use serde::Serialize;
 use wmall_proto::{NodeName, Topology, codec};
 
-/// Data nodes that have to have the same map, where so many have told theirs.
+/// Number of data nodes that must have the same map, if at least that many returned one.
 const AGREEING: usize = 2;
 
-/// A data node whose map is another one than the rebuild goes by.
+/// A data node whose cluster map differs from the one used for the rebuild.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct OtherMap {
-    /// The node.
+    /// Name of the data node.
     pub node: NodeName,
-    /// Version of its map.
+    /// Version of the node's cluster map.
     pub version: u64,
 }
 
-/// The map to go by.
+/// The cluster map chosen for a rebuild.
 #[derive(Debug)]
 pub(super) struct Agreed {
     pub(super) map: Topology,
-    /// The nodes that have it.
+    /// The nodes that have this map.
     pub(super) by: Vec<NodeName>,
     pub(super) others: Vec<OtherMap>,
 }
 
-/// Chooses among the maps that were told: the operator's choice, else the newest one that two nodes have
-/// alike, or the only one. If there is none, all that were told.
+/// Chooses among the maps that nodes returned: the map of node `choice` if given, otherwise the newest that
+/// two nodes agree on, or the only one. If none qualifies, the error lists every node's map version.
 pub(super) fn agree(
     mut told: BTreeMap<NodeName, Topology>,
     choice: Option<&NodeName>,
@@ -64,7 +64,7 @@ mod tests {
         NodeName::new(format!("data-{n}")).unwrap()
     }
 
-    /// Maps of these versions; those of another kind have another content.
+    /// Builds maps from `(node, version, kind)` triples. Maps of different kinds differ in content.
     fn told(maps: &[(u8, u64, u8)]) -> BTreeMap<NodeName, Topology> {
         let map = |&(node, version, kind): &(u8, u64, u8)| {
             let mut map = Topology { version, ..Topology::empty() };

@@ -1,4 +1,5 @@
-//! The questions of a rebuild to data nodes: their maps, the pieces that they hold, and blocks of manifests.
+//! The requests that a rebuild sends to data nodes: for their cluster maps, their piece lists and manifest
+//! blocks.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
@@ -12,14 +13,15 @@ use super::found::{Found, RebuildError, TIMEOUT, TRIES};
 
 pub(super) type Addresses = BTreeMap<NodeName, Address>;
 
-/// Where a node is: where the operator says, or where the map says.
+/// Returns the call target for a node, preferring the operator's address in `seeds` over the one in the map.
 pub(super) fn target_of(map: &Topology, node: &NodeName, seeds: &Addresses) -> Target {
     let known = map.nodes.get(node).map(|n| &n.address);
     let address = seeds.get(node).or(known).cloned().unwrap_or(Address::from(([0, 0, 0, 0], 0)));
     Target { role: Role::Data, node: node.clone(), address }
 }
 
-/// The maps that data nodes kept. Each map names more of them.
+/// Fetches the data nodes' saved cluster maps, starting with `seeds` and continuing with the nodes that each
+/// map lists.
 pub(super) async fn all_maps(
     endpoint: &Endpoint,
     seeds: &Addresses,
@@ -43,7 +45,8 @@ pub(super) async fn all_maps(
                 };
                 let more = map.nodes.values().filter(|n| !asked.contains(&n.name));
                 for node in more.map(|n| n.name.clone()).collect::<Vec<_>>() {
-                    // The first word on an address counts: no later map leads away from it.
+                    // Keep the first address seen for a node, so that a later map cannot redirect the
+                    // request.
                     let address = target_of(&map, &node, seeds).address;
                     waiting.entry(node).or_insert(address);
                 }
@@ -56,8 +59,8 @@ pub(super) async fn all_maps(
     if told.is_empty() { Err(RebuildError::NoMap(last)) } else { Ok(told) }
 }
 
-/// Takes in what a node's disks hold, and returns how many pieces that was. A disk in another life than the
-/// map says has nothing that the map could name.
+/// Adds the pieces on a node's disks to `found` and returns the number listed. Pieces on a disk whose
+/// incarnation is not in the map are counted but not added.
 pub(super) async fn list(
     endpoint: &Endpoint,
     map: &Topology,
@@ -99,8 +102,8 @@ async fn list_page(
     Err(last)
 }
 
-/// Reads the blocks of manifests; each counts only if it hashes to its name. Pieces that turn out to be no
-/// blocks are taken off the list.
+/// Reads the manifest blocks and verifies each against its chunk id. Candidates that turn out not to be
+/// blocks are removed from `found.blocks`.
 pub(super) async fn read_blocks(
     endpoint: &Endpoint,
     map: &Topology,
@@ -126,7 +129,7 @@ pub(super) async fn read_blocks(
     blocks
 }
 
-/// A chunk from the first node that has a good copy.
+/// Reads a replicated chunk from the first node that has an intact copy.
 async fn copy(
     endpoint: &Endpoint,
     map: &Topology,
@@ -146,7 +149,7 @@ async fn copy(
     None
 }
 
-/// A chunk from shards, each held against what its disk says that it hashes to.
+/// Reassembles a chunk from its shards, verifying each shard against the digest that its disk reported.
 async fn gather(
     endpoint: &Endpoint,
     map: &Topology,

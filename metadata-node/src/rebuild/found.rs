@@ -1,4 +1,4 @@
-//! The answers of the data nodes, and the result of a rebuild.
+//! The inventory that a rebuild collects from the data nodes, and the rebuild's report and errors.
 
 use std::collections::{BTreeSet, HashMap};
 use std::time::Duration;
@@ -15,21 +15,21 @@ use wmall_transport::{BindError, IdentityError};
 use super::agree::OtherMap;
 use crate::raft::SnapshotError;
 
-/// How long a data node may take to answer.
+/// Timeout for a request to a data node.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Tries at a page of pieces.
+/// Number of attempts to fetch one page of a piece list.
 pub(super) const TRIES: usize = 3;
 
-/// Roots that can't be made files of, as far as they are named.
+/// Maximum number of incomplete manifests listed in the report.
 pub(super) const MAX_NAMED: usize = 100;
 
-/// Chunks after which files are written.
+/// Number of chunks after which a batch of files is written to the state.
 pub(super) const BATCH: usize = 4096;
 
-/// Why nothing was rebuilt.
+/// An error from rebuilding the metadata.
 #[derive(Debug, thiserror::Error)]
-#[allow(missing_docs)] // Each is the error of the part it names.
+#[allow(missing_docs)] // The error messages document the variants.
 pub enum RebuildError {
     #[error(transparent)]
     Identity(#[from] IdentityError),
@@ -63,50 +63,51 @@ pub enum RebuildError {
     Inconsistent(String),
 }
 
-/// The finds.
+/// Report of a metadata rebuild.
 #[derive(Debug, Clone, Default, Serialize, JsonSchema)]
 pub struct Rebuilt {
-    /// Version of the map that it goes by.
+    /// Version of the cluster map that the rebuild used.
     pub map_version: u64,
-    /// Data nodes that have this map.
+    /// Data nodes that have this cluster map.
     pub map_of: Vec<NodeName>,
-    /// Data nodes that have another one: an older one if they were off when it changed.
+    /// Data nodes that have a different cluster map, such as an older one if they were down when it changed.
     pub other_maps: Vec<OtherMap>,
-    /// Data nodes that told what they hold.
+    /// Data nodes whose pieces were listed.
     pub nodes: Vec<NodeName>,
-    /// Data nodes that the map names and that did not.
+    /// Data nodes in the cluster map whose pieces could not be listed.
     pub silent: Vec<NodeName>,
-    /// Pieces on their disks.
+    /// Number of pieces found on the data nodes' disks.
     pub pieces: u64,
-    /// Files of several chunks, and others with a manifest.
+    /// Number of files recovered from a manifest. This includes all multi-chunk files.
     pub files_by_manifest: u64,
-    /// Files of one chunk.
+    /// Number of single-chunk files recovered without a manifest.
     pub files_by_chunk: u64,
-    /// Of these, the ones that no data node knows to be committed: put at the very end, or never.
+    /// Number of those single-chunk files that no data node knows to be committed. They were committed just
+    /// before the metadata was lost, or never.
     pub uncertain: u64,
-    /// Chunks of files with a manifest that may have been files of one chunk too: found by their id, and held
-    /// by nothing but those files.
+    /// Number of chunks of recovered files that may also have been uploaded as single-chunk files. They can
+    /// be read by file id, but are kept only as long as the files that contain them.
     pub derived: u64,
-    /// Chunks of which no piece was found.
+    /// Number of chunks of recovered files for which too few pieces were found to read them.
     pub chunks_without_piece: u64,
-    /// Pieces of pools that the map does not know; left alone.
+    /// Number of chunks in pools that are not in the cluster map. They are ignored.
     pub unknown_pool: u64,
-    /// Blocks of manifests from which no file could be made: other blocks or chunks are missing and not known
-    /// to be committed, or they could not be read. At most a hundred are named.
+    /// Manifest blocks from which no file could be recovered, because they were unreadable, other blocks are
+    /// missing, or chunks are missing and the file is not known to be committed. At most 100 are listed.
     pub incomplete: Vec<ChunkId>,
 }
 
-/// Everything that the data nodes hold.
+/// The inventory of all pieces found on the data nodes.
 #[derive(Default)]
 pub(super) struct Found {
     pub(super) holders: Holders,
     pub(super) lengths: HashMap<(PoolId, ChunkId), u32>,
     pub(super) committed: BTreeSet<(PoolId, ChunkId)>,
     pub(super) blocks: BTreeSet<(PoolId, ChunkId)>,
-    /// Of pieces that are shards: what they hash to, and where they are.
+    /// The digest of each shard, by chunk. `shard_holders` records the disks that store them.
     pub(super) shards: Shards,
     pub(super) shard_holders: HashMap<(PoolId, ChunkId), Vec<(u8, DiskId)>>,
-    /// Chunks that may be blocks and whose first shard, which would tell, has not been seen.
+    /// Chunks that may be manifest blocks, but whose first shard, which would show that, has not been found.
     pub(super) unreported: BTreeSet<(PoolId, ChunkId)>,
 }
 
@@ -116,7 +117,8 @@ impl Found {
         match piece.shard {
             None => self.holders.entry(key).or_default().push(disk),
             Some(shard) => {
-                // One that was put for another slot than its disk has now is of use to readers only.
+                // A shard that does not match its disk's current slot can be read, but does not count as in
+                // place.
                 let row = map.row_of(key.0, &key.1).map(|(_, row)| row);
                 if row.and_then(|row| row.slot_of(disk)) == Some(piece.slot) {
                     self.holders.entry(key).or_default().push(disk);

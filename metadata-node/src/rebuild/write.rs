@@ -1,4 +1,5 @@
-//! From what was found to files in a state, in batches, with a line for each in a list.
+//! Writes the files that a rebuild recovers into a state, in batches, and adds a line for each to the file
+//! list.
 
 use std::collections::{BTreeSet, HashMap};
 use std::fs::File;
@@ -13,7 +14,7 @@ use wmall_state::{FoundFile, State};
 
 use super::found::{BATCH, Found, MAX_NAMED, RebuildError, Rebuilt};
 
-/// Errors of writing, before the path is added.
+/// A write error, before the output path is attached.
 pub(super) enum WriteError {
     Store(StoreError),
     List(std::io::Error),
@@ -40,7 +41,7 @@ impl From<std::io::Error> for WriteError {
     }
 }
 
-/// Writes files in batches, and a line for each.
+/// Writes recovered files to the state in batches, and one line per file to the file list.
 pub(super) struct Writer<'a> {
     pub(super) state: &'a State,
     pub(super) found: &'a Found,
@@ -65,7 +66,8 @@ impl Writer<'_> {
         Ok(self.state.adopt_files(&files, self.map, &self.found.holders, &self.found.shards)?)
     }
 
-    /// Files by their roots. Returns the chunks that belong to one, blocks included.
+    /// Recovers files from their manifests' root blocks. Returns the chunks that belong to those files,
+    /// including the manifest blocks.
     pub(super) fn add_manifests(
         &mut self,
         blocks: &HashMap<(PoolId, ChunkId), Block>,
@@ -82,7 +84,7 @@ impl Writer<'_> {
                 .get(&(pool, root))
                 .map(|block| Manifest::from_root(block, |id| blocks.get(&(pool, *id)).cloned()));
             let manifest = match made {
-                // Bytes that only look like a root: a user's, who put such a file.
+                // User data that only looks like a root block.
                 Some(Err(_)) => continue,
                 Some(Ok(Some(manifest))) if manifest.block_ids().last() == Some(&root) => manifest,
                 Some(Ok(_)) | None => {
@@ -99,7 +101,7 @@ impl Writer<'_> {
                 (there.copied(), manifest.chunk_length(i))
             };
             let lengths = manifest.chunks().iter().enumerate().map(|(i, chunk)| length(i, chunk));
-            // As above: no file of ours says another length than its chunks have.
+            // Also user data: a real manifest never disagrees with the lengths of its chunks.
             if lengths.clone().any(|(there, said)| there.is_some_and(|there| there != said)) {
                 continue;
             }
@@ -117,7 +119,8 @@ impl Writer<'_> {
         Ok(named)
     }
 
-    /// Every other chunk is a file by itself; one that is too long for the usual chunk size, of the largest.
+    /// Recovers every chunk not in `named` as a single-chunk file. The file gets the default chunk size, or
+    /// the maximum if the chunk is larger than the default.
     pub(super) fn add_chunks(
         &mut self,
         named: &BTreeSet<(PoolId, ChunkId)>,

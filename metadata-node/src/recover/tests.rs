@@ -13,14 +13,14 @@ use crate::types::TypeConfig;
 use crate::view;
 
 const CLUSTER: [u8; 16] = [7; 16];
-/// Index of the last entry of every log here.
+/// Index of the last entry in every test log.
 const LAST: u64 = 9;
 
 fn name(i: u64) -> NodeName {
     NodeName::new(format!("metadata-{i}")).unwrap()
 }
 
-/// The configuration of member 1 of 3, whose folder is in this one.
+/// Returns the configuration of member 1 of 3, with its data directory under `folder`.
 fn config_in(folder: &Path) -> Config {
     let address = |i: u64| Address::from(([127, 0, 0, 1], i as u16));
     let members = (1..=3).map(|id| MemberEntry { id, name: name(id), address: address(id) }).collect();
@@ -29,7 +29,7 @@ fn config_in(folder: &Path) -> Config {
     RawConfig { data_dir: data, identity_dir: identity, ..raw }.validate().unwrap()
 }
 
-/// These are the voters.
+/// Builds a membership with the given voters.
 fn voters(ids: &[u64]) -> openraft::Membership<u64, Member> {
     let member = |id: u64| {
         let address = Address::from(([127, 0, 0, 1], 100 + id as u16));
@@ -40,7 +40,7 @@ fn voters(ids: &[u64]) -> openraft::Membership<u64, Member> {
 }
 
 fn entry(index: u64, payload: EntryPayload<TypeConfig>) -> openraft::Entry<TypeConfig> {
-    // The leader is another member, and its term changes on the way.
+    // Another member is the leader, and the term changes partway through the log.
     let log_id = LogId::new(CommittedLeaderId::new(1 + index / 5, 2), index);
     openraft::Entry { log_id, payload }
 }
@@ -49,7 +49,7 @@ fn user(index: u64) -> NodeName {
     NodeName::new(format!("user-{index}")).unwrap()
 }
 
-/// A log that begins with these voters; each later entry makes a user.
+/// Builds a log whose first entry is a membership with the given voters. Each later entry creates a user.
 fn entries(first: &[u64]) -> Vec<openraft::Entry<TypeConfig>> {
     let make = |index: u64| {
         let command = Command::SetScopes(User { name: user(index), scopes: vec!["b:read".parse().unwrap()] });
@@ -60,12 +60,12 @@ fn entries(first: &[u64]) -> Vec<openraft::Entry<TypeConfig>> {
     std::iter::once(first).chain((1..=LAST).map(|index| entry(index, make(index)))).collect()
 }
 
-/// Makes a member's empty folder.
+/// Initialises an empty data directory.
 fn found(config: &Config) {
     crate::init::found(config).unwrap();
 }
 
-/// Makes a member's folder with this log, the first entries of which are applied.
+/// Creates a data directory with the given log and applies the first `applied` entries.
 async fn make(config: &Config, entries: Vec<openraft::Entry<TypeConfig>>, applied: usize) {
     found(config);
     let folder = &config.raw.data_dir;
@@ -83,14 +83,14 @@ async fn open(config: &Config) -> Result<Survivor, SurvivorError> {
     Survivor::open_as(config, CLUSTER).await
 }
 
-/// The users of all entries up to this one are there, and no others.
+/// Asserts that exactly the users from entries up to `last` exist.
 fn assert_users_up_to(state: &State, last: u64) {
     for index in 1..=LAST {
         assert_eq!(!state.scopes(&user(index)).unwrap().is_empty(), index <= last, "entry {index}");
     }
 }
 
-/// The folder is that of a life which begins with this member alone and all of its log.
+/// Asserts that the data directory holds a recovered single-member cluster with the whole log applied.
 async fn assert_recovered(config: &Config) {
     let folder = &config.raw.data_dir;
     let mut log = LogStore::open(&folder.join("raft"), CLUSTER, config.id, "metadata-1").unwrap();
@@ -122,18 +122,18 @@ async fn a_member_alone_begins_with_all_of_its_log_and_the_folder_of_before_is_k
         standing.members.iter().map(|m| (m.id, m.voter)).collect::<Vec<_>>(),
         [(1, true), (2, true), (3, true)]
     );
-    // While it is open, neither a node nor a second one gets the folder.
+    // While the directory is open, it is locked against a node and against a second survivor.
     assert!(matches!(open(&config).await, Err(SurvivorError::Folder(FolderError::Locked(_)))));
     let recovered = survivor.recover().await.unwrap();
     assert_eq!((&recovered.standing, recovered.snapshot.index), (&standing, LAST));
     assert_eq!(recovered.snapshot.audit.troubles, Vec::<String>::new());
     assert_recovered(&config).await;
-    // A view that is lost is built anew from the snapshot, as the new life began.
+    // A lost state database is rebuilt from the snapshot that recovery wrote.
     std::fs::remove_dir_all(config.raw.data_dir.join("view")).unwrap();
     assert_recovered(&config).await;
     let alone = open(&config).await.unwrap();
     assert!(matches!(alone.may_recover(), Err(RecoverError::Alone(_))));
-    // The old folder is as it was.
+    // The old directory is unchanged.
     let mut before = config.clone();
     before.raw.data_dir = recovered.kept;
     let before = open(&before).await.unwrap();
@@ -161,8 +161,8 @@ async fn a_snapshot_of_a_stopped_member_has_all_of_its_log_and_changes_nothing()
     assert_users_up_to(&survivor.state, 1);
 }
 
-/// A crash between any two steps leaves the old folder or the new one in place, and a second run comes to the
-/// same end.
+/// A crash between any two steps leaves either the old or the new directory in place, and a second run
+/// reaches the same result.
 #[tokio::test]
 async fn a_crash_between_the_steps_leaves_one_of_both_in_place() {
     let folder = tempfile::tempdir().unwrap();
@@ -170,12 +170,12 @@ async fn a_crash_between_the_steps_leaves_one_of_both_in_place() {
     make(&config, entries(&[1, 2, 3]), 4).await;
     let standing = open(&config).await.unwrap().standing().clone();
     let building = folder.path().join("data.recovering");
-    // In the middle of the first step.
+    // Crash during the first step.
     std::fs::create_dir_all(building.join("raft")).unwrap();
     std::fs::write(building.join("raft/0000000000.seg"), b"half of a log").unwrap();
     assert_eq!(*open(&config).await.unwrap().standing(), standing);
     std::fs::remove_dir_all(&building).unwrap();
-    // Behind the first step, and behind the second.
+    // Crash after the first step, and after the second.
     let mut survivor = open(&config).await.unwrap();
     let own = survivor.alone().unwrap();
     survivor.begin_in(&building, own).await.unwrap();
@@ -186,7 +186,7 @@ async fn a_crash_between_the_steps_leaves_one_of_both_in_place() {
     assert_eq!(*open(&config).await.unwrap().standing(), standing);
     std::fs::rename(&building, folder.path().join("data.before-recover-1")).unwrap();
     assert_eq!(*open(&config).await.unwrap().standing(), standing);
-    // A whole new folder that was never put in place is no hindrance.
+    // A finished directory that was never swapped in does not block another run.
     std::fs::create_dir(&building).unwrap();
     std::fs::write(building.join("born.json"), b"{}").unwrap();
     let recovered = open(&config).await.unwrap().recover().await.unwrap();
@@ -204,21 +204,21 @@ async fn a_folder_that_is_no_survivor_s_is_refused_and_left_as_it_was() {
     let lock = FolderLock::acquire(&config.raw.data_dir).unwrap();
     assert!(matches!(open(&config).await, Err(SurvivorError::Folder(FolderError::Locked(_)))));
     drop(lock);
-    // Its own log says that it was let go.
+    // The member's own log shows that it was removed.
     let folder = tempfile::tempdir().unwrap();
     let config = config_in(folder.path());
     make(&config, entries(&[2, 3, 4]), 4).await;
     let stranger = open(&config).await.unwrap();
     assert!(matches!(stranger.recover().await, Err(RecoverError::NotAMember { id: 1, .. })));
     assert!(!folder.path().join("data.recovering").exists());
-    // The first entries of its log are gone, and no snapshot has them.
+    // The first entries of the log are missing, and no snapshot covers them.
     let folder = tempfile::tempdir().unwrap();
     let config = config_in(folder.path());
     make(&config, entries(&[1, 2, 3]).split_off(5), 0).await;
     assert!(matches!(open(&config).await, Err(SurvivorError::Hole { entry: 0 })));
 }
 
-/// The last membership counts, though it may not have been agreed on, as it does for openraft.
+/// As in openraft, the last membership in the log applies even if it may be uncommitted.
 #[tokio::test]
 async fn the_last_membership_in_the_log_counts() {
     let folder = tempfile::tempdir().unwrap();

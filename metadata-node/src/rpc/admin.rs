@@ -1,4 +1,4 @@
-//! Acts of operators: members, tokens, users, buckets.
+//! Handlers for administrative requests: members, tokens, users and buckets.
 
 use wmall_proto::identity::{Actor, MAX_SCOPES, TokenRecord};
 use wmall_proto::rpc::{MemberCommand, Response, UserCommand};
@@ -18,7 +18,7 @@ impl Service {
             MemberCommand::Remove { id } => format!("meta member rm {id}"),
             MemberCommand::SetAddress(member) => format!("meta member set-address {member}"),
         };
-        // Each member may say where it is itself. The rest is an operator's.
+        // A member may set its own address. Every other change requires an operator.
         let is_member = by.role == Role::Metadata;
         let own = is_member && matches!(&command, MemberCommand::SetAddress(m) if m.name == by.name);
         if is_member && !own {
@@ -33,8 +33,8 @@ impl Service {
                 self.members.check_free(member)?;
             }
         }
-        // Before the change: it may take the leader away that would note it. A member that moves says so
-        // until it is heard, so that is noted nowhere but in the log.
+        // Write the audit entry first, because the change may remove the leader. A member's own announcement
+        // is retried until it succeeds, so it is only logged, not audited.
         if !own {
             self.proposer.propose_act(None, by, Command::Note { act }).await?;
         }
@@ -78,12 +78,12 @@ impl Service {
     }
 }
 
-/// How long a join token may be good.
+/// Bounds on a join token's validity period, in milliseconds.
 const MIN_TTL_MS: u64 = 1_000;
 
 const MAX_TTL_MS: u64 = 30 * 86_400_000;
 
-/// Checks the promises of a token.
+/// Validates a new token's validity period, name and scopes.
 fn check_token(token: &TokenRecord, ttl_ms: u64) -> Result<(), RpcError> {
     let is_user = matches!(token.role, Role::Client | Role::Validator);
     let refused = |code, why: &str| Err(RpcError::new(code, why));

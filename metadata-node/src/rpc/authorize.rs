@@ -1,30 +1,30 @@
-//! The rights of a caller beyond the table of roles: users by their scopes, operators everything, and no role
-//! what is not named here.
+//! Authorisation beyond the role table. Users are limited by their scopes, viewers to cluster information,
+//! and operators are unrestricted.
 //!
-//! A file's or chunk's id is a capability: it can't be guessed, names nothing but its content, and who was
-//! told it may read what it names. So reading by id takes any scope at all; reading by name, listing and
-//! changing take a scope of that bucket.
+//! A file or chunk id is a capability: it cannot be guessed, it identifies only its content, and anyone who
+//! knows it may read that content. Reading by id therefore needs only some scope, on any bucket. Reading by
+//! name, listing and modifying need a scope on the bucket concerned.
 
 use wmall_proto::grade::GradesOf;
 use wmall_proto::identity::{Access, Scope};
 use wmall_proto::rpc::{CommitRequest, MetadataRequest, NameCommand, Query, UserCommand};
 use wmall_proto::{BucketName, ErrorCode, Role, RpcError};
 
-/// The right that a request asks for.
+/// The permission that a request requires.
 enum Need<'a> {
-    /// No right beyond the role.
+    /// Nothing beyond the caller's role.
     Role,
-    /// Any scope, of at least this access.
+    /// A scope with at least this access, on any bucket.
     Some(Access),
-    /// This access to this bucket; none is all of them.
+    /// This access to the given bucket, or to all buckets if `None`.
     Bucket(Option<&'a BucketName>, Access),
-    /// An operator, or one who only looks.
+    /// The operator or viewer role.
     Viewer,
-    /// An operator.
+    /// The operator role.
     Operator,
 }
 
-/// Whether a caller may have this answered. The table of roles has let it through already.
+/// Checks that the caller may make this request. The role table has already allowed it.
 pub(crate) fn authorize(
     role: Role,
     request: &MetadataRequest,
@@ -69,7 +69,7 @@ fn need_of(request: &MetadataRequest) -> Need<'_> {
         },
         MetadataRequest::Name { command, .. } => of_name(command),
         MetadataRequest::Administer { command, .. } => of_command(command),
-        // The table of roles is all there is to these.
+        // The role table alone governs these requests.
         MetadataRequest::Raft(_)
         | MetadataRequest::GetTopology { .. }
         | MetadataRequest::Status

@@ -1,5 +1,5 @@
-//! Commits and closed tickets: what disks have signed is verified here, before anything reaches the log, and
-//! never again.
+//! Handlers for committing files and closing repair tickets. Disks' signatures are verified here, before
+//! anything reaches the Raft log, and are never checked again.
 
 use wmall_manifest::check_chunk_size;
 use wmall_proto::chunk::{ChunkCommit, MAX_PIECES_PER_COMMIT};
@@ -14,7 +14,7 @@ use wmall_state::command::{Command, FetchedPiece};
 
 use crate::rpc::{Service, bounded};
 
-/// Chunks whose receipts are verified before others get their turn.
+/// Number of chunks whose receipts are verified before yielding to other tasks.
 const VERIFY_AT_ONCE: usize = 16;
 
 impl Service {
@@ -33,9 +33,9 @@ impl Service {
         self.proposer.propose_for(Some(request), by, command).await
     }
 
-    /// Returns a verdict that was reached by this map if the map is the cluster's, which takes a round to the
-    /// members: one that led once, and has not heard yet that it does not, may have an old one. Returns a
-    /// reason to ask again else.
+    /// Confirms an error that was derived from `topology`, at the cost of a read-index round: a deposed
+    /// leader that does not know it yet may have a stale cluster map. Returns `error` if the map is current,
+    /// and a retryable error otherwise.
     async fn confirmed(&self, topology: &Topology, error: RpcError) -> RpcError {
         match self.reads.wait().await {
             Err(no_leader) => no_leader,
@@ -47,7 +47,7 @@ impl Service {
         }
     }
 
-    /// Verifies what the commit brings, and drops receipts that don't count.
+    /// Validates a commit request and drops its invalid receipts.
     async fn check_commit(&self, topology: &Topology, commit: &mut CommitRequest) -> Result<(), RpcError> {
         drop_void_receipts(topology, commit);
         let (upload, pool, chunks) = match commit {
@@ -91,13 +91,13 @@ impl Service {
             for chunk in few {
                 self.verify_receipts(topology, upload, (pool, scheme), chunk)?;
             }
-            // Others get their turn: a full part has twelve thousand signatures at three copies.
+            // Yield to other tasks: with three replicas, a full part carries about 12,000 signatures.
             tokio::task::yield_now().await;
         }
         Ok(())
     }
 
-    /// Signatures are checked here and never again.
+    /// Verifies a chunk's receipts and drops the invalid ones. Fails if it has receipts and none is valid.
     fn verify_receipts(
         &self,
         topology: &Topology,
@@ -114,8 +114,8 @@ impl Service {
                 Err(error) => last = Some(error),
             }
         }
-        // One disk's lie is no reason to refuse the promises of the others. A chunk without any promise is
-        // refused: it would become a claim that the client did not make.
+        // One disk's bad receipt does not invalidate the others. But reject a chunk with no valid receipt: it
+        // would turn into a claim that the chunk is already stored, which the client did not make.
         if let Some(error) = last {
             if good.is_empty() {
                 return Err(error);
@@ -152,7 +152,8 @@ impl Service {
         self.proposer.propose_for(None, by, command).await
     }
 
-    /// The disk's incarnation, and what its receipts say that it has.
+    /// Verifies the receipts with which a disk closes repair tickets. Returns the disk's incarnation and the
+    /// pieces that they cover.
     fn fetched(
         &self,
         topology: &Topology,
@@ -175,7 +176,8 @@ impl Service {
     }
 }
 
-/// Receipts of a disk's former life prove nothing, and do not verify under its present key either.
+/// Drops receipts from an earlier incarnation of a disk. They prove nothing and would not verify under its
+/// current key.
 fn drop_void_receipts(topology: &Topology, commit: &mut CommitRequest) {
     let (CommitRequest::Part { chunks, .. } | CommitRequest::File { chunks, .. }) = commit;
     for chunk in chunks {

@@ -1,8 +1,8 @@
-//! Bounds of what one call may ask for.
+//! Size limits on requests.
 
 use wmall_proto::{ErrorCode, RpcError};
 
-/// Entries that one list in a request may have.
+/// Maximum number of entries in one list of a request.
 pub(super) const MAX_LIST: usize = 8192;
 
 pub(crate) fn bounded(length: usize) -> Result<(), RpcError> {

@@ -1,5 +1,5 @@
-//! Answers calls: checks what must not reach the log unchecked (names, signatures, bounds), then reads,
-//! or proposes and waits.
+//! The RPC service. Validates what must not reach the Raft log unchecked (names, signatures, limits), then
+//! either serves a read or proposes a command and waits for its result.
 
 mod admin;
 mod authorize;
@@ -42,13 +42,13 @@ pub(crate) use signature_cache::SignatureCache;
 use wmall_state::command::Command;
 use wmall_state::{Listing, State, UnavailableDisks};
 
-/// Everything a call may need.
+/// The RPC handler, with handles to every component that a request may need.
 pub struct Service {
     pub(crate) cluster: ClusterId,
     pub(crate) raft: Raft,
     pub(crate) peers: Arc<raft::Peers>,
     pub(crate) clock: Arc<ClusterClock>,
-    /// Between an upload's begin and its fence.
+    /// Time from the start of an upload until it is fenced, in milliseconds.
     pub(crate) upload_grace_ms: u64,
     pub(crate) state: Arc<State>,
     pub(crate) proposer: Proposer,
@@ -61,12 +61,12 @@ pub struct Service {
     pub(crate) signatures: SignatureCache,
     pub(crate) members: crate::members::Members,
     pub(crate) enrollment: Arc<Enrollment>,
-    /// Where this member answers strangers, if it does.
+    /// Address at which this member accepts join requests. `None` if it has no join port.
     pub(crate) join_address: Option<JoinAddress>,
     pub(crate) backups: crate::backup::Backups,
-    /// None if this member has none.
+    /// `None` if no dashboard is configured.
     pub(crate) dashboard: Option<Arc<Dashboard>>,
-    /// Refused calls that are in the audit log already.
+    /// Rate limiter for recording denied requests in the audit log.
     pub(crate) refusals: Refusals,
 }
 
@@ -90,14 +90,15 @@ impl Handler for Service {
         replier.send(answer).await;
     }
 
-    /// The leader notes it in the audit log. A caller whom another member refuses asks the leader as well.
+    /// Records a denied request in the audit log, on the leader only. That is enough, because a caller that
+    /// another member rejects also tries the leader.
     fn refuse(&self, peer: &Peer, kind: CallKind, error: RpcError) -> RpcError {
         let by = peer.actor();
         let is_noted = error.code == ErrorCode::Denied && crate::raft::is_leader(&self.raft);
         if is_noted && self.refusals.admit(&by, Instant::now()) {
             let act = format!("refused: {}, since {}", kind.as_str(), error.reason);
             let proposer = self.proposer.clone();
-            // The caller need not wait for it. Without a quorum there is no line.
+            // Do not make the caller wait. Without a quorum, the audit entry is lost.
             tokio::spawn(async move { proposer.propose_act(None, by, Command::Note { act }).await });
         }
         error
@@ -199,7 +200,7 @@ impl Service {
         self.liveness.silent(topology, Instant::now())
     }
 
-    /// A removal that can't be undone takes an operator.
+    /// Proposes a command on an object or file name. Irreversible removals are recorded in the audit log.
     async fn name(&self, request: RequestId, by: Actor, command: NameCommand) -> Result<Response, RpcError> {
         self.must_lead()?;
         self.state.check_name_command(&command)?;
@@ -211,7 +212,8 @@ impl Service {
         }
     }
 
-    /// Spares a follower the work on a command that it would have to refuse.
+    /// Fails with a redirect unless this member is the leader, so that a follower does no work on a command
+    /// it cannot propose.
     pub(crate) fn must_lead(&self) -> Result<(), RpcError> {
         if crate::raft::is_leader(&self.raft) {
             return Ok(());

@@ -1,4 +1,4 @@
-//! Data nodes: registration, heartbeats, and what they find bad.
+//! Handlers for data nodes: registration, heartbeats and reports of bad pieces.
 
 use std::time::Instant;
 
@@ -17,7 +17,8 @@ use super::limits::{MAX_LIST, bounded};
 use super::{Service, store_failed};
 
 impl Service {
-    /// A node that comes up again as it was changes nothing, and so costs no entry.
+    /// Registers a data node and its disks. A registration that changes nothing is answered without a Raft
+    /// entry.
     pub(super) async fn register(&self, by: Actor, registration: Registration) -> Result<Response, RpcError> {
         if let Some(disk) = registration.disks.iter().find(|d| !is_weight(d.weight)) {
             let reason = format!(
@@ -27,7 +28,7 @@ impl Service {
             return Err(RpcError::new(ErrorCode::OutOfBounds, reason));
         }
         self.reads.wait().await?;
-        // Before it costs an entry; applying judges again.
+        // Check early to avoid a useless Raft entry. The state machine checks again.
         self.state.check_disks(&registration)?;
         if let Some(registered) = self.state.registered(&registration) {
             return Ok(Response::Registered(registered));
@@ -47,9 +48,12 @@ impl Service {
         self.proposer.propose_for(None, by, command).await
     }
 
-    /// Refuses a second process of a name whose first one runs elsewhere, and returns the one that it takes
-    /// the place of. At the same IP address the first can't run any more, and at the same host name it may;
-    /// unless the one that comes is the earlier one by the starts of its disks.
+    /// Rejects a registration if another process is still running under the same node name. Otherwise returns
+    /// the id of the process that it replaces, if any.
+    ///
+    /// At the same IP address, the old process cannot still be running. At the same host name it can, so its
+    /// heartbeats must have stopped. Neither shortcut applies if the disks' start counters show that the
+    /// registering process is the older one.
     pub(super) fn refuse_clone(&self, registration: &Registration) -> Result<Option<[u8; 16]>, RpcError> {
         let Registration { node, address, process, .. } = registration;
         let topology = self.state.topology();
@@ -84,7 +88,7 @@ impl Service {
             .hint("stop one of the two processes; if one is a cloned node, wipe its disks before it joins"))
     }
 
-    /// Has the status name a second process, also after it has ended.
+    /// Records a duplicate process, so that the cluster status reports it even after it has exited.
     async fn record_clone(&self, by: Actor, node: &NodeName, address: Option<Address>) {
         if self.state.is_news(node, address.as_ref(), self.clock.now_ms()) {
             let command = Command::RecordClone { node: node.clone(), address };
@@ -94,7 +98,8 @@ impl Service {
         }
     }
 
-    /// Disks whose journals end before what this leader has heard of them in the same life: copies of before.
+    /// Returns the disks that were restored from an older copy: their journals end before the position that
+    /// the same incarnation last reported to this leader.
     pub(super) fn older_copies(&self, registration: &Registration) -> Vec<DiskId> {
         let topology = self.state.topology();
         let (_, _, beats) = self.liveness.of(&registration.node, Instant::now());
@@ -109,8 +114,8 @@ impl Service {
         of_node.filter(is_older).map(|disk| disk.id).collect()
     }
 
-    /// Refuses another process than the one that goes by a node's name. A member that is behind may not know
-    /// of the one that came last, so it makes sure before it says so.
+    /// Rejects a process other than the one registered under the node's name. Does a linearizable read before
+    /// rejecting, since this member may not have applied the latest registration.
     async fn check_process(&self, by: Actor, node: &NodeName, process: [u8; 16]) -> Result<(), RpcError> {
         if self.state.process_of(node) == Some(process) {
             return Ok(());
@@ -118,7 +123,7 @@ impl Service {
         self.reads.wait().await?;
         match self.state.process_of(node) {
             Some(known) if known == process => Ok(()),
-            // One that went by this name before, and still runs: its disks are not those that count.
+            // A replaced process is still running. Its disks are not the registered ones.
             Some(_) => {
                 self.record_clone(by, node, None).await;
                 Err(RpcError::new(
@@ -153,24 +158,26 @@ impl Service {
             ));
         }
         let work = self.state.work_of(&disks);
-        // A version of another life of the metadata is no base of anything.
+        // A map version from another incarnation of the metadata cannot serve as the base of a delta.
         let same_life = heartbeat.topology_epoch == feed_epoch;
         let (known, heartbeat_feed) = (heartbeat.topology, heartbeat.feed);
         self.liveness.hear(heartbeat, Instant::now());
         let changes = if same_life { self.state.map_changes(known) } else { None };
         let (topology, level) =
             (self.topology(if changes.is_some() { u64::MAX } else { known }), self.repairer.level());
-        // A whole map may take a message for itself: the feed goes on with the next answer, asked for at
-        // once.
+        // A full map may fill the message, so defer the commit feed to the next heartbeat, which follows
+        // immediately.
         let feed = if topology.topology.is_some() { feed.put_off(heartbeat_feed) } else { feed };
         let upload_grace_ms = self.upload_grace_ms;
         let reply = HeartbeatReply { topology, changes, feed, feed_epoch, work, level, upload_grace_ms };
         Ok(Response::Heartbeat(reply))
     }
 
-    /// Turns reported pieces, bad or missing, into tickets. All reports of data nodes come here, from reads,
-    /// scrubs and comparisons. Uncommitted chunks, pieces with a ticket, and doubted pieces that match their
-    /// commit cost no log entry, so repeated requests can't make the log grow.
+    /// Creates repair tickets for pieces reported as corrupt or missing. Handles all such reports from data
+    /// nodes, whether from reads, scrubs or range comparisons.
+    ///
+    /// Uncommitted chunks, pieces that already have a ticket, and doubted pieces that match their commit
+    /// produce no Raft entry, so repeated reports cannot grow the log.
     pub(super) async fn report_bad(
         &self,
         by: Actor,

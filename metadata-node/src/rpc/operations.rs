@@ -1,9 +1,9 @@
-//! The requests of operators about nodes and disks, which may be refused: drains, replacements, maintenance,
-//! layouts, mutes.
+//! Handlers for operator requests about nodes and disks: drains, replacements, maintenance, layouts and
+//! mutes.
 //!
-//! Facts of the map are judged when the command is applied (`state/src/commands/operations.rs`); questions
-//! that take a plan, or a look at which nodes answer, are judged here, by the leader. A step that can't end,
-//! or would make chunks unreadable, is refused with the counts.
+//! Checks against the cluster map run when the command is applied (`state/src/commands/operations.rs`).
+//! Checks that need a placement plan or node liveness run here, on the leader. An operation that could not
+//! finish, or would make chunks unreadable, is rejected with the number of slots or chunks affected.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -25,17 +25,17 @@ use crate::leader::new_epoch;
 use crate::rpc::Service;
 use crate::status::job_view;
 
-/// The longest that a node may be in maintenance, or a finding muted.
+/// Maximum duration of a maintenance window or a mute, in milliseconds.
 const MAX_WHILE_MS: u64 = 30 * 86_400_000;
 
 impl Service {
-    /// Judges an operation as if it were to be done, and does nothing.
+    /// Runs all checks of an operation without performing it.
     pub(crate) async fn dry_run(&self, operation: Operation) -> Result<(), RpcError> {
         let operate = self.planned(operation).await?;
         self.state.dry_run(operate, self.clock.now_ms())
     }
 
-    /// The command that an operation becomes.
+    /// Checks an operation and converts it to a Raft command.
     pub(crate) async fn operate(&self, operation: Operation) -> Result<Command, RpcError> {
         self.planned(operation).await.map(Command::Operate)
     }
@@ -88,7 +88,8 @@ impl Service {
         Ok(operate)
     }
 
-    /// A drain that can't end is refused: it would leave the disks half empty for ever.
+    /// Builds the command that starts a drain or replace job. Rejects a job that could never finish, because
+    /// it would leave the disks partly drained.
     async fn start_job(
         &self,
         topology: &Arc<Topology>,
@@ -110,8 +111,8 @@ impl Service {
         Ok(Operate::StartJob { kind, what, disks, successor, slots, bytes, based_on })
     }
 
-    /// The successor must be able to take over: as large as what it replaces, up, and not to be emptied
-    /// itself.
+    /// Builds the command that replaces disk `old` with `new`. The new disk must be at least as large,
+    /// responsive, not quarantined and not draining.
     async fn replace(
         &self,
         topology: &Arc<Topology>,
@@ -147,7 +148,8 @@ impl Service {
         self.start_job(topology, JobKind::Replace, format!("{old} by {new}"), vec![from], Some(to)).await
     }
 
-    /// A node whose absence would make chunks unreadable is not to be taken down.
+    /// Builds the command that starts or ends maintenance of a node. Unless `force` is set, rejects
+    /// maintenance that would make chunks unreadable.
     fn maintenance(
         &self,
         topology: &Topology,
@@ -175,7 +177,8 @@ impl Service {
         Ok(Operate::SetMaintenance { node, until_ms })
     }
 
-    /// A metadata node that does not know a level could not read the log from then on.
+    /// Checks that every metadata node supports feature level `level`. One that does not could no longer read
+    /// the log.
     fn check_members_know(&self, level: u32) -> Result<(), RpcError> {
         let unsafe_with = |reason: String| {
             Err(RpcError::new(ErrorCode::Unsafe, reason)
@@ -198,7 +201,7 @@ impl Service {
         Ok(())
     }
 
-    /// A layout that would leave slots without a place is refused.
+    /// Rejects a layout that would leave slots without a suitable disk.
     async fn check_layout(&self, version: u64) -> Result<(), RpcError> {
         let view = self.layout_view().await?;
         if view.version == Some(version) && view.stuck > 0 {
@@ -230,7 +233,7 @@ impl Service {
         Ok(DrainView { what: place.to_string(), job, disks, draining, slots, leaving, bytes, stuck })
     }
 
-    /// All jobs, the newest first.
+    /// Returns all jobs with their progress, newest first.
     pub(crate) async fn job_views(&self) -> Result<Vec<JobView>, RpcError> {
         self.reads.wait().await?;
         let topology = self.state.topology();
@@ -252,7 +255,7 @@ impl Service {
         let previewing = move || {
             let snapshot = repairer.snapshot(&map, Instant::now());
             let mut preview = preview_layout(&snapshot, &drafted);
-            // Slots without a place even now are no fault of the draft.
+            // Do not blame the draft for slots that are already stuck.
             if preview.stuck > 0 {
                 let before = preview_layout(&snapshot, &Drafted::default()).stuck;
                 preview.stuck = preview.stuck.saturating_sub(before);
@@ -295,8 +298,11 @@ impl Service {
         })
     }
 
-    /// After a restore the rows may be older than what is on the disks. While chunks can't be read, their
-    /// pieces may be on disks that the rows do not lead to, and that would drop them.
+    /// Builds the command that re-enables deletion after a restore. Unless `force` is set, fails while any
+    /// chunk is unreadable.
+    ///
+    /// The restored replica sets may be older than the disks' contents. The pieces of an unreadable chunk may
+    /// then be on disks outside its replica set, which would delete them.
     pub(crate) async fn allow_deletion(&self, force: bool) -> Result<Command, RpcError> {
         self.reads.wait().await?;
         let silent = self.liveness.silent(&self.state.topology(), Instant::now());
@@ -316,7 +322,7 @@ impl Service {
     }
 }
 
-/// From now on for so long.
+/// Returns the time `for_ms` after `now_ms`. Fails if the duration is zero or too long.
 fn until(now_ms: u64, for_ms: Option<u64>) -> Result<Option<u64>, RpcError> {
     match for_ms {
         Some(ms) if ms == 0 || ms > MAX_WHILE_MS => Err(RpcError::new(
@@ -338,7 +344,7 @@ fn disks_at(topology: &Topology, place: &NodeOrDisk) -> Result<Vec<DiskId>, RpcE
     Ok(disks)
 }
 
-/// The one disk that a place names.
+/// Resolves `place` to exactly one disk.
 fn disk_at(topology: &Topology, place: &NodeOrDisk) -> Result<DiskId, RpcError> {
     match disks_at(topology, place)?.as_slice() {
         [disk] => Ok(*disk),

@@ -1,4 +1,4 @@
-//! Making a pool.
+//! Handler for creating a pool.
 
 use wmall_placement::{Candidate, propose_rows};
 use wmall_proto::identity::Actor;
@@ -26,8 +26,8 @@ impl Service {
             return Err(RpcError::new(ErrorCode::OutOfBounds, reason));
         }
         self.check_map_size(&name, scheme, pg_bits)?;
-        // The rows are made for a topology that may have changed by the time they are applied; then they
-        // are refused, which is not kept, and made again under the same id.
+        // The cluster map may change before the replica sets are applied. The command then fails with `Busy`,
+        // which is not stored as its response, so recompute and retry under the same request id.
         for _ in 0..TRIES {
             self.reads.wait().await?;
             let topology = self.state.topology();
@@ -50,8 +50,8 @@ impl Service {
             .hint("try again"))
     }
 
-    /// The disks that the rows of a new pool may name. A disk that was down and answers again is one of them,
-    /// also before that is recorded.
+    /// Returns the disks eligible for a new pool's replica sets. This includes a disk that was down and is
+    /// responsive again, even before its return is recorded.
     pub(super) fn candidates(&self, topology: &Topology) -> Vec<Candidate> {
         let candidate = |disk: &DiskInfo| {
             let zone = topology.nodes.get(&disk.node)?.zone.clone();
@@ -62,7 +62,7 @@ impl Service {
         topology.disks.values().filter(believed).filter_map(candidate).collect()
     }
 
-    /// Refuses a pool with which the map would not fit in a message any more.
+    /// Rejects a pool that would make the cluster map too large for one message.
     pub(super) fn check_map_size(
         &self,
         name: &PoolName,
@@ -71,7 +71,7 @@ impl Service {
     ) -> Result<(), RpcError> {
         let bytes = |rows: usize, scheme: Scheme| rows * row_bytes(scheme.width());
         let topology = self.state.topology();
-        // That there is one is what its maker has to hear first.
+        // For a duplicate name, let the state machine report that error instead.
         if topology.pools.values().any(|t| t.pool.name == *name) {
             return Ok(());
         }
@@ -88,5 +88,5 @@ impl Service {
     }
 }
 
-/// Tries at a command whose proposal was overtaken by another change of the topology.
+/// Number of attempts to create a pool while the cluster map keeps changing.
 const TRIES: usize = 5;

@@ -1,4 +1,4 @@
-//! Questions that change nothing.
+//! Handlers for read-only requests.
 
 use std::time::Instant;
 
@@ -15,7 +15,8 @@ use super::{Service, store_failed};
 impl Service {
     pub(super) fn topology(&self, known: u64) -> TopologyReply {
         let topology = self.state.topology();
-        // Only the leader knows who is silent; another member leaves the caller what it knows.
+        // Only the leader tracks unresponsive nodes. Other members send `None`, and the caller keeps its own
+        // list.
         let leads = self.must_lead().is_ok();
         let suspects = leads.then(|| self.liveness.silent_nodes(&topology, Instant::now()));
         let news = topology.version > known;
@@ -58,11 +59,11 @@ impl Service {
             self.reads.wait().await?;
         }
         let silent = match query {
-            // Only these show which nodes are silent, and the leader alone knows.
+            // Only these queries depend on which nodes are unresponsive, which only the leader knows.
             Query::Chunk(_) | Query::Grades(_) | Query::Groups { .. } => self.silent(&self.state.topology()),
             _ => UnavailableDisks::new(),
         };
-        // These walk through groups: not on the threads that answer the others.
+        // These queries scan placement groups, so keep them off the async worker threads.
         let answered = match query {
             Query::Grades(_) | Query::Groups { .. } => {
                 let (state, query) = (self.state.clone(), query.clone());
@@ -90,7 +91,8 @@ impl Service {
         Ok(Response::Status(Box::new(status)))
     }
 
-    /// Writes all metadata as of now to a file and sends it. True if all of it went.
+    /// Writes a snapshot of the current metadata to a file and streams it to the caller. Returns `true` if
+    /// all of it was sent.
     pub(super) async fn send_snapshot(&self, by: Actor, local: bool, mut replier: Replier) -> bool {
         let file = match self.record_snapshot(by, local).await {
             Ok(()) => self.backups.export(self.state.clone()).await,
@@ -103,8 +105,8 @@ impl Service {
         replier.conclude(sent).await
     }
 
-    /// Leaves a line in the audit log. A member that is asked for its own snapshot does without if none
-    /// leads.
+    /// Records a snapshot download in the audit log. A `local` snapshot is allowed without an audit entry if
+    /// there is no working leader.
     pub(super) async fn record_snapshot(&self, by: Actor, local: bool) -> Result<(), RpcError> {
         let act = Command::Note { act: "meta snapshot save".into() };
         match self.proposer.propose_act(None, by.clone(), act).await {

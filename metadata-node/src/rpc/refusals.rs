@@ -1,4 +1,4 @@
-//! Calls that were refused for want of a right, for the audit log: a few of them, so that nobody fills it.
+//! Rate-limits the audit log entries for denied requests, so that no caller can flood the log.
 
 use std::collections::VecDeque;
 use std::sync::{Mutex, PoisonError};
@@ -6,17 +6,17 @@ use std::time::{Duration, Instant};
 
 use wmall_proto::identity::Actor;
 
-/// A holder's next refusal is noted after so long.
+/// Minimum interval between two recorded denials of one principal.
 const AGAIN: Duration = Duration::from_secs(60);
-/// Refusals of everybody together that are noted in that time.
+/// Maximum number of denials recorded per interval, across all principals.
 const MOST: usize = 10;
 
-/// Those that were noted lately.
+/// The denials that were recorded within the last interval.
 #[derive(Default)]
 pub(crate) struct Refusals(Mutex<VecDeque<(Actor, Instant)>>);
 
 impl Refusals {
-    /// Judges if a refusal of this holder goes into the audit log, and counts it then.
+    /// Returns whether a denial of `by` should go into the audit log, and counts it if so.
     pub(crate) fn admit(&self, by: &Actor, now: Instant) -> bool {
         let mut noted = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         while noted.pop_front_if(|(_, at)| now.saturating_duration_since(*at) >= AGAIN).is_some() {}

@@ -1,5 +1,5 @@
-//! Signatures of disks, each verified once: the receipts of one batch of a disk share theirs, and come with
-//! the commits of several clients.
+//! Caches verified disk signatures. The receipts in one batch from a disk share a signature but arrive in the
+//! commits of several clients, so the cache lets each signature be verified only once.
 
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -10,22 +10,22 @@ use wmall_proto::ids::ClusterId;
 use wmall_proto::receipt::SignedReceipt;
 use wmall_proto::{ErrorCode, RpcError};
 
-/// Signatures that are remembered. Receipts of one batch come within a second or so.
+/// Number of signatures to cache. The receipts of one batch arrive within about a second.
 const REMEMBERED: usize = 2048;
 
-/// A disk's public key, as the map has it.
+/// A disk's public key, as stored in the cluster map.
 type PublicKey = [u8; 32];
 
-/// Verifies receipts, and remembers good signatures and decompressed keys.
+/// Verifies receipts, caching valid signatures and decompressed public keys.
 #[derive(Default)]
 pub(crate) struct SignatureCache(Mutex<Memory>);
 
 #[derive(Default)]
 struct Memory {
-    /// Bounded by the disks that are registered.
+    /// Decompressed public keys. Bounded by the number of registered disks.
     keys: HashMap<PublicKey, VerificationKey>,
     good: HashSet<(PublicKey, SignedRoot)>,
-    /// Good signatures, oldest first.
+    /// The entries of `good`, oldest first, for eviction.
     order: VecDeque<(PublicKey, SignedRoot)>,
 }
 
@@ -57,7 +57,7 @@ impl SignatureCache {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Checks that a receipt is signed with this key. The lock is free while a signature is verified.
+    /// Checks that a receipt is signed with `public_key`. The lock is not held during verification.
     pub(crate) fn verify(
         &self,
         cluster: &ClusterId,

@@ -1,5 +1,5 @@
-//! A member is killed while a snapshot from the leader is installed. The folder is copied after each step, as
-//! the kill would leave it, and opened anew.
+//! Crash tests for installing a snapshot from the leader. After each step, the data directory is copied as a
+//! crash would leave it, and the copy is opened.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -17,13 +17,13 @@ use crate::raft::position::to_state;
 use crate::types::TypeConfig;
 
 const CLUSTER: [u8; 16] = [1; 16];
-/// The last entry that the member has, and the one that the leader's snapshot is as of.
+/// Index of the member's last entry. `INSTALLED` is the index of the leader's snapshot.
 const OWN: u64 = 10;
 const INSTALLED: u64 = 30;
 
 type Pairs = BTreeMap<Vec<u8>, Vec<u8>>;
 
-/// An entry that adds a hundred keys, so that a load takes several batches.
+/// Builds an entry that adds a hundred keys, so that loading a snapshot takes several batches.
 fn entry(index: u64) -> (LogId<u64>, Bytes) {
     let item = |n: u64| {
         let name = NodeName::new(format!("user-{}", index * 100 + n)).unwrap();
@@ -67,14 +67,15 @@ fn copy(from: &Path, to: &Path) {
     }
 }
 
-/// The expected contents of each image.
+/// The expected state before and after the snapshot is installed.
 struct Expected {
     before: Pairs,
     after: Pairs,
 }
 
 impl Expected {
-    /// Opens a copy of the folder. With `suspect` the mark is there that a swap sets for its duration.
+    /// Opens a copy of the data directory and asserts that its state is at `index`. With `suspect`, first
+    /// adds the marker file that exists while a new state database is being swapped in.
     fn check(&self, step: &str, folder: &Path, suspect: bool, index: u64) {
         let image = tempfile::tempdir().unwrap();
         copy(folder, image.path());
@@ -95,14 +96,14 @@ impl Expected {
 #[tokio::test]
 async fn a_crash_at_each_step_of_an_install_restarts() {
     let (leader, member) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-    // The leader's snapshot.
+    // Create the leader's snapshot.
     let (log, snapshots) = open_parts(leader.path());
     let state = open(leader.path(), &log, &snapshots).unwrap();
     apply(&state, INSTALLED);
     let (meta, _) = snapshots.save(&state).unwrap();
     let sent = fs::read(snapshots.folder().join(&meta.snapshot_id)).unwrap();
     let after = pairs(&state);
-    // The member, which is behind.
+    // Create the lagging member.
     let folder = member.path();
     let (mut log, snapshots) = open_parts(folder);
     let entries = (1..=OWN).map(entry).map(|(log_id, bytes)| openraft::Entry::<TypeConfig> {
@@ -124,7 +125,7 @@ async fn a_crash_at_each_step_of_an_install_restarts() {
     let path = snapshots.accept(&mut File::open(snapshots.receiving()).unwrap()).unwrap();
     expected.check("it has its name", folder, false, OWN);
 
-    // As `SnapshotFolder::restore` does it, with a look on the way.
+    // Load the snapshot as `SnapshotFolder::restore` does, with a check partway through.
     let mut count = 0;
     let loading = expected.after.clone().into_iter().map(|pair| {
         count += 1;
@@ -141,7 +142,7 @@ async fn a_crash_at_each_step_of_an_install_restarts() {
     expected.check("the log is purged", folder, false, INSTALLED);
     expected.check("the log is purged, and the view is not trusted", folder, true, INSTALLED);
 
-    // The only thing that is in the way of a start: the log is cut off, and nothing reaches as far.
+    // The only case that prevents a start: the log is purged and no snapshot covers the purged entries.
     fs::remove_file(path).unwrap();
     let image = tempfile::tempdir().unwrap();
     copy(folder, image.path());
@@ -150,7 +151,8 @@ async fn a_crash_at_each_step_of_an_install_restarts() {
     assert!(matches!(open(image.path(), &log, &snapshots), Err(ViewError::Gap { purged: INSTALLED })));
 }
 
-/// The log is purged as soon as the snapshot is durable, which may be before the view is loaded.
+/// The log is purged as soon as the snapshot is durable, which may be before the snapshot is loaded into the
+/// state database.
 #[tokio::test]
 async fn a_view_that_is_older_than_the_log_is_built_anew_from_the_snapshot() {
     let (leader, member) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());

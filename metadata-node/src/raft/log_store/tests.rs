@@ -56,7 +56,7 @@ async fn what_was_acknowledged_is_there_after_a_restart() {
     assert_eq!(entries, vec![entry(1, 3, 100), entry(1, 4, 100), entry(2, 5, 10)]);
 }
 
-/// A mark that the log does not reach, or of an entry that another leader replaced, is none.
+/// A saved commit position is ignored if the log does not reach it or a later leader replaced that entry.
 #[tokio::test]
 async fn what_is_committed_is_known_after_a_restart() {
     let folder = tempfile::tempdir().unwrap();
@@ -94,8 +94,8 @@ async fn a_retired_segment_takes_no_vote_with_it() {
     assert_eq!(log.try_get_log_entries(..).await.unwrap().len(), 1);
 }
 
-/// A thousand single-byte flips in the log's file: it refuses to open, or nothing of it has changed. A log
-/// that is one entry shorter, and says nothing, would be a broken promise.
+/// Flips a thousand single bits in the log's file, one at a time. The log must either fail to open or be
+/// unchanged. Silently losing an acknowledged entry would violate Raft's guarantees.
 #[tokio::test]
 async fn a_flipped_byte_is_refused_or_of_no_consequence() {
     let folder = tempfile::tempdir().unwrap();
@@ -105,9 +105,9 @@ async fn a_flipped_byte_is_refused_or_of_no_consequence() {
     for i in 1..=40 {
         append(&mut log, vec![entry(1, i, 20 + (i as usize * 37) % 200)]).await;
     }
-    // The last batch gets its mark once nothing has come for a moment.
+    // The journal writes the last batch's sync marker after a short idle period.
     let path = folder.path().join("0000000000.seg");
-    // The end of a segment holds its header once more.
+    // Ignore the end of the segment, which holds a copy of its header.
     let written = |bytes: &[u8]| bytes[..bytes.len() - 4096].iter().rposition(|&b| b != 0).unwrap_or(0);
     let length = written(&std::fs::read(&path).unwrap());
     let deadline = std::time::Instant::now() + std::time::Duration::from_secs(10);
@@ -132,7 +132,7 @@ async fn a_flipped_byte_is_refused_or_of_no_consequence() {
     let mut refused = 0;
     for flip in 0..1000usize {
         let mut rotten = content.clone();
-        // A prime step, so that every part of the file has its turn.
+        // Use a prime step so that the flips cover every part of the file.
         let at = flip * 7919 % length;
         rotten[at] ^= 1 << (flip % 8);
         restore(&rotten);
@@ -150,7 +150,7 @@ async fn a_flipped_byte_is_refused_or_of_no_consequence() {
     assert!(refused > 900, "{refused} of 1000 refused; padding is of no consequence");
 }
 
-/// The answers that a history was given, and the step at which it was cut off.
+/// The expected contents of the log after a sequence of steps.
 #[derive(Debug, Default, Clone, PartialEq)]
 struct Told {
     vote: Option<Vote<u64>>,
@@ -188,12 +188,13 @@ fn steps() -> Vec<Step> {
     ]
 }
 
-/// Segments are so small that purges retire some.
+/// Opens a log on a simulated disk, with segments small enough that purges retire some.
 fn open_simulated(disk: &SimDisk) -> Result<LogStore, LogStoreError> {
     LogStore::open_on(Arc::new(disk.clone()), ([1; 16], |n| [n as u8; 16]), (1, "test"), 4096, || ())
 }
 
-/// Does as many steps as succeed. Returns what must be there, and what may be there instead.
+/// Runs the steps until one fails. Returns the acknowledged state, and the state that the failed step would
+/// have produced.
 async fn history(disk: &SimDisk) -> (Told, Told) {
     use openraft::storage::RaftLogStorageExt;
     let mut told = Told::default();
@@ -235,7 +236,7 @@ async fn found(log: &mut LogStore) -> Told {
     Told { vote: log.read_vote().await.unwrap(), entries, purged: log.purged() }
 }
 
-/// The log holds the acknowledged entries, and perhaps the next step, whole or in part.
+/// Asserts that the log holds everything acknowledged, plus at most all or part of the failed step.
 fn check(told: &Told, next: &Told, there: &Told, context: &str) {
     assert!([told.vote, next.vote].contains(&there.vote), "{context}: {:?}", there.vote);
     assert!([told.purged, next.purged].contains(&there.purged), "{context}: {:?}", there.purged);
@@ -253,8 +254,9 @@ fn check(told: &Told, next: &Told, there: &Told, context: &str) {
     assert!(indices.windows(2).all(|w| w[0] + 1 == w[1]), "{context}: a hole in {indices:?}");
 }
 
-/// Votes, appends, truncations and purges that retire segments, with a power cut at every operation of the
-/// disk: what was acknowledged is there, and what is there is that, or the next step done or done in part.
+/// Runs votes, appends, truncations and segment-retiring purges with a power cut at each disk operation in
+/// turn. Everything acknowledged must survive, and the only other change allowed is all or part of the
+/// interrupted step.
 #[tokio::test]
 async fn a_power_cut_at_any_operation_breaks_no_promise_of_raft() {
     let whole = SimDisk::new();
@@ -277,8 +279,8 @@ async fn a_power_cut_at_any_operation_breaks_no_promise_of_raft() {
     }
 }
 
-/// A sync fails: the log says so once and for all, and what it did not write is not believed by the next
-/// process.
+/// After a failed sync the log rejects all further writes, and the next process does not trust data that
+/// never reached the disk.
 #[tokio::test]
 async fn a_log_whose_sync_failed_takes_nothing_more_and_believes_nothing_more() {
     let whole = SimDisk::new();
@@ -297,7 +299,8 @@ async fn a_log_whose_sync_failed_takes_nothing_more_and_believes_nothing_more() 
     }
 }
 
-/// openraft would resume a leader's old term with a read index that its view may be behind of.
+/// Otherwise openraft would resume the leader's old term, and reads could be served from a lagging state
+/// database.
 #[tokio::test]
 async fn a_leader_that_restarts_does_not_lead() {
     let folder = tempfile::tempdir().unwrap();
@@ -322,8 +325,8 @@ async fn a_log_takes_no_entry_over_a_gap() {
     assert_eq!((log.last(), log.try_get_log_entries(..).await.unwrap().len()), (7, 3));
 }
 
-/// A snapshot that is being received covers the log once it is durable, and no sooner: a kill before that
-/// leaves the log.
+/// A snapshot that is being received covers the log only once it is durable. A crash before that leaves the
+/// log intact.
 #[tokio::test]
 async fn a_log_is_purged_behind_a_snapshot_that_is_durable_and_not_before() {
     let folder = tempfile::tempdir().unwrap();
@@ -342,14 +345,14 @@ async fn a_log_is_purged_behind_a_snapshot_that_is_durable_and_not_before() {
     published.send_replace(Some(8));
     assert!(purge.await.unwrap());
     assert_eq!(log.purged(), Some(entry(1, 8, 0).log_id));
-    // A state machine that failed purges nothing, and does not hang.
+    // If the state machine has failed, the purge fails instead of hanging.
     let mut purging = log.clone();
     let purge = tokio::spawn(async move { purging.purge(entry(1, 9, 0).log_id).await.is_ok() });
     published.send_replace(None);
     assert!(!purge.await.unwrap());
 }
 
-/// The log as a kill at this moment would leave it.
+/// Opens a copy of the log as a crash at this moment would leave it.
 fn open_copy(folder: &Path) -> LogStore {
     let copy = tempfile::tempdir().unwrap();
     for file in std::fs::read_dir(folder).unwrap() {

@@ -1,5 +1,4 @@
-//! Snapshot files that were written up to any byte, and with any byte flipped; and how long entries wait for
-//! one.
+//! Tests of truncated and corrupted snapshot files, and a measurement of how much a snapshot delays applying.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -13,7 +12,7 @@ use wmall_state::{Entry, LogId};
 
 use super::*;
 
-/// Users that an entry adds.
+/// Number of users that each entry adds.
 const USERS: u64 = 64;
 
 /// Applies an entry that adds users.
@@ -38,7 +37,7 @@ fn pairs(state: &State) -> BTreeMap<Vec<u8>, Vec<u8>> {
     pairs
 }
 
-/// A folder with two snapshots, the state as of the second, and both heads.
+/// Returns a directory with two snapshots, the state as of the second, and the metadata of both.
 fn two_snapshots() -> (tempfile::TempDir, State, Meta, Meta) {
     let (folder, state) = (tempfile::tempdir().unwrap(), State::open(Box::<MemoryStore>::default()).unwrap());
     let snapshots = SnapshotFolder::open(folder.path(), [7; 16]).unwrap();
@@ -55,8 +54,8 @@ fn of_a_snapshot_that_was_cut_anywhere_nothing_is_believed() {
     let expected = pairs(&state);
     let path = folder.path().join(&second.snapshot_id);
     let whole = fs::read(&path).unwrap();
-    // The rename was durable and the bytes were not, which the order of the writer rules out; and a file that
-    // is under its temporary name, which it does not.
+    // Simulate a truncated file under the final name, which the write order should rule out, and one under
+    // the temporary name, which a crash can leave.
     for cut in (0..whole.len()).step_by(97).chain([whole.len() - 1]) {
         fs::write(&path, &whole[..cut]).unwrap();
         fs::write(folder.path().join("building.new"), &whole[..cut]).unwrap();
@@ -74,8 +73,8 @@ fn of_a_snapshot_that_was_cut_anywhere_nothing_is_believed() {
     assert!(pairs(&restored) == expected);
 }
 
-/// A thousand single-byte flips: the snapshot is passed over for the one before, and no command takes it for
-/// good.
+/// Flips a thousand single bits, one at a time. The snapshot must be skipped in favour of the previous one,
+/// and must fail verification.
 #[test]
 fn a_flipped_byte_in_a_snapshot_is_never_believed() {
     let (folder, _, first, second) = two_snapshots();
@@ -93,8 +92,9 @@ fn a_flipped_byte_in_a_snapshot_is_never_believed() {
     }
 }
 
-/// Measures how long entries wait for a dump and for a load of so many users (`WMALL_USERS`), on the map as
-/// nodes have it: `cargo test --profile ci --workspace --lib applying_beside -- --ignored --nocapture`.
+/// Measures apply latency during a dump of `WMALL_USERS` users, and the time to load the dump, on the
+/// production storage engine. Run with `cargo test --profile ci --workspace --lib applying_beside --
+/// --ignored --nocapture`.
 #[test]
 #[ignore = "a measurement"]
 fn applying_beside_a_dump_of_many_users() {
