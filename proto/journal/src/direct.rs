@@ -64,7 +64,7 @@ impl Direct {
                     return Err(error);
                 }
                 Err(error) => {
-                    tracing::warn!(%error, "a write past the page cache failed; it is made the usual way");
+                    tracing::warn!(%error, "direct write failed; falling back to buffered writes");
                     self.open = Some((number, None));
                     return Ok((length, 0));
                 }
@@ -85,7 +85,7 @@ impl Direct {
             let path = format!("/proc/self/fd/{}", file.as_raw_fd());
             let way = OpenOptions::new().write(true).custom_flags(OFlags::DIRECT.bits() as i32).open(path);
             if let Err(error) = &way {
-                tracing::debug!(%error, "no writes past the page cache here");
+                tracing::debug!(%error, "direct I/O is not available for this file");
             }
             self.open = Some((number, way.ok()));
         }

@@ -8,7 +8,7 @@ use crate::position::Position;
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {
     /// The disk's own error.
-    #[error("the disk answered with an error")]
+    #[error("disk I/O failed")]
     Io(#[from] io::Error),
     /// Bytes that were acknowledged are not there any more.
     #[error("segment {} is damaged at byte {}: {why}", position.segment, position.offset)]
@@ -19,7 +19,7 @@ pub enum OpenError {
         why: String,
     },
     /// Written by another version.
-    #[error("format version {found} is of {} release than this one, which writes version {known}", if found > known { "a later" } else { "an earlier" })]
+    #[error("format version {found} was written by {} release than this one, which writes version {known}", if found > known { "a newer" } else { "an older" })]
     Version {
         /// The version in the file.
         found: u8,
@@ -36,7 +36,7 @@ pub enum OpenError {
         segment: u64,
     },
     /// The owner could not make sense of a record.
-    #[error("the record in segment {} at byte {} means nothing to its owner: {why}", position.segment, position.offset)]
+    #[error("cannot replay the record in segment {} at byte {}: {why}", position.segment, position.offset)]
     Rejected {
         /// Its position.
         position: Position,
@@ -49,13 +49,13 @@ pub enum OpenError {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum AppendError {
     /// A write or a sync failed, now or before: this journal takes nothing more.
-    #[error("the journal is fenced since a write failed: {0}")]
+    #[error("the journal accepts no more writes (fenced) because a write failed: {0}")]
     Fenced(String),
     /// No room for a new segment; what is there stays readable.
     #[error("the disk is full")]
     Full,
     /// The queue before the writer is full, or the process is short of files or memory: it may pass.
-    #[error("the journal can't take it now")]
+    #[error("the journal is busy; try again later")]
     Busy,
     /// Beyond the format's limits, or beyond a segment.
     #[error("a record of {0} bytes is too large")]

@@ -168,7 +168,10 @@ pub(crate) fn check_segment_header(
     }
     if body[32..40] != number.to_le_bytes() {
         let position = Position { segment: number, offset: 0 };
-        return Err(OpenError::Corrupt { position, why: "its number is not that of its name".into() });
+        return Err(OpenError::Corrupt {
+            position,
+            why: "the segment number in the header does not match the file name".into(),
+        });
     }
     let mut nonce = [0; 16];
     nonce.copy_from_slice(&body[40..56]);

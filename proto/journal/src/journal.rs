@@ -114,7 +114,7 @@ impl Journal {
     pub fn read(&self, segment: u64, offset: u64, buffer: &mut [u8]) -> io::Result<()> {
         match self.segments.get(segment) {
             Some(file) => self.reads.read(|| file.read_at(buffer, offset)),
-            None => Err(io::Error::new(io::ErrorKind::NotFound, format!("no segment {segment}"))),
+            None => Err(io::Error::new(io::ErrorKind::NotFound, format!("segment {segment} not found"))),
         }
     }
 
@@ -122,7 +122,7 @@ impl Journal {
     pub fn read_vec(&self, segment: u64, offset: u64, length: usize) -> io::Result<Vec<u8>> {
         match self.segments.get(segment) {
             Some(file) => self.reads.read(|| file.read_vec(offset, length)),
-            None => Err(io::Error::new(io::ErrorKind::NotFound, format!("no segment {segment}"))),
+            None => Err(io::Error::new(io::ErrorKind::NotFound, format!("segment {segment} not found"))),
         }
     }
 
@@ -156,7 +156,7 @@ impl Journal {
         mut visit: impl FnMut(Found<'_>) -> Result<(), String>,
         mut damaged: impl FnMut(Damage<'_>),
     ) -> Result<(), OpenError> {
-        let missing = || io::Error::new(io::ErrorKind::NotFound, format!("no segment {segment}"));
+        let missing = || io::Error::new(io::ErrorKind::NotFound, format!("segment {segment} not found"));
         let opened = self.segments.segment(segment).ok_or_else(missing)?;
         let Some(salt) = opened.salt else {
             let to = opened.file.size()?.saturating_sub(SEGMENT_FOOTER);

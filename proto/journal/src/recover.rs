@@ -137,7 +137,7 @@ fn read_header(
         read => read.map(|_| true)?,
     };
     if first.is_none() || first != second {
-        tracing::error!(segment = number, "a header of a segment is damaged");
+        tracing::error!(segment = number, "a segment header is damaged");
     }
     Ok((first.or(second), appendable && first.is_some() && first == second))
 }
@@ -152,7 +152,10 @@ fn lose_segment(
 ) -> Result<u64, OpenError> {
     let Some(damaged) = &mut visitor.damaged else {
         let position = Position { segment: number, offset: 0 };
-        return Err(OpenError::Corrupt { position, why: "neither of its headers checks out".into() });
+        return Err(OpenError::Corrupt {
+            position,
+            why: "both copies of the segment header are damaged".into(),
+        });
     };
     let to = segment.file.size()?.saturating_sub(SEGMENT_FOOTER);
     if is_replayed {
@@ -247,7 +250,10 @@ fn replay_segment(
                     }
                     (Ending::Rotten(witness), None) => return Err(rotten(position, witness)),
                     (Ending::Unreadable, None) => {
-                        return Err(OpenError::Corrupt { position, why: "the disk can't read it".into() });
+                        return Err(OpenError::Corrupt {
+                            position,
+                            why: "the disk cannot read this position".into(),
+                        });
                     }
                 }
                 // The rest of this segment can't be made out: it takes no more records.
@@ -271,9 +277,9 @@ enum Ending {
 
 fn rotten(position: Position, witness: u64) -> OpenError {
     let why = if witness == position.offset {
-        "a record of a sealed segment does not check out".into()
+        "a record in a sealed segment failed verification".into()
     } else {
-        format!("a later record, at byte {witness}, says that this place was durable")
+        format!("the record is invalid, but a later record at byte {witness} shows that it had been synced")
     };
     OpenError::Corrupt { position, why }
 }

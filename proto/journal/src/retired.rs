@@ -64,19 +64,21 @@ impl Retired {
     }
 
     fn decode(bytes: &[u8]) -> Result<Self, &'static str> {
-        let (body, crc) = bytes.split_last_chunk::<4>().ok_or("it is too short")?;
+        let (body, crc) = bytes.split_last_chunk::<4>().ok_or("the file is too short")?;
         if crc32c::crc32c(body).to_le_bytes() != *crc {
-            return Err("its checksum does not match");
+            return Err("checksum mismatch");
         }
-        let words = body.get(16..).ok_or("it is too short")?;
+        let words = body.get(16..).ok_or("the file is too short")?;
         if body[..8] != MAGIC || body[8] != VERSION {
-            return Err("not a list of this version");
+            return Err("wrong magic number or unsupported version");
         }
         let mut words = words.chunks_exact(8).map(|w| w.iter().rev().fold(0, |n, &b| n << 8 | u64::from(b)));
-        let (Some(first), Some(count)) = (words.next(), words.next()) else { return Err("it is too short") };
+        let (Some(first), Some(count)) = (words.next(), words.next()) else {
+            return Err("the file is too short");
+        };
         let numbers: BTreeSet<u64> = words.collect();
         if numbers.len() as u64 != count {
-            return Err("it does not have as many entries as it says");
+            return Err("the number of entries does not match the header");
         }
         Ok(Self { first, numbers })
     }
@@ -89,7 +91,7 @@ impl Retired {
         };
         let bytes = match file.read_vec(0, file.size()? as usize) {
             Err(error) if is_unreadable(&error) => {
-                return Err(OpenError::Retired(format!("the disk can't read it: {error}")));
+                return Err(OpenError::Retired(format!("the disk cannot read the file: {error}")));
             }
             read => read?,
         };

@@ -218,10 +218,13 @@ impl Scanner {
                 Err(error) if is_unreadable(&error) => {
                     piece.fill(0);
                     if self.unreadable.insert(at / PIECE * PIECE) {
-                        tracing::error!(%error, segment = self.segment, at, "the disk can't read a piece of a segment");
+                        tracing::error!(%error, segment = self.segment, at, "the disk cannot read a block of a journal segment");
                     }
                     if self.unreadable.len() > MAX_UNREADABLE {
-                        return Err(io::Error::new(why.kind(), format!("too much can't be read: {why}")));
+                        return Err(io::Error::new(
+                            why.kind(),
+                            format!("too many unreadable blocks in one segment: {why}"),
+                        ));
                     }
                 }
                 read => read?,

@@ -368,13 +368,13 @@ impl Writer {
     fn warn(&mut self, error: &io::Error) {
         if self.warned.is_none_or(|at| at.elapsed() >= WARN_EVERY) {
             self.warned = Some(Instant::now());
-            tracing::warn!(%error, "no new segment can be made for now; raise the limit of open files, or add memory");
+            tracing::warn!(%error, "cannot create a journal segment at the moment; raise the open file limit or add memory");
         }
     }
 
     fn fence(&self, rest: VecDeque<Append>, error: &io::Error) {
         let why = error.to_string();
-        tracing::error!(%why, "a write failed; the journal takes nothing more");
+        tracing::error!(%why, "a journal write failed; the journal is fenced and accepts no more writes");
         let queued = self.queue.fence(&why);
         for append in rest.into_iter().chain(queued) {
             (append.done)(Err(AppendError::Fenced(why.clone())));
