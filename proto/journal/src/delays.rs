@@ -1,20 +1,22 @@
-//! How long a disk takes for writes until they are durable, or for reads.
+//! Tracks the latency of a disk's synced writes and of its reads.
 //!
-//! A disk that hangs says so by the write that is under way. Of what has ended the second longest of a minute
-//! counts, each second by its longest: one hiccup says nothing of a disk, two of them do. A disk that is
-//! slower than others shows that for ten minutes in a row, where a busy one has better minutes among them.
+//! A hung disk is detected from the age of the write in progress. For completed operations, the tracker keeps
+//! the maximum latency of each second and reports the second highest of a minute, so that a single spike is
+//! ignored but two are not. A disk that is really slow stays slow for ten minutes in a row, whereas a busy
+//! disk has some faster minutes in between.
 
 use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-/// Seconds of which the second longest counts.
+/// Length in seconds of the window from which the second-highest latency is taken.
 const MINUTE: u64 = 60;
-/// Minutes in a row that show what lasts.
+/// Number of consecutive minutes over which sustained latency is measured.
 const MINUTES: u64 = 10;
 
-/// Times of one kind of operation. Bounded: one a second, of this minute and the ten before it.
+/// Latency samples for one kind of operation. Holds at most one sample per second, for the current minute and
+/// the ten before it.
 pub(crate) struct Delays {
     start: Instant,
     times: Mutex<Times>,
@@ -22,9 +24,9 @@ pub(crate) struct Delays {
 
 #[derive(Default)]
 struct Times {
-    /// Since when one is under way.
+    /// Start time of the write in progress, if any.
     begun: Option<Instant>,
-    /// The second in which operations ended, since the start, and the longest of them; in order.
+    /// For each second since the start in which an operation completed, the highest latency. Oldest first.
     ended: VecDeque<(u64, Duration)>,
 }
 
@@ -39,7 +41,7 @@ impl Times {
         }
     }
 
-    /// The second longest of those that ended in a span of seconds.
+    /// Returns the second-highest sample within a range of seconds.
     fn second_longest(&self, seconds: Range<u64>) -> Duration {
         let mut longest = [Duration::ZERO; 2];
         for (_, took) in self.ended.iter().filter(|(at, _)| seconds.contains(at)) {
@@ -62,7 +64,7 @@ impl Delays {
         now.saturating_duration_since(self.start).as_secs()
     }
 
-    /// Runs a write, and notes how long it took, whatever came of it. There is one at a time.
+    /// Runs a write and records its latency, whether or not it succeeds. Writes must not overlap.
     pub(crate) fn write<T>(&self, write: impl FnOnce() -> T) -> T {
         self.begin(Instant::now());
         let outcome = write();
@@ -70,7 +72,7 @@ impl Delays {
         outcome
     }
 
-    /// Runs a read, of which there may be many at once.
+    /// Runs a read and records its latency. Reads may run concurrently.
     pub(crate) fn read<T>(&self, read: impl FnOnce() -> T) -> T {
         let begun = Instant::now();
         let outcome = read();
@@ -93,19 +95,20 @@ impl Delays {
         self.lock().note(self.second(now), now.saturating_duration_since(begun));
     }
 
-    /// For how long the write under way has lasted.
+    /// Returns how long the write in progress has been running, or zero if there is none.
     pub(crate) fn under_way(&self, now: Instant) -> Duration {
         self.lock().begun.map_or(Duration::ZERO, |begun| now.saturating_duration_since(begun))
     }
 
-    /// The second longest of the last minute, or the one under way if that has lasted longer.
+    /// Returns the second-highest latency of the last minute, or the age of the write in progress if that is
+    /// higher.
     pub(crate) fn slow(&self, now: Instant) -> Duration {
         let (second, under_way) = (self.second(now), self.under_way(now));
         self.lock().second_longest((second + 1).saturating_sub(MINUTE)..second + 1).max(under_way)
     }
 
-    /// The least of these in the last ten whole minutes: so slow it was all the time. Zero before there were
-    /// as many.
+    /// Returns the sustained latency: the minimum, over the last ten full minutes, of each minute's
+    /// second-highest latency. Returns zero during the first ten minutes.
     pub(crate) fn lasting(&self, now: Instant) -> Duration {
         let minute = self.second(now) / MINUTE;
         let Some(first) = minute.checked_sub(MINUTES) else { return Duration::ZERO };
@@ -136,7 +139,7 @@ mod tests {
         write(0, 10);
         write(1000, 4000);
         assert_eq!(delays.slow(at(4000)), ms(10), "one alone is a hiccup");
-        // In the same second they are one.
+        // Operations that complete in the same second count as one sample.
         write(4000, 4900);
         assert_eq!(delays.slow(at(4900)), ms(10));
         write(5000, 7500);
@@ -163,12 +166,12 @@ mod tests {
         let start = Instant::now();
         let at = |second: u64| start + Duration::from_secs(second);
         let delays = Delays::new(start);
-        // One operation a second, of 200 ms but for the fourth minute.
+        // One operation per second, each taking 200 ms except during the fourth minute.
         for second in 0..1200 {
             let took = if (180..240).contains(&second) { ms(5) } else { ms(200) };
             delays.note(at(second), at(second) + took);
             let expected = match second {
-                // Of minutes before the start nothing is known. The better one counts until it is too old.
+                // Zero until ten minutes have passed. The fast minute then counts until it leaves the window.
                 0..600 => ms(0),
                 600..840 => ms(5),
                 _ => ms(200),

@@ -1,11 +1,11 @@
-//! Writes past the page cache, for data that is not read soon: they push out nothing that is read, and cost
-//! no memory that would have to be found, filled and given back.
+//! Direct I/O (`O_DIRECT`) for data that will not be read soon. Bypassing the page cache avoids evicting hot
+//! data and saves allocating, filling and freeing cache pages.
 //!
-//! Whole pages go straight to the disk, from a buffer that is aligned as the kernel wants it; the rest of the
-//! first and the last page goes the usual way, so no page is ever written in both. A file system that has no
-//! such writes gets usual ones.
+//! Whole pages go straight to the disk from an aligned buffer. The partial pages at either end use buffered
+//! writes, so no page is ever written both ways. If the file system does not support direct I/O, all writes
+//! are buffered.
 //!
-//! Deliberately absent: durability. As after any write, only a sync makes it so.
+//! Direct writes are not durable until the file is synced.
 
 use std::fs::{File, OpenOptions};
 use std::io;
@@ -15,22 +15,24 @@ use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use bytes::Bytes;
 use rustix::fs::OFlags;
 
-/// The unit of addresses, offsets and lengths of such writes: a multiple of what any disk asks for.
+/// Alignment in bytes of the addresses, offsets and lengths of direct writes. A multiple of any disk's block
+/// size.
 const PAGE: usize = 4096;
-/// Bytes of the buffer; longer writes take several turns.
+/// Size of the buffer in bytes. Longer writes are split.
 const BUFFER: usize = 4 << 20;
 
-/// A way past the page cache into one file at a time, with a buffer of its own.
+/// A direct I/O writer with its own aligned buffer. Keeps one file open at a time.
 #[derive(Debug, Default)]
 pub(crate) struct Direct {
     buffer: Vec<u8>,
-    /// The file that was written last, by its number; none if its file system has no such writes.
+    /// Number and `O_DIRECT` handle of the last file written. The handle is `None` if direct I/O is
+    /// unavailable for that file.
     open: Option<(u64, Option<File>)>,
 }
 
 impl Direct {
-    /// Writes what of these parts are whole pages, and returns how many bytes before them and behind them are
-    /// left: the caller writes those. All are left if this way is not open.
+    /// Writes the whole pages covered by `parts`, and returns the number of leading and trailing bytes that
+    /// the caller must still write. Leaves all bytes to the caller if direct I/O is unavailable.
     pub(crate) fn write(
         &mut self,
         (number, file): (u64, &File),
@@ -57,9 +59,9 @@ impl Direct {
             rest.fill(buffer);
             match way.write_all_at(buffer, offset + (head + done) as u64) {
                 Ok(()) => done += turn,
-                // The disk's own answer is final. Anything else may be about the way (lengths, memory,
-                // extents to be split): the usual one is tried with all of it, over what is there of it
-                // already.
+                // `EIO` comes from the disk and is final. Other errors may be specific to direct I/O
+                // (lengths, memory, extent splits), so fall back to a buffered write of the whole range,
+                // overwriting what was already written.
                 Err(error) if error.raw_os_error() == Some(rustix::io::Errno::IO.raw_os_error()) => {
                     return Err(error);
                 }
@@ -73,13 +75,13 @@ impl Direct {
         Ok((head, length - head - middle))
     }
 
-    /// Closes the file that was written last: a removed file gives its room back only once it is closed
-    /// everywhere.
+    /// Closes the last file written. A deleted file frees its space only once every handle to it is closed.
     pub(crate) fn let_go(&mut self) {
         self.open = None;
     }
 
-    /// Another handle of an open file, whatever its name is by now.
+    /// Returns an `O_DIRECT` handle for an open file. Reopens it through `/proc`, which works even after a
+    /// rename.
     fn way_into(&mut self, number: u64, file: &File) -> Option<&File> {
         if self.open.as_ref().is_none_or(|(known, _)| *known != number) {
             let path = format!("/proc/self/fd/{}", file.as_raw_fd());
@@ -93,10 +95,10 @@ impl Direct {
     }
 }
 
-/// Parts that are gone through once.
+/// A forward-only cursor over a list of buffers.
 struct Rest<'a> {
     parts: &'a [Bytes],
-    /// Bytes of the first that are behind.
+    /// Bytes of the first buffer that have been consumed.
     at: usize,
 }
 
@@ -149,7 +151,7 @@ mod tests {
         assert_eq!(there[head..bytes.len() - tail], bytes[head..bytes.len() - tail]);
         assert!(there[..head].iter().all(|b| *b == 7), "the rest of the page is another one's");
         assert!(there[bytes.len() - tail..].iter().all(|b| *b == 0));
-        // A reader's memory is not what it reads afterwards.
+        // A direct write invalidates the pages that the previous read cached.
         let other = content(bytes.len()).iter().map(|b| !b).collect::<Vec<_>>();
         direct.write((1, &file), &[other.clone().into()], 5000).unwrap();
         file.read_exact_at(&mut there, 5000).unwrap();

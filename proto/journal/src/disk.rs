@@ -1,20 +1,20 @@
-//! The door between a journal and a disk: one flat folder of preallocated files.
+//! The storage interface of a journal: one flat directory of preallocated files.
 
 use std::io;
 use std::sync::Arc;
 
 use bytes::Bytes;
 
-/// A folder. The real one is [`crate::RealDisk`]; `sim::SimDisk` loses, tears and reorders what was
-/// not synced.
+/// A directory that holds a journal. [`crate::RealDisk`] uses the file system; `sim::SimDisk` loses, tears
+/// and reorders unsynced writes.
 pub trait Disk: Send + Sync + 'static {
-    /// Makes a file of `size` zero bytes, with its blocks allocated. Fails if the name is taken.
+    /// Creates a file of `size` zero bytes and allocates its blocks. Fails if the name exists.
     fn create(&self, name: &str, size: u64) -> io::Result<Arc<dyn DiskFile>>;
     /// Opens a file for reading and writing.
     fn open(&self, name: &str) -> io::Result<Arc<dyn DiskFile>>;
-    /// Names of all files.
+    /// Returns the names of all files.
     fn list(&self) -> io::Result<Vec<String>>;
-    /// Renames, replacing what had the new name.
+    /// Renames a file, replacing any existing file named `to`.
     fn rename(&self, from: &str, to: &str) -> io::Result<()>;
     /// Removes a file.
     fn remove(&self, name: &str) -> io::Result<()>;
@@ -22,12 +22,12 @@ pub trait Disk: Send + Sync + 'static {
     fn sync_dir(&self) -> io::Result<()>;
 }
 
-/// A file of such a folder. Offsets are absolute; the file never grows.
+/// A file in a [`Disk`]. Offsets are absolute, and the file never grows.
 pub trait DiskFile: Send + Sync {
-    /// Writes all of the parts, one behind the other.
+    /// Writes all `parts` contiguously, starting at `offset`.
     fn write_at(&self, parts: &[Bytes], offset: u64) -> io::Result<()>;
-    /// Writes what will not be read soon: past the page cache, where there is such a way. Bytes written here
-    /// are read back as those written the usual way are.
+    /// Writes data that will not be read soon, bypassing the page cache if possible. Later reads see the data
+    /// just as after a buffered write.
     fn write_past_cache(&self, parts: &[Bytes], offset: u64) -> io::Result<()> {
         self.write_at(parts, offset)
     }
@@ -39,18 +39,18 @@ pub trait DiskFile: Send + Sync {
         self.read_at(&mut buffer, offset)?;
         Ok(buffer)
     }
-    /// Fills the buffer if all of its bytes are in the page cache, and says whether it has. It does not wait
-    /// for those that are missing, and leaves errors to a usual read.
+    /// Fills the buffer if the whole range is in the page cache, and returns whether it did. Never waits for
+    /// the disk. Errors are left for a normal read to report.
     fn read_cached(&self, _buffer: &mut [u8], _offset: u64) -> bool {
         false
     }
-    /// Lets go of copies of this range in memory, so that the next read is one of the disk. Bytes that were
-    /// written and not synced stay.
+    /// Evicts the range from the page cache, so that the next read goes to the disk. Unsynced writes stay
+    /// cached.
     fn forget_cached(&self, offset: u64, length: u64);
     /// Makes the content durable.
     fn sync_data(&self) -> io::Result<()>;
     /// Makes content and size durable.
     fn sync_all(&self) -> io::Result<()>;
-    /// Bytes of the file.
+    /// Returns the size of the file in bytes.
     fn size(&self) -> io::Result<u64>;
 }

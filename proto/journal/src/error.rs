@@ -1,63 +1,63 @@
-//! Why a journal can't be opened, and why an append was refused.
+//! Errors from opening a journal and appending to it.
 
 use std::io;
 
 use crate::position::Position;
 
-/// Why a journal does not open. The disk is unchanged.
+/// An error from opening a journal. The disk is left unchanged.
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {
-    /// The disk's own error.
+    /// An I/O operation failed.
     #[error("disk I/O failed")]
     Io(#[from] io::Error),
-    /// Bytes that were acknowledged are not there any more.
+    /// Acknowledged data is missing or corrupt.
     #[error("segment {} is damaged at byte {}: {why}", position.segment, position.offset)]
     Corrupt {
-        /// Its position.
+        /// Position of the damage.
         position: Position,
-        /// The fault.
+        /// Description of the damage.
         why: String,
     },
-    /// Written by another version.
+    /// The journal has a format version that this release does not support.
     #[error("format version {found} was written by {} release than this one, which writes version {known}", if found > known { "a newer" } else { "an older" })]
     Version {
-        /// The version in the file.
+        /// Format version found in the file.
         found: u8,
-        /// The versions that this program knows.
+        /// Format version that this release reads and writes.
         known: u8,
     },
-    /// The list of segments that were retired is not what was written.
+    /// The list of retired segments is corrupt or unreadable.
     #[error("the list of retired segments is damaged: {0}")]
     Retired(String),
-    /// A segment of another journal lies in this folder.
+    /// The directory contains a segment of a different journal.
     #[error("segment {segment} belongs to another journal")]
     WrongIdentity {
-        /// Its number.
+        /// Number of the foreign segment.
         segment: u64,
     },
-    /// The owner could not make sense of a record.
+    /// The replay callback rejected a record.
     #[error("cannot replay the record in segment {} at byte {}: {why}", position.segment, position.offset)]
     Rejected {
-        /// Its position.
+        /// Position of the record.
         position: Position,
-        /// The owner's answer.
+        /// Error returned by the callback.
         why: String,
     },
 }
 
-/// Why an append was not acknowledged.
+/// The reason an append was not acknowledged.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum AppendError {
-    /// A write or a sync failed, now or before: this journal takes nothing more.
+    /// This or an earlier write or sync failed. The journal accepts no more appends.
     #[error("the journal accepts no more writes (fenced) because a write failed: {0}")]
     Fenced(String),
-    /// No room for a new segment; what is there stays readable.
+    /// There is no space for a new segment. Existing records remain readable.
     #[error("the disk is full")]
     Full,
-    /// The queue before the writer is full, or the process is short of files or memory: it may pass.
+    /// The write queue is full, or the process is out of file descriptors or memory. A retry may succeed.
     #[error("the journal is busy; try again later")]
     Busy,
-    /// Beyond the format's limits, or beyond a segment.
+    /// A record exceeds the format's limits or the segment size, or uses a reserved kind.
     #[error("a record of {0} bytes is too large")]
     TooLarge(u64),
     /// The journal was closed.

@@ -1,12 +1,12 @@
-//! The bytes on disk. All numbers little-endian; `docs/formats.md` has the tables.
+//! The on-disk format. All integers are little-endian; see `docs/formats.md` for the layout.
 //!
-//! A record states its own position, so bytes of an older tail can never pass for a record of a later
-//! one. The checksum of its header begins with a nonce that was drawn for its segment, so bytes that a writer
-//! stores can't pass for one either.
+//! Each record contains its own position, so leftovers of an earlier tail cannot be mistaken for a newer
+//! record. The header checksum is seeded with a random per-segment nonce, so a client cannot forge a record
+//! inside a payload either.
 //!
-//! A record also states the offset up to which its segment was durable when it was written. That tells a torn
-//! tail from rot: a bad record with a good one behind it that says "everything before me was durable" is
-//! damage to acknowledged data, and is never cut off.
+//! Each record also contains the offset up to which its segment was durable when the record was written. This
+//! distinguishes a torn tail from corruption. If a bad record is followed by a valid one whose durable offset
+//! covers it, then acknowledged data is damaged, and the journal is never truncated there.
 
 use crate::error::OpenError;
 use crate::position::Position;
@@ -15,34 +15,35 @@ pub(crate) const RECORD_MAGIC: [u8; 4] = *b"WREC";
 const SEGMENT_MAGIC: [u8; 8] = *b"WMALLSEG";
 const VERSION: u8 = 2;
 
-/// Bytes of a record before its meta.
+/// Size in bytes of the fixed part of a record header, which precedes `meta`.
 pub(crate) const RECORD_FIXED: usize = 32;
-/// Bytes of a segment before its first record.
+/// Size in bytes of the segment header, which precedes the first record.
 pub(crate) const SEGMENT_HEADER: u64 = 64;
-/// Bytes of a segment behind its last record: the header once more, since no record can be told without it.
+/// Size in bytes of the segment footer. The footer is a copy of the header, because no record can be verified
+/// without the header's nonce.
 pub(crate) const SEGMENT_FOOTER: u64 = SEGMENT_HEADER;
-/// Records start at multiples of this.
+/// Alignment of records in bytes.
 pub(crate) const ALIGN: u64 = 8;
-/// The kind that says nothing but that everything before it is durable; not for users.
+/// Reserved record kind of the sync marker, which only states that the data before it is durable.
 pub(crate) const KIND_MARK: u8 = 0xfe;
-/// The kind that closes a segment; not for users.
+/// Reserved record kind of the seal, which closes a segment.
 pub(crate) const KIND_SEAL: u8 = 0xff;
-/// Bytes of a segment that records can't have.
+/// Bytes of each segment that are not available for records.
 pub(crate) const SEGMENT_OVERHEAD: u64 = SEGMENT_HEADER + SEAL_SIZE + SEGMENT_FOOTER;
-/// Bytes of a seal.
+/// Size of a seal record in bytes.
 pub(crate) const SEAL_SIZE: u64 = record_size(0, 0);
 
-/// The most bytes of meta a record may have.
+/// Maximum size of a record's `meta` in bytes.
 pub const MAX_META: usize = 1024;
-/// The most bytes of payload a record may have.
+/// Maximum size of a record's payload in bytes.
 pub const MAX_PAYLOAD: usize = 64 << 20;
 
-/// Bytes that a record takes, padding included.
+/// Returns the on-disk size of a record in bytes, including padding.
 pub(crate) const fn record_size(meta: usize, payload: usize) -> u64 {
     ((RECORD_FIXED + meta + 4 + payload + 4) as u64).next_multiple_of(ALIGN)
 }
 
-/// A segment's nonce, as the checksums of its records begin with it.
+/// The CRC of a segment's nonce, which seeds the header checksums of the segment's records.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Salt(u32);
 
@@ -72,12 +73,12 @@ impl RecordHeader {
         record_size(self.meta_length, self.payload_length)
     }
 
-    /// Offset in the record of its payload.
+    /// Returns the offset of the payload within the record.
     pub(crate) fn payload_start(&self) -> u64 {
         (RECORD_FIXED + self.meta_length + 4) as u64
     }
 
-    /// Header, meta and their checksum.
+    /// Encodes the header, `meta` and the checksum over both.
     pub(crate) fn encode(&self, meta: &[u8], salt: Salt) -> Vec<u8> {
         let mut out = Vec::with_capacity(RECORD_FIXED + meta.len() + 4);
         out.extend_from_slice(&RECORD_MAGIC);
@@ -94,7 +95,8 @@ impl RecordHeader {
         out
     }
 
-    /// The fixed part; the checksum covers the meta too and is [`check_meta`]'s business.
+    /// Decodes the fixed part of the header. The checksum also covers `meta`, so [`check_meta`] verifies it
+    /// separately.
     pub(crate) fn decode(bytes: &[u8; RECORD_FIXED], segment: u64) -> Option<Self> {
         let u32_at = |i: usize| u32::from_le_bytes([bytes[i], bytes[i + 1], bytes[i + 2], bytes[i + 3]]);
         let u64_at = |i: usize| u64::from(u32_at(i)) | u64::from(u32_at(i + 4)) << 32;
@@ -111,24 +113,24 @@ impl RecordHeader {
     }
 }
 
-/// Whether header and meta are what was written. `tail` is the meta and its checksum.
+/// Verifies the checksum over the fixed header and `meta`. `tail` is `meta` followed by the checksum.
 pub(crate) fn check_meta(fixed: &[u8; RECORD_FIXED], tail: &[u8], salt: Salt) -> bool {
     let Some((meta, crc)) = tail.split_last_chunk::<4>() else { return false };
     crc32c::crc32c_append(salt.checksum(fixed), meta) == u32::from_le_bytes(*crc)
 }
 
-/// A segment's name on disk.
+/// Returns the file name of a segment.
 pub(crate) fn segment_name(number: u64) -> String {
     format!("{number:010}.seg")
 }
 
-/// The number of a segment's name; none for other files.
+/// Parses the segment number from a file name. Returns `None` for other files.
 pub(crate) fn parse_segment_name(name: &str) -> Option<u64> {
     let digits = name.strip_suffix(".seg")?;
     (digits.len() == 10 && digits.bytes().all(|b| b.is_ascii_digit())).then(|| digits.parse().ok())?
 }
 
-/// The header of a segment: magic, version, the journal's identity, the number, the nonce.
+/// Encodes a segment header: magic, version, journal identity, segment number and nonce.
 pub(crate) fn encode_segment_header(
     identity: &[u8; 16],
     number: u64,
@@ -145,12 +147,13 @@ pub(crate) fn encode_segment_header(
     out
 }
 
-/// Returns the format version that the start of a segment names, or `None` if the bytes are no segment header.
+/// Returns the format version from the first bytes of a segment, or `None` if they are not a segment header.
 pub fn segment_version(start: &[u8]) -> Option<u8> {
     start.strip_prefix(&SEGMENT_MAGIC)?.first().copied()
 }
 
-/// Checks a segment's header against what is expected of it. None if it is not what was written.
+/// Verifies a segment header against the expected identity and number, and returns its salt. Returns `None`
+/// if the header is corrupt.
 pub(crate) fn check_segment_header(
     bytes: &[u8; SEGMENT_HEADER as usize],
     identity: &[u8; 16],
@@ -186,7 +189,7 @@ mod tests {
         bytes.iter().map(|b| format!("{b:02x}")).collect()
     }
 
-    /// The vectors of `docs/formats.md`.
+    /// Checks the test vectors in `docs/formats.md`.
     #[test]
     fn headers_are_the_documented_bytes() {
         let nonce: [u8; 16] = std::array::from_fn(|i| i as u8);

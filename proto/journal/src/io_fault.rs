@@ -1,29 +1,32 @@
-//! Whose an error of the operating system is: the one place that says so.
+//! Classifies I/O errors by cause. Use [`IoFault::of`] instead of matching on `errno` elsewhere.
 //!
-//! A medium that can't be read costs what is there. A process that is short of files, memory or threads says
-//! nothing of its disks. Anything else is an error of the disk.
+//! - Media error (`EIO`, `ENODATA`, `EBADMSG`): only the affected bytes are unreadable.
+//! - Resource exhaustion (`EMFILE`, `ENFILE`, `ENOMEM`, `EAGAIN`): may be transient; the disk is not at
+//!   fault.
+//! - No space left, or quota exceeded: the disk is full.
+//! - Anything else: the disk has failed.
 
 use std::io;
 
 use rustix::io::Errno;
 
-/// Whose an error is.
+/// The cause of an I/O error.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum IoFault {
-    /// These bytes can't be read, while others of the disk may well be.
+    /// A media error: the affected bytes are unreadable, but the rest of the disk may be fine.
     Medium,
-    /// The process or its machine is short of files, memory or threads; it may pass.
+    /// The process or its host is out of file descriptors, memory or threads. May be transient.
     Process,
     /// The disk is full.
     Full,
-    /// The disk fails.
+    /// The disk has failed.
     Disk,
 }
 
 impl IoFault {
-    /// Whose this error is.
+    /// Classifies an I/O error.
     pub fn of(error: &io::Error) -> Self {
-        // The last is what file systems with checksums of their own say.
+        // File systems that checksum their data return `EBADMSG` on a mismatch.
         const MEDIUM: [Errno; 3] = [Errno::IO, Errno::NODATA, Errno::BADMSG];
         const PROCESS: [Errno; 4] = [Errno::MFILE, Errno::NFILE, Errno::NOMEM, Errno::AGAIN];
         let code = error.raw_os_error();

@@ -1,4 +1,4 @@
-//! The journal: what its owner holds. One thread writes; any thread reads.
+//! The journal's public handle. One thread writes; any thread may read.
 
 use std::io;
 use std::sync::Arc;
@@ -18,7 +18,7 @@ use crate::scan::{Found, Scanner, Step};
 use crate::segment::Segments;
 use crate::writer::{Append, Limits, Queue, Writer};
 
-/// An open journal. Dropping it stops the writer after what is queued.
+/// An open journal. Dropping it writes the queued appends and then stops the writer thread.
 pub struct Journal {
     segments: Arc<Segments>,
     queue: Arc<Queue>,
@@ -29,7 +29,7 @@ pub struct Journal {
 }
 
 impl Journal {
-    /// Opens the folder, replays its records in order and starts the writer.
+    /// Opens the journal, replays its records in order and starts the writer thread.
     pub fn open(
         disk: Arc<dyn Disk>,
         options: Options,
@@ -38,8 +38,9 @@ impl Journal {
         Self::open_with(disk, options, Visitor { replay: &mut replay, damaged: None })
     }
 
-    /// Opens it for an owner that can do without single records: what is damaged is told of and passed over.
-    /// Segments that are missing or of another journal are still refused.
+    /// Opens the journal for an owner that can tolerate losing individual records. Damaged records are
+    /// reported to `damaged` and skipped. A missing segment, or a segment of another journal, is still an
+    /// error.
     pub fn open_damaged(
         disk: Arc<dyn Disk>,
         options: Options,
@@ -65,8 +66,8 @@ impl Journal {
         Ok(Self { segments, queue, writes, reads, largest, thread: Some(thread) })
     }
 
-    /// Queues records to become durable together or after one another, in this order, and calls `done`
-    /// from the writer's thread. `done` must not block.
+    /// Queues records to be written in the given order. Calls `done` from the writer thread once they are
+    /// durable or have failed. `done` must not block.
     pub fn append(
         &self,
         records: Vec<Record>,
@@ -75,7 +76,8 @@ impl Journal {
         self.queue(records, Box::new(done), false);
     }
 
-    /// Appends records that make room, which may use the reserve.
+    /// Appends records whose purpose is to free space, such as those of a compaction. They may use the
+    /// reserve.
     pub fn append_maintenance(
         &self,
         records: Vec<Record>,
@@ -99,18 +101,19 @@ impl Journal {
         }
     }
 
-    /// Appends and waits for the outcome. For tests and for start-up, where nothing runs beside.
+    /// Appends records and blocks until the result is known. Meant for tests and start-up, when nothing else
+    /// is running.
     pub fn append_and_wait(&self, records: Vec<Record>) -> Result<Vec<Position>, AppendError> {
         let (sender, receiver) = std::sync::mpsc::channel();
         self.append(records, move |outcome| {
-            // A receiver that is gone has given up on the answer.
+            // The send fails only if the caller is no longer waiting.
             let _ = sender.send(outcome);
         });
         receiver.recv().unwrap_or(Err(AppendError::Closed))
     }
 
-    /// Reads bytes of a segment, such as the payload that a replay or an append told the place of. The
-    /// caller checks what they are.
+    /// Reads raw bytes from a segment, such as a payload whose position came from a replay or an append. The
+    /// caller must verify the bytes.
     pub fn read(&self, segment: u64, offset: u64, buffer: &mut [u8]) -> io::Result<()> {
         match self.segments.get(segment) {
             Some(file) => self.reads.read(|| file.read_at(buffer, offset)),
@@ -118,7 +121,7 @@ impl Journal {
         }
     }
 
-    /// Reads so many bytes into a new vector.
+    /// Reads `length` raw bytes from a segment into a new vector.
     pub fn read_vec(&self, segment: u64, offset: u64, length: usize) -> io::Result<Vec<u8>> {
         match self.segments.get(segment) {
             Some(file) => self.reads.read(|| file.read_vec(offset, length)),
@@ -126,30 +129,31 @@ impl Journal {
         }
     }
 
-    /// Fills the buffer if that takes no wait for the disk ([`crate::DiskFile::read_cached`]).
+    /// Fills the buffer if the range is in the page cache, and returns whether it did. See
+    /// [`crate::DiskFile::read_cached`].
     pub fn read_cached(&self, segment: u64, offset: u64, buffer: &mut [u8]) -> bool {
         self.segments.get(segment).is_some_and(|file| file.read_cached(buffer, offset))
     }
 
-    /// Has the next read of a range be one of the disk, not of the page cache.
+    /// Evicts a range from the page cache, so that the next read goes to the disk.
     pub fn forget_cached(&self, segment: u64, offset: u64, length: usize) {
         if let Some(file) = self.segments.get(segment) {
             file.forget_cached(offset, length as u64);
         }
     }
 
-    /// Where the payload of a record starts, from its position and the length of its meta.
+    /// Returns the segment offset of a record's payload, given the record's position and `meta` length.
     pub fn payload_offset(position: Position, meta_length: usize) -> u64 {
         position.offset + (crate::format::RECORD_FIXED + meta_length + 4) as u64
     }
 
-    /// Bytes that a record takes in its segment.
+    /// Returns the number of bytes that a record occupies in its segment.
     pub fn record_bytes(meta_length: usize, payload_length: usize) -> u64 {
         record_size(meta_length, payload_length)
     }
 
-    /// Hands every record of a sealed segment to `visit`, in order. Payloads are not checked; what can't be
-    /// made out is told of and passed over.
+    /// Passes every record of a sealed segment to `visit`, in order. Payloads are not verified. Damaged
+    /// regions are reported to `damaged` and skipped.
     pub fn scan(
         &self,
         segment: u64,
@@ -183,8 +187,8 @@ impl Journal {
         }
     }
 
-    /// Removes one segment, durably; not the newest. The records that are still wanted have been appended
-    /// anew.
+    /// Durably deletes one segment, unless it is the newest. The caller must already have appended its live
+    /// records again.
     pub fn retire(&self, segment: u64) -> io::Result<()> {
         match self.segments.numbers().last() {
             Some(&newest) if segment < newest => self.segments.retire(&[segment]),
@@ -192,41 +196,42 @@ impl Journal {
         }
     }
 
-    /// Bytes of a segment; 0 if it is not there.
+    /// Returns the size of a segment in bytes, or 0 if it does not exist.
     pub fn segment_bytes(&self, segment: u64) -> io::Result<u64> {
         self.segments.get(segment).map_or(Ok(0), |file| file.size())
     }
 
-    /// Removes all segments below this one, durably. Never the newest.
+    /// Durably deletes all segments numbered below `segment`. Never deletes the newest segment.
     pub fn retire_below(&self, segment: u64) -> io::Result<()> {
         let newest = self.segments.numbers().last().copied().unwrap_or(0);
         self.segments.retire_below(segment.min(newest))
     }
 
-    /// Numbers of the segments there are.
+    /// Returns the numbers of the existing segments, in ascending order.
     pub fn segments(&self) -> Vec<u64> {
         self.segments.numbers()
     }
 
-    /// How slow its disk is now: the second longest read, or write and sync, of the last minute, or the write
-    /// under way if that has lasted longer.
+    /// Returns the current disk latency: the second-highest latency of reads or of synced writes in the last
+    /// minute, or the age of the write in progress if that is higher.
     pub fn delay(&self) -> Duration {
         let now = Instant::now();
         self.writes.slow(now).max(self.reads.slow(now))
     }
 
-    /// How slow its disk has been all the time: the least of these in each of the last ten minutes.
+    /// Returns the sustained disk latency: the minimum, over the last ten full minutes, of each minute's
+    /// second-highest latency.
     pub fn lasting_delay(&self) -> Duration {
         let now = Instant::now();
         self.writes.lasting(now).max(self.reads.lasting(now))
     }
 
-    /// For how long the write has lasted that is under way; zero if there is none.
+    /// Returns how long the write in progress has been running, or zero if there is none.
     pub fn write_under_way(&self) -> Duration {
         self.writes.under_way(Instant::now())
     }
 
-    /// The error that fenced the journal, if one did.
+    /// Returns the error that fenced the journal, if any.
     pub fn fenced(&self) -> Option<String> {
         self.queue.fenced()
     }

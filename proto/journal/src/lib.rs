@@ -1,27 +1,28 @@
 //! An append-only, checksummed log in preallocated segments, with group commit.
 //!
-//! The Raft log, a data node's pieces and (later) a validator's WAL are all this one format, so there
-//! is one recovery and one scanner to get right. The order of every acknowledged append is
+//! The Raft log, a data node's pieces and a validator's WAL share this format, so there is only one recovery
+//! procedure and one scanner to get right. Every acknowledged append goes through these steps:
 //!
-//! 1. the record's bytes are written at the tail of the newest segment,
-//! 2. the batch that it is in is fdatasync'ed, once,
-//! 3. only then its completion is called.
+//! 1. The record is written at the tail of the newest segment.
+//! 2. The batch that contains it is synced with a single `fdatasync`.
+//! 3. Only then is its completion callback called.
 //!
-//! When nothing has come for a moment, a mark is written behind the last batch. No caller waits for it, and
-//! it may be lost; if it is there, rot in the last batch can be told from a torn tail too.
+//! When the journal is idle, a sync marker is written after the last batch. No caller waits for the marker,
+//! and it may be lost. If it survives, recovery can distinguish corruption from a torn tail in the last batch
+//! too.
 //!
-//! A new segment is preallocated under a temporary name and fsync'ed; then the old one is sealed; then
-//! the new one is renamed and made durable by an fsync of its folder, all before its first record is
-//! acknowledged.
+//! A new segment is preallocated under a temporary name and fsynced. The previous segment is then sealed, the
+//! new one is renamed, and the directory is fsynced. All of this happens before the first record of the new
+//! segment is acknowledged.
 //!
-//! An error of a write or of a sync *fences* the journal for the life of the process: nothing is retried and
-//! nothing is acknowledged after it, since the kernel may have dropped what it could not write. The next step
-//! (stop, or go on with the other disks) is the owner's decision.
+//! A failed write or sync *fences* the journal until the process exits: nothing is retried and nothing more
+//! is acknowledged, because the kernel may have dropped the pages that it could not write. The journal's
+//! owner decides whether to stop or to continue with its other disks.
 //!
-//! A segment of which nothing is wanted any more is retired: its number goes into a list that is made
-//! durable first (`retired.rs`), so that a segment which is missing for another reason is never overlooked.
+//! A segment without live records can be retired. Its number is first recorded in a durable list
+//! (`retired.rs`), so that a segment that is missing for any other reason is always detected.
 //!
-//! Deliberately absent: any knowledge of what records mean, and deletion of single records.
+//! The journal does not interpret records and cannot delete individual ones.
 
 #![warn(missing_docs)]
 
@@ -54,7 +55,7 @@ pub use real::RealDisk;
 pub use recover::Damage;
 pub use scan::Found;
 
-/// The checksum of payloads: CRC32C (RFC 3720 appendix B.4).
+/// Computes the payload checksum: CRC32C (RFC 3720 appendix B.4).
 pub fn checksum(bytes: &[u8]) -> u32 {
     crc32c::crc32c(bytes)
 }

@@ -1,4 +1,4 @@
-//! The settings of a journal, and the records that are appended to it.
+//! Journal settings, and the record type for appends.
 
 use bytes::Bytes;
 
@@ -6,46 +6,47 @@ use crate::error::AppendError;
 use crate::format::record_size;
 use crate::position::Position;
 
-/// A batch is closed once it has this many bytes.
+/// Maximum size of a batch in bytes, unless a single append is larger.
 pub(crate) const BATCH_BYTES: u64 = 4 << 20;
 
-/// Draws the nonce of the segment with this number. Callers who store bytes in it must not be able to guess
-/// it.
+/// Generates the nonce for the segment with the given number. Clients that store data in the journal must not
+/// be able to guess it.
 pub type Nonces = fn(u64) -> [u8; 16];
 
-/// How a journal is laid out.
+/// Settings of a journal.
 #[derive(Debug, Clone)]
 pub struct Options {
-    /// Whose journal it is; a segment with another identity is refused.
+    /// Identifier of the journal, stored in every segment. A segment with a different identity is rejected.
     pub identity: [u8; 16],
-    /// The salt of its segments.
+    /// Generator of the per-segment nonces that salt the record checksums.
     pub nonce: Nonces,
-    /// Bytes of each segment, all allocated at its birth.
+    /// Size of each segment in bytes, fully allocated when the segment is created.
     pub segment_bytes: u64,
-    /// The most bytes that all segments may take; an append that needs one more is `Full`.
+    /// Maximum total size of all segments in bytes. An append that needs a segment beyond this fails with
+    /// `Full`.
     pub max_bytes: u64,
-    /// Bytes of those that only [`crate::Journal::append_maintenance`] may use.
+    /// Bytes of `max_bytes` that only [`crate::Journal::append_maintenance`] may use.
     pub reserve_bytes: u64,
-    /// The most bytes of appends that may wait for the writer.
+    /// Maximum total size in bytes of the appends queued for the writer.
     pub queue_bytes: usize,
-    /// Replay starts here; everything, if none.
+    /// Position at which replay starts. `None` replays everything.
     pub replay_from: Option<Position>,
-    /// Name of the writer's thread.
+    /// Name of the writer thread.
     pub name: String,
 }
 
 /// A record to append.
 #[derive(Debug, Clone, Default)]
 pub struct Record {
-    /// The owner's kind, below 0xfe.
+    /// Record type, defined by the journal's owner. Must be below 0xfe.
     pub kind: u8,
-    /// The owner's header, covered by the header's checksum.
+    /// Metadata defined by the journal's owner. Covered by the header checksum.
     pub meta: Vec<u8>,
-    /// The content, in as many parts as it came.
+    /// The payload, as a list of buffers that are written contiguously.
     pub payload: Vec<Bytes>,
-    /// CRC32C of the payload, if it has been computed on the way in.
+    /// CRC32C of the payload, if the caller has already computed it.
     pub payload_crc: Option<u32>,
-    /// It will not be read soon. A long one is written past the page cache then.
+    /// Hint that the record will not be read soon. Large cold records bypass the page cache.
     pub cold: bool,
 }
 
@@ -59,5 +60,6 @@ impl Record {
     }
 }
 
-/// A function that is called once, from the writer's thread, when the records are durable or will never be.
+/// A callback that the writer thread calls exactly once, when the records are durable or the append has
+/// failed.
 pub(crate) type Completion = Box<dyn FnOnce(Result<Vec<Position>, AppendError>) + Send>;

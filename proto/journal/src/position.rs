@@ -1,10 +1,10 @@
-//! Where a record is.
+//! The position of a record in a journal.
 
-/// Where a record is: the segment's number and the byte in it.
+/// The position of a record: a segment number and a byte offset within that segment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Position {
-    /// Number of the segment; rises by one with each.
+    /// Segment number. Segments are numbered consecutively.
     pub segment: u64,
-    /// Byte in the segment.
+    /// Byte offset within the segment.
     pub offset: u64,
 }

@@ -1,4 +1,4 @@
-//! A folder of the file system.
+//! The [`Disk`] implementation for a directory in the file system.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, IoSlice, IoSliceMut};
@@ -24,12 +24,12 @@ pub struct RealDisk {
     handle: File,
     keep_free: u64,
     direct: Arc<Mutex<Direct>>,
-    /// Files that were opened.
+    /// Number of files opened so far, used to give each handle a unique number.
     opened: AtomicU64,
 }
 
 impl RealDisk {
-    /// Opens the folder, making it if it is missing. Its own entry in its parent is made durable.
+    /// Opens the directory. If it is missing, creates it and syncs its parent.
     pub fn open(folder: impl Into<PathBuf>) -> io::Result<Self> {
         let folder = folder.into();
         if !folder.is_dir() {
@@ -42,8 +42,8 @@ impl RealDisk {
         Ok(Self { folder, handle, keep_free: 0, direct: Arc::default(), opened: AtomicU64::new(0) })
     }
 
-    /// Leaves so many bytes of the file system to others: a file with which less would be left is
-    /// refused as if there were no room.
+    /// Keeps `bytes` of the file system free for other users. Creating a file that would leave less fails
+    /// with `ENOSPC`.
     pub fn keeping_free(self, bytes: u64) -> Self {
         Self { keep_free: bytes, ..self }
     }
@@ -53,7 +53,7 @@ impl RealDisk {
         Arc::new(RealFile { file, number, direct: self.direct.clone() })
     }
 
-    /// Where it is.
+    /// Returns the path of the directory.
     pub fn folder(&self) -> &Path {
         &self.folder
     }
@@ -69,7 +69,7 @@ impl Disk for RealDisk {
             if left < self.keep_free { Err(Errno::NOSPC.into()) } else { Ok(()) }
         });
         if let Err(error) = checked {
-            // A half-made file would keep the room that it could not get.
+            // Delete the file, so that it does not keep the space already allocated to it.
             let _ = std::fs::remove_file(&path);
             return Err(error);
         }
@@ -106,7 +106,7 @@ impl Disk for RealDisk {
     }
 }
 
-/// Reserves `size` zero bytes for a new file. Writes them if the file system has no `fallocate`.
+/// Allocates `size` zero bytes for a new file. Writes zeros if the file system does not support `fallocate`.
 fn allocate(file: &File, size: u64) -> io::Result<()> {
     const BLOCK: u64 = 1 << 20;
     match rustix::fs::fallocate(file, FallocateFlags::empty(), 0, size) {
@@ -122,7 +122,7 @@ fn allocate(file: &File, size: u64) -> io::Result<()> {
 
 struct RealFile {
     file: File,
-    /// Told from other files of the disk.
+    /// Number that distinguishes this handle from the disk's other handles.
     number: u64,
     direct: Arc<Mutex<Direct>>,
 }
@@ -148,7 +148,7 @@ impl DiskFile for RealFile {
     }
 
     fn write_past_cache(&self, parts: &[Bytes], offset: u64) -> io::Result<()> {
-        // A writer that panicked has left nothing behind that another one would go by.
+        // Ignoring the poison is safe: a writer that panicked leaves no state that the next one relies on.
         let mut direct = self.direct.lock().unwrap_or_else(PoisonError::into_inner);
         let (head, tail) = direct.write((self.number, &self.file), parts, offset)?;
         let length: usize = parts.iter().map(Bytes::len).sum();
@@ -160,7 +160,7 @@ impl DiskFile for RealFile {
         self.file.read_exact_at(buffer, offset)
     }
 
-    /// Reads into memory that is not zeroed first.
+    /// Reads into uninitialized memory, to avoid zeroing it first.
     fn read_vec(&self, offset: u64, length: usize) -> io::Result<Vec<u8>> {
         let mut buffer = Vec::with_capacity(length);
         while buffer.len() < length {
@@ -181,7 +181,7 @@ impl DiskFile for RealFile {
     }
 
     fn forget_cached(&self, offset: u64, length: u64) {
-        // A hint: what the kernel keeps all the same is read from there.
+        // This is only a hint. Pages that the kernel keeps anyway are still read from the cache.
         if let Some(length) = std::num::NonZeroU64::new(length) {
             let _ = rustix::fs::fadvise(&self.file, offset, Some(length), rustix::fs::Advice::DontNeed);
         }
@@ -200,7 +200,7 @@ impl DiskFile for RealFile {
     }
 }
 
-/// So many bytes of parts from one of them on.
+/// Returns `count` bytes of `parts`, starting at byte `skip`.
 fn cut(parts: &[Bytes], mut skip: usize, mut count: usize) -> Vec<Bytes> {
     let mut taken = Vec::new();
     for part in parts {
@@ -218,7 +218,7 @@ fn cut(parts: &[Bytes], mut skip: usize, mut count: usize) -> Vec<Bytes> {
 mod tests {
     use super::*;
 
-    /// A removed file gives its room back, also if it was the last that was written past the page cache.
+    /// Removing a file frees its space, even if it was the last file written with direct I/O.
     #[test]
     fn nobody_holds_a_file_that_is_removed() {
         let folder = tempfile::tempdir().unwrap();

@@ -1,16 +1,17 @@
-//! Opening a journal: replay what is there, tell a torn tail from rot, clear the torn tail.
+//! Recovery on open: replays the records, distinguishes a torn tail from corruption, and zeroes the torn
+//! tail.
 //!
-//! Rot is refused, or told of and passed over, as the owner wishes: a Raft log must be whole, while a disk's
-//! pieces can be had from elsewhere one by one. Passing over goes on at the next record that states its own
-//! position, so bytes of a payload are never taken for a record.
+//! The owner chooses whether corruption is an error or is reported and skipped. A Raft log must be complete,
+//! whereas a data node can fetch individual pieces from other disks. Skipping resumes at the next valid
+//! header that contains its own position, so payload bytes are never mistaken for a record.
 //!
-//! Bytes that the disk can't read are passed over or refused as rot is, and never taken for a torn tail: an
-//! acknowledged record may have been there.
+//! Unreadable bytes are handled like corruption and never as a torn tail, because they may have held an
+//! acknowledged record.
 //!
-//! Bytes that a killed process had written and not synced look durable to the next reader. Bytes that a sync
-//! failed to write look so too, to reads and to later syncs alike, since the kernel reports the failure once
-//! and counts the pages as clean from then on. So the last segment is synced, and what is kept of it in
-//! memory let go of, before it is read: what is replayed is what the disk has.
+//! Data that a killed process wrote but did not sync looks durable to the next reader. So does data that a
+//! failed sync did not write, both to reads and to later syncs, because the kernel reports the failure once
+//! and then marks the pages clean. The last segment is therefore synced and evicted from the page cache
+//! before it is read, so that replay sees only what is on the disk.
 
 use std::io;
 use std::sync::Arc;
@@ -30,39 +31,39 @@ use crate::retired::Retired;
 use crate::scan::{Found, PIECE, Scanner, Step};
 use crate::segment::{Segment, Segments, Tail};
 
-/// How far behind a bad record a batch that was being written may reach.
+/// Maximum distance in bytes that a partly written batch can extend past a bad record.
 const TORN_REACH: u64 = BATCH_BYTES + record_size(MAX_META, MAX_PAYLOAD);
 
-/// Bytes that are zeroed at once: a number of whole pieces.
+/// Bytes zeroed per write. A multiple of `PIECE`.
 const CLEAR_STEP: u64 = 1 << 20;
 
-/// The damage that was passed over.
+/// Damage that a replay or a scan skipped.
 #[derive(Debug)]
 pub enum Damage<'a> {
-    /// A record whose payload is not what was written.
+    /// A record with a valid header but a corrupt or unreadable payload.
     Payload(Found<'a>),
-    /// Bytes in which no record can be made out.
+    /// A byte range that contains no valid record.
     Gap {
-        /// The segment.
+        /// Number of the segment.
         segment: u64,
-        /// First byte.
+        /// Start offset of the range (inclusive).
         from: u64,
-        /// First byte behind it.
+        /// End offset of the range (exclusive).
         to: u64,
     },
-    /// The list of retired segments, for this reason. It was made anew from what is there, so a segment whose
-    /// retirement a crash had cut short may be back.
+    /// The list of retired segments was damaged, for the given reason, and has been rebuilt from the existing
+    /// segments. A segment whose retirement was interrupted by a crash may reappear.
     Retired(String),
 }
 
-/// The owner's part: it takes the records that are found.
+/// The owner's callbacks for recovery.
 pub(crate) struct Visitor<'a> {
     pub(crate) replay: &'a mut dyn FnMut(Found<'_>) -> Result<(), String>,
-    /// None: rot is an error.
+    /// Callback for skipped damage. If `None`, damage is an error.
     pub(crate) damaged: Option<&'a mut dyn FnMut(Damage<'_>)>,
 }
 
-/// Replays everything from `options.replay_from` on and returns the tail, or none for an empty folder.
+/// Replays all records from `options.replay_from` on. Returns the tail, or `None` if the journal is empty.
 pub(crate) fn recover(
     segments: &Segments,
     options: &Options,
@@ -74,7 +75,7 @@ pub(crate) fn recover(
         let file = segments.disk().open(&segment_name(number))?;
         let last = i + 1 == numbers.len();
         if last {
-            // One that was sealed was synced as a whole before that.
+            // Earlier segments were fully synced when they were sealed.
             file.sync_data()?;
             file.forget_cached(0, file.size()?);
         }
@@ -84,8 +85,8 @@ pub(crate) fn recover(
         segments.add(number, segment.clone());
         let from = options.replay_from.unwrap_or(Position { segment: 0, offset: 0 });
         let Some(salt) = salt else {
-            // Its contents can't be told, and it takes no more records. The part before the beginning of a
-            // later replay is known already.
+            // Without the salt, the segment's records cannot be verified and none can be added. Report the
+            // loss only if the segment is to be replayed; the owner already knows the earlier ones.
             let size = lose_segment(&segment, number, last || from.segment <= number, visitor)?;
             let salt = Salt::of(&[0; 16]);
             tail = last.then(|| Tail { segment: number, file: segment.file, salt, offset: size, size });
@@ -99,7 +100,8 @@ pub(crate) fn recover(
         };
         tail = replay_segment((&segment, salt), number, start, last, visitor)?;
         if let Some(tail) = tail.as_mut().filter(|_| !whole) {
-            // With one header left, it is sealed before anything else comes.
+            // If either header copy is damaged, leave space only for the seal, so that the next append starts
+            // a new segment.
             tail.size = tail.size.min(tail.offset + SEAL_SIZE);
         }
     }
@@ -110,8 +112,8 @@ pub(crate) fn recover(
     Ok(tail)
 }
 
-/// The statement of a segment's header, or of its copy behind the records; and whether both are as they were
-/// written.
+/// Reads the salt from a segment's header, or else from the copy in its footer. Also returns whether both
+/// copies are intact and the segment can be appended to.
 fn read_header(
     file: &Arc<dyn DiskFile>,
     options: &Options,
@@ -130,7 +132,7 @@ fn read_header(
         }
     }
     let [first, second] = found;
-    // The piece that the copy is in can't be appended to, if it can't be read.
+    // If the block that contains the footer is unreadable, records cannot be written into it.
     let footer = size.saturating_sub(SEGMENT_FOOTER) / PIECE * PIECE;
     let appendable = match file.read_vec(footer, (size - footer) as usize) {
         Err(error) if is_unreadable(&error) => false,
@@ -142,8 +144,8 @@ fn read_header(
     Ok((first.or(second), appendable && first.is_some() && first == second))
 }
 
-/// A segment without a header: all of it is a gap, of which is told if it is to be replayed. Returns where
-/// records end at the latest.
+/// Handles a segment that has lost both headers. The whole segment is a gap, which is reported if
+/// `is_replayed` is set. Returns the end offset of the record area.
 fn lose_segment(
     segment: &Segment,
     number: u64,
@@ -168,7 +170,7 @@ fn list(segments: &Segments, visitor: &mut Visitor<'_>) -> Result<Vec<u64>, Open
     let mut numbers = Vec::new();
     for name in segments.disk().list()? {
         if name.ends_with(".seg.new") {
-            // A birth that a crash cut short: it never held a record.
+            // A crash interrupted the creation of this segment. It never held a record.
             segments.disk().remove(&name)?;
         }
         numbers.extend(parse_segment_name(&name));
@@ -184,7 +186,7 @@ fn list(segments: &Segments, visitor: &mut Visitor<'_>) -> Result<Vec<u64>, Open
         (loaded, _) => loaded?,
     };
     if let Some(retired) = &retired {
-        // A retirement that a crash cut short is brought to its end.
+        // Finish any retirement that a crash interrupted.
         for &number in numbers.iter().filter(|&&n| retired.contains(n)) {
             segments.disk().remove(&segment_name(number))?;
         }
@@ -194,7 +196,8 @@ fn list(segments: &Segments, visitor: &mut Visitor<'_>) -> Result<Vec<u64>, Open
     let gone = |n: u64| retired.as_ref().is_some_and(|r| r.contains(n));
     let mut expected = (first..).filter(|&n| !gone(n));
     if let Some(retired) = retired.as_ref().filter(|_| numbers.is_empty()) {
-        // The newest segment is never retired, so a list without segments is what is left of a journal.
+        // The newest segment is never retired, so a retired list without any segment means that segments were
+        // lost.
         let position = Position { segment: retired.first, offset: 0 };
         return Err(OpenError::Corrupt { position, why: "all segments are missing".into() });
     }
@@ -208,8 +211,9 @@ fn list(segments: &Segments, visitor: &mut Visitor<'_>) -> Result<Vec<u64>, Open
     Ok(numbers)
 }
 
-/// Replays one segment. The last one may end in a torn batch, which is cleared; any other must end
-/// with its seal. A last segment that is sealed leaves no tail: the next append starts a new one.
+/// Replays one segment. The last segment may end in a torn batch, which is zeroed; every other segment must
+/// end with a seal. If the last segment is sealed, the returned tail is full, so the next append starts a new
+/// segment.
 fn replay_segment(
     (opened, salt): (&Segment, Salt),
     segment: u64,
@@ -217,7 +221,7 @@ fn replay_segment(
     last: bool,
     visitor: &mut Visitor<'_>,
 ) -> Result<Option<Tail>, OpenError> {
-    // Readers check payloads of sealed segments. Those near the tail are checked here.
+    // Verify payloads only in the last segment. Readers verify those in sealed segments.
     let mut scanner = Scanner::new(opened, salt, segment, start, last)?;
     let tail = |offset, size| Some(Tail { segment, file: opened.file.clone(), salt, offset, size });
     loop {
@@ -256,7 +260,7 @@ fn replay_segment(
                         });
                     }
                 }
-                // The rest of this segment can't be made out: it takes no more records.
+                // The rest of the segment has no valid record, so nothing more is appended to it.
                 if scanner.offset >= scanner.size() {
                     return Ok(tail(scanner.size(), scanner.size()).filter(|_| last));
                 }
@@ -265,13 +269,14 @@ fn replay_segment(
     }
 }
 
-/// The meaning of a place without a record in the last segment.
+/// The reason no valid record was found at a position.
 enum Ending {
-    /// The end of what was acknowledged; bytes up to this one are what a crash left.
+    /// The end of the acknowledged data. Leftovers from a crash extend up to the given offset.
     Torn(u64),
-    /// Damage: a record at this place says that what is before it was durable.
+    /// Corruption: the record at the given offset proves that the bad position was durable. In a sealed
+    /// segment, the offset is the bad position itself.
     Rotten(u64),
-    /// The disk can't read it, so an acknowledged record may have been there.
+    /// The position is unreadable, and may have held an acknowledged record.
     Unreadable,
 }
 
@@ -284,8 +289,8 @@ fn rotten(position: Position, witness: u64) -> OpenError {
     OpenError::Corrupt { position, why }
 }
 
-/// Moves the scanner behind what can't be read: to the end of a record whose header stands, else to the next
-/// place where a record says that it is there, else to the end.
+/// Reports the damage at the scanner's offset and skips it. Moves to the end of the record if its header is
+/// valid, otherwise to the next valid header, otherwise to the end of the segment.
 pub(crate) fn pass_over(
     scanner: &mut Scanner,
     segment: u64,
@@ -308,8 +313,8 @@ pub(crate) fn pass_over(
     Ok(())
 }
 
-/// Looks behind a place without a record. A record there that was written after this place was
-/// durable means rot. Anything else is what a crash left of an unacknowledged batch.
+/// Classifies an invalid position by scanning the bytes after it. A record that was written after the
+/// position became durable proves corruption. Anything else is the remains of an unacknowledged batch.
 fn torn_or_rotten(scanner: &mut Scanner) -> Result<Ending, OpenError> {
     let tail = scanner.offset;
     let end = scanner.size().min(tail + TORN_REACH);
@@ -318,18 +323,19 @@ fn torn_or_rotten(scanner: &mut Scanner) -> Result<Ending, OpenError> {
     while at + ALIGN <= end {
         let word = scanner.bytes(at, ALIGN as usize)?;
         if word.is_none() {
-            // Overwritten as a whole, for the disk to find another place for it. The last one has the
-            // header's copy, and its segment is sealed anyway.
+            // Overwrite the whole unreadable block, so that the disk remaps it. Skip the last block: it
+            // contains the footer, and its segment is about to be sealed anyway.
             let whole = at / PIECE * PIECE + PIECE;
             dirty_end = if whole <= scanner.size() { whole } else { dirty_end };
         } else if word.is_some_and(|w| w.iter().any(|&b| b != 0)) {
             dirty_end = at + ALIGN;
-            // Only a header can tell; its payload may be torn itself.
+            // Check only the header, because the payload may be torn too.
             if scanner.record_at(at)?.is_some_and(|header| header.durable_before > tail) {
                 return Ok(Ending::Rotten(at));
             }
         } else {
-            // Most of a segment was never written to, and a start should not take seconds for that.
+            // Skip runs of zeros. Most of a segment is usually unwritten, and checking it word by word would
+            // add seconds to start-up.
             at += scanner.zeros_from(at);
             continue;
         }
@@ -338,14 +344,14 @@ fn torn_or_rotten(scanner: &mut Scanner) -> Result<Ending, OpenError> {
     Ok(Ending::Torn(dirty_end))
 }
 
-/// Zeroes what a crash left, so that it can never be taken for a record later.
+/// Zeroes the remains of a torn batch, so that they cannot be mistaken for a record later.
 fn clear(file: &Arc<dyn DiskFile>, tail: u64, dirty_end: u64) -> Result<(), OpenError> {
     if dirty_end > tail {
         let zeros = Bytes::from(vec![0u8; CLEAR_STEP.min(dirty_end - tail) as usize]);
         let mut at = tail;
         while at < dirty_end {
-            // Every step but the first begins with a page: one that can't be read is overwritten as a whole,
-            // or not at all.
+            // Every step after the first is block-aligned, so that an unreadable block is overwritten either
+            // completely or not at all.
             let n = (at / PIECE * PIECE + CLEAR_STEP).min(dirty_end) - at;
             file.write_at(&[zeros.slice(..n as usize)], at)?;
             at += n;

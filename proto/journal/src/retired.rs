@@ -1,8 +1,8 @@
-//! The list of segments that were retired, on disk: what may be missing, and nothing else may.
+//! The on-disk list of retired segments. Only segments in this list may be missing.
 //!
-//! Written under a temporary name, fsync'ed, renamed and made durable by an fsync of the folder *before* a
-//! segment is unlinked. At start, listed segments that are still there are unlinked, and any other gap is
-//! damage.
+//! The list is written under a temporary name, fsynced and renamed, and the directory is fsynced, all
+//! *before* a segment is unlinked. On open, listed segments that still exist are unlinked, and any other gap
+//! is damage.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -17,15 +17,15 @@ const NAME: &str = "retired";
 const TEMPORARY: &str = "retired.new";
 const MAGIC: [u8; 8] = *b"WMALLRET";
 const VERSION: u8 = 1;
-/// Magic, version, padding, first, count.
+/// Size in bytes of the header: magic, version, padding, `first` and the entry count.
 const HEAD: usize = 32;
 
-/// Numbers of segments that are gone for good.
+/// The set of segment numbers that are permanently deleted.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Retired {
-    /// The oldest segment that is kept; all below are gone.
+    /// The oldest segment that is kept. All lower numbers are retired.
     pub(crate) first: u64,
-    /// Those above it that are gone.
+    /// Retired segments above `first`.
     numbers: BTreeSet<u64>,
 }
 
@@ -34,7 +34,7 @@ impl Retired {
         number < self.first || self.numbers.contains(&number)
     }
 
-    /// The list once `gone` is gone and `kept` is left.
+    /// Returns the list that results from retiring `gone` while `kept` remains.
     pub(crate) fn after(before: Option<&Self>, gone: &[u64], kept: impl Iterator<Item = u64>) -> Self {
         let first = kept.min().unwrap_or(0);
         let old = before.into_iter().flat_map(|r| r.numbers.iter());
@@ -42,7 +42,7 @@ impl Retired {
         Self { first, numbers }
     }
 
-    /// The list that explains these numbers, which rise.
+    /// Rebuilds the list from the existing segment `numbers` (ascending), treating every gap as retired.
     pub(crate) fn between(numbers: &[u64]) -> Self {
         let first = numbers.first().copied().unwrap_or(0);
         let last = numbers.last().copied().unwrap_or(0);

@@ -1,8 +1,8 @@
-//! Reading a segment from a given place on, record by record.
+//! Scans a segment record by record, from a given offset.
 //!
-//! A read that the disk answers with an error of its medium is repeated in pieces of 4 KiB. Bytes that can't
-//! be read even then are a hole: no record that touches it checks out, and all others do. A segment with too
-//! many holes is given up, since its disk fails as a whole.
+//! A read that fails with a media error is retried in 4 KiB blocks. A block that still fails is a hole:
+//! records that overlap it are invalid, and all others are unaffected. If a segment has too many holes, the
+//! scan fails, because the whole disk is failing.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -17,44 +17,45 @@ use crate::io_fault::is_unreadable;
 use crate::position::Position;
 use crate::segment::Segment;
 
-/// How much is read ahead at once; most small records need no read of their own.
+/// Read-ahead size in bytes, so that most small records need no read of their own.
 const READ_AHEAD: usize = 256 << 10;
 
-/// The unit that is tried again by itself where a read fails: the least that disks have trouble with.
+/// Size in bytes of the blocks in which a failed read is retried. This is the smallest unit in which disks
+/// fail.
 pub(crate) const PIECE: u64 = 4096;
-/// Pieces of a segment that may be unreadable.
+/// Maximum number of unreadable blocks in one segment.
 const MAX_UNREADABLE: usize = 1024;
 
-/// A record as a scan finds it.
+/// A record found by a replay or a scan.
 #[derive(Debug)]
 pub struct Found<'a> {
-    /// Where it starts.
+    /// Position of the record.
     pub position: Position,
-    /// The owner's kind.
+    /// Record type, defined by the journal's owner.
     pub kind: u8,
-    /// The owner's header bytes.
+    /// Metadata defined by the journal's owner.
     pub meta: &'a [u8],
-    /// Where its payload starts in the segment.
+    /// Offset of the payload within the segment.
     pub payload_offset: u64,
-    /// Bytes of the payload.
+    /// Length of the payload in bytes.
     pub payload_length: u32,
 }
 
 impl Found<'_> {
-    /// Reads its payload, which may be needed before the journal is open.
+    /// Reads the payload directly from `disk`. Works during replay, before the journal is open.
     pub fn read_payload(&self, disk: &dyn Disk) -> io::Result<Vec<u8>> {
         let file = disk.open(&segment_name(self.position.segment))?;
         file.read_vec(self.payload_offset, self.payload_length as usize)
     }
 }
 
-/// The find at a place of a segment.
+/// What the scanner found at an offset.
 pub(crate) enum Step {
-    /// A good record, now in the scanner's hands.
+    /// A valid record. Its `meta` is in the scanner's `meta` field.
     Record(RecordHeader),
-    /// The seal: the segment ends here.
+    /// The seal, which ends the segment.
     Seal,
-    /// No record that checks out.
+    /// No valid record.
     Nothing,
 }
 
@@ -65,9 +66,9 @@ pub(crate) struct Scanner {
     size: u64,
     window: Vec<u8>,
     window_start: u64,
-    /// Pieces that the disk can't read, by the offset of their first byte.
+    /// Start offsets of the unreadable blocks.
     unreadable: BTreeSet<u64>,
-    /// Whether the last look met one of them.
+    /// Whether an unreadable block was hit since the last `look` began.
     met_unreadable: bool,
     pub(crate) offset: u64,
     pub(crate) meta: Vec<u8>,
@@ -98,17 +99,17 @@ impl Scanner {
         })
     }
 
-    /// Where records end at the latest.
+    /// Returns the end offset of the record area, where the footer starts.
     pub(crate) fn size(&self) -> u64 {
         self.size
     }
 
-    /// Whether the disk could not read all of what the last look needed.
+    /// Returns whether the last `look` hit an unreadable block.
     pub(crate) fn met_unreadable(&self) -> bool {
         self.met_unreadable
     }
 
-    /// Looks at the present offset without moving.
+    /// Examines the current offset without advancing.
     pub(crate) fn look(&mut self) -> io::Result<Step> {
         self.met_unreadable = false;
         let here = self.record_at(self.offset)?;
@@ -121,7 +122,7 @@ impl Scanner {
         Ok(if header.kind == KIND_SEAL { Step::Seal } else { Step::Record(header) })
     }
 
-    /// The record at a place, as its owner sees it; its meta is in the scanner's hands.
+    /// Builds the owner's view of the record just read, borrowing its `meta` from the scanner.
     pub(crate) fn found(&self, position: Position, header: &RecordHeader) -> Found<'_> {
         Found {
             position,
@@ -132,10 +133,11 @@ impl Scanner {
         }
     }
 
-    /// The record header at this place, if one checks out; its meta is in the scanner's hands then. The
-    /// payload is not looked at.
+    /// Returns the record header at offset `at` if it is valid, and stores its `meta` in the scanner. Does
+    /// not verify the payload.
     pub(crate) fn record_at(&mut self, at: u64) -> io::Result<Option<RecordHeader>> {
-        // Readable bytes that are no record are told from bytes that can't be read.
+        // Read only the magic first, so that readable non-record bytes next to a hole are not counted as
+        // unreadable.
         if self.bytes(at, RECORD_MAGIC.len())?.is_none_or(|magic| magic != RECORD_MAGIC) {
             return Ok(None);
         }
@@ -166,8 +168,8 @@ impl Scanner {
         Ok(self.bytes(at, 4)?.is_some_and(|stored| stored == crc.to_le_bytes()))
     }
 
-    /// `n` bytes at `at`, from the window if they are in it; none beyond the end of the segment, or if the
-    /// disk can't read them.
+    /// Returns `n` bytes at offset `at`, from the read-ahead window if possible. Returns `None` if the range
+    /// is unreadable or extends past the record area.
     pub(crate) fn bytes(&mut self, at: u64, n: usize) -> io::Result<Option<&[u8]>> {
         if at + n as u64 > self.size {
             return Ok(None);
@@ -190,10 +192,10 @@ impl Scanner {
         Ok(Some(&self.window[start..start + n]))
     }
 
-    /// How many zeros follow, as far as the segment has been read by now: a multiple of [`ALIGN`], and at
-    /// least that. The first of them must have been looked at.
+    /// Returns the number of consecutive zero bytes at `at` within the read-ahead window: a multiple of
+    /// [`ALIGN`], and never less. The caller must already have read the first word.
     pub(crate) fn zeros_from(&self, at: u64) -> u64 {
-        // Bytes that can't be read look like zeros.
+        // Unreadable bytes appear as zeros in the window, so do not skip ahead.
         if !self.unreadable.is_empty() {
             return ALIGN;
         }
@@ -202,7 +204,7 @@ impl Scanner {
         (words.take_while(|word| **word == [0; ALIGN as usize]).count() as u64 * ALIGN).max(ALIGN)
     }
 
-    /// Whether any of these bytes are in a piece that the disk could not read.
+    /// Returns whether the range overlaps a block that is known to be unreadable.
     pub(crate) fn is_unreadable(&self, at: u64, n: usize) -> bool {
         let first = at / PIECE * PIECE;
         n > 0 && self.unreadable.range(first..at + n as u64).next().is_some()

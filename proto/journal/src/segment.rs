@@ -1,4 +1,4 @@
-//! The segments of a journal: birth, lookup, retirement.
+//! Creates, looks up and retires the segments of a journal.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -12,16 +12,16 @@ use crate::format::{SEGMENT_FOOTER, Salt, encode_segment_header, segment_name};
 use crate::options::Nonces;
 use crate::retired::Retired;
 
-/// The open files, shared between the writer and the readers.
+/// The open segment files, shared between the writer and the readers.
 pub(crate) struct Segments {
     disk: Arc<dyn Disk>,
     identity: [u8; 16],
-    /// Draws the nonce of a segment.
+    /// Generator of segment nonces.
     nonce: Nonces,
     files: RwLock<BTreeMap<u64, Segment>>,
-    /// Bytes that they take together.
+    /// Total size of all segments in bytes.
     bytes: AtomicU64,
-    /// The list on disk; none where only the oldest segments were ever removed.
+    /// Copy of the on-disk retired list. `None` if segments have only ever been removed oldest first.
     retired: Mutex<Option<Retired>>,
 }
 
@@ -29,10 +29,10 @@ pub(crate) struct Segments {
 #[derive(Clone)]
 pub(crate) struct Segment {
     pub(crate) file: Arc<dyn DiskFile>,
-    /// How the checksums of its records begin; none if its header is lost, and then no record of it can be
-    /// told.
+    /// Seed of the record checksums. `None` if both headers are lost, in which case no record can be
+    /// verified.
     pub(crate) salt: Option<Salt>,
-    /// Bytes that the file takes. Segments of before the journal was enlarged are smaller than new ones.
+    /// Size of the file in bytes. Segments created before the journal was enlarged are smaller than new ones.
     pub(crate) size: u64,
 }
 
@@ -63,7 +63,8 @@ impl Segments {
         self.files.read().unwrap_or_else(PoisonError::into_inner).keys().copied().collect()
     }
 
-    /// Begins a birth: temporary name, blocks. Here a full disk shows.
+    /// First step of adding a segment: allocates the file under a temporary name. A full disk is detected
+    /// here.
     pub(crate) fn create(&self, number: u64, size: u64) -> io::Result<Arc<dyn DiskFile>> {
         let temporary = temporary_name(number);
         match self.disk.remove(&temporary) {
@@ -73,7 +74,7 @@ impl Segments {
         self.disk.create(&temporary, size)
     }
 
-    /// Goes on with it: the header at both ends, fsync.
+    /// Second step of adding a segment: writes the header at both ends and fsyncs the file.
     pub(crate) fn prepare(&self, number: u64, size: u64, file: &Arc<dyn DiskFile>) -> io::Result<Salt> {
         let nonce = (self.nonce)(number);
         let header = Bytes::copy_from_slice(&encode_segment_header(&self.identity, number, &nonce));
@@ -83,8 +84,8 @@ impl Segments {
         Ok(Salt::of(&nonce))
     }
 
-    /// Ends it: rename, fsync of the folder. The segment before it is sealed by now, so after a
-    /// crash at any point every segment but the last one has its seal.
+    /// Last step of adding a segment: renames the file and fsyncs the directory. The previous segment must
+    /// already be sealed, so that after any crash only the last segment can lack a seal.
     pub(crate) fn publish(&self, number: u64, segment: Segment) -> io::Result<()> {
         self.disk.rename(&temporary_name(number), &segment_name(number))?;
         self.disk.sync_dir()?;
@@ -96,7 +97,7 @@ impl Segments {
         *self.retired.lock().unwrap_or_else(PoisonError::into_inner) = retired;
     }
 
-    /// Bytes that all segments take.
+    /// Returns the total size of all segments in bytes.
     pub(crate) fn bytes(&self) -> u64 {
         self.bytes.load(Ordering::Relaxed)
     }
@@ -107,8 +108,8 @@ impl Segments {
         self.retire(&old)
     }
 
-    /// Removes segments: listed durably, then unlinked, oldest first. The oldest ones need no list, since a
-    /// crash that leaves some of them leaves no hole.
+    /// Records the segments durably in the retired list, then unlinks them, oldest first. Removing the oldest
+    /// segments needs no list, because a crash part-way through leaves no gap.
     pub(crate) fn retire(&self, gone: &[u64]) -> io::Result<()> {
         if gone.is_empty() {
             return Ok(());
@@ -134,12 +135,12 @@ fn temporary_name(number: u64) -> String {
     format!("{}.new", segment_name(number))
 }
 
-/// Where the next record goes.
+/// The position at which the next record will be written.
 pub(crate) struct Tail {
     pub(crate) segment: u64,
     pub(crate) file: Arc<dyn DiskFile>,
     pub(crate) salt: Salt,
     pub(crate) offset: u64,
-    /// Where records end at the latest.
+    /// End offset of the space available for records.
     pub(crate) size: u64,
 }

@@ -1,5 +1,5 @@
-//! A disk in memory that forgets, tears and reorders what was not synced, has sectors that it can't read, and
-//! fails on command.
+//! An in-memory disk for tests. It loses, tears and reorders unsynced writes, and can inject unreadable
+//! sectors and I/O errors.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -10,31 +10,31 @@ use bytes::Bytes;
 
 use crate::disk::{Disk, DiskFile};
 
-/// Unsynced writes survive or vanish in units of this, and so much is unreadable at least.
+/// Sector size in bytes: the unit in which unsynced writes are lost and in which data becomes unreadable.
 pub const SECTOR: usize = 512;
 
 /// The effect of a crash on writes that were not synced.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Crash {
-    /// All are gone.
+    /// All unsynced writes are lost.
     Drop,
-    /// They reached the disk in order up to some sector.
+    /// Unsynced writes reach the disk in order, up to a random sector.
     Tear,
-    /// Any subset of their sectors reached it.
+    /// A random subset of the unsynced sectors reaches the disk.
     Reorder,
 }
 
-/// A fault to come.
+/// A fault to inject into one operation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Fault {
     /// The power fails: this operation and all later ones fail.
     PowerCut,
-    /// This operation fails with an I/O error; later ones work again. Bytes that a failed sync did not write
-    /// count as written from then on, as Linux has it: later syncs pass them over.
+    /// This operation fails with an I/O error; later ones succeed. As on Linux, pages that a failed sync did
+    /// not write are marked clean, so later syncs skip them.
     IoError,
-    /// This operation finds the disk full.
+    /// This operation fails because the disk is full.
     Full,
-    /// The process has no file left for this operation.
+    /// This operation fails because the process is out of file descriptors.
     NoFiles,
 }
 
@@ -42,7 +42,7 @@ pub enum Fault {
 struct FileState {
     volatile: Vec<u8>,
     durable: Vec<u8>,
-    /// Unsynced writes in order: offset and length in `volatile`.
+    /// Unsynced writes, oldest first, as offset and data.
     pending: Vec<(usize, Vec<u8>)>,
 }
 
@@ -53,12 +53,12 @@ struct World {
     durable_entries: BTreeMap<String, usize>,
     operations: u64,
     fault: Option<(u64, Fault)>,
-    /// Sectors that can't be read, by file.
+    /// Unreadable sectors, as file index and sector number.
     unreadable: BTreeSet<(usize, usize)>,
     off: bool,
 }
 
-/// The simulated folder. Clones share it.
+/// A simulated directory. Clones share the same state.
 #[derive(Clone, Default)]
 pub struct SimDisk(Arc<Mutex<World>>);
 
@@ -67,7 +67,7 @@ struct SimFile {
     index: usize,
 }
 
-/// A small generator, so that a seed replays exactly.
+/// A small deterministic random number generator, so that a seed reproduces a crash exactly.
 struct Rng(u64);
 
 impl Rng {
@@ -108,8 +108,8 @@ impl World {
         self.unreadable.range(sectors).map(|(_, sector)| *sector)
     }
 
-    /// A sector that is overwritten as a whole is good again; one that is changed in part would have to be
-    /// read.
+    /// Makes fully overwritten sectors readable again. A partial overwrite of an unreadable sector fails,
+    /// because the sector would have to be read first.
     fn overwrite(&mut self, file: usize, bytes: Range<usize>) -> io::Result<()> {
         let met: Vec<usize> = self.unreadable_in(file, bytes.clone()).collect();
         for sector in met {
@@ -128,22 +128,23 @@ fn unreadable() -> io::Error {
 }
 
 impl SimDisk {
-    /// An empty folder.
+    /// Creates an empty directory.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Lets operation number `at` (counted from 1, writes and syncs and changes of the folder) fail.
+    /// Injects `fault` into operation number `at`. Writes, syncs and directory changes are counted, starting
+    /// from 1.
     pub fn fail_at(&self, at: u64, fault: Fault) {
         lock(&self.0).fault = Some((at, fault));
     }
 
-    /// Operations so far.
+    /// Returns the number of operations so far.
     pub fn operations(&self) -> u64 {
         lock(&self.0).operations
     }
 
-    /// The disk that a machine finds when it starts again.
+    /// Returns a copy of the disk as it would be after a power cut and a reboot.
     pub fn crash(&self, how: Crash, seed: u64) -> Self {
         let world = lock(&self.0);
         let mut rng = Rng(seed ^ 0x9e37_79b9_7f4a_7c15);
@@ -157,8 +158,8 @@ impl SimDisk {
         Self(Arc::new(Mutex::new(world)))
     }
 
-    /// The disk that a process finds after a kill: everything that was written, synced or not. Bytes that
-    /// were not synced are still not safe from a power cut.
+    /// Returns a copy of the disk as it would be after the process is killed. All writes are visible, but a
+    /// later power cut can still lose the unsynced ones.
     pub fn killed(&self) -> Self {
         let world = lock(&self.0);
         let copy = |f: &FileState| FileState {
@@ -173,7 +174,7 @@ impl SimDisk {
         Self(Arc::new(Mutex::new(world)))
     }
 
-    /// Reads of this sector of a file fail from now on with `EIO`, until it is overwritten as a whole.
+    /// Makes reads of one sector of a file fail with `EIO` until the sector is completely overwritten.
     pub fn lose_sector(&self, name: &str, sector: usize) {
         let mut world = lock(&self.0);
         if let Some(&index) = world.entries.get(name) {
@@ -181,7 +182,7 @@ impl SimDisk {
         }
     }
 
-    /// Flips one bit of a byte, behind everybody's back.
+    /// Silently flips one bit of the byte at `offset`, both in the cache and on the disk.
     pub fn flip(&self, name: &str, offset: usize) {
         let mut world = lock(&self.0);
         if let Some(&index) = world.entries.get(name) {
@@ -275,7 +276,7 @@ impl DiskFile for SimFile {
         world.overwrite(self.index, start..start + data.len())?;
         let file = &mut world.files[self.index];
         file.volatile[start..start + data.len()].copy_from_slice(&data);
-        // Even a write that fails may have reached the disk in part.
+        // A failed write may still partly reach the disk.
         file.pending.push((start, data));
         outcome
     }
@@ -297,7 +298,7 @@ impl DiskFile for SimFile {
         let file = &mut world.files[self.index];
         let mut fresh = file.durable.clone();
         fresh.resize(file.volatile.len(), 0);
-        // Bytes yet to be written stay in memory.
+        // Dirty pages are not evicted.
         for (at, data) in &file.pending {
             fresh[*at..at + data.len()].copy_from_slice(data);
         }
@@ -317,7 +318,7 @@ impl DiskFile for SimFile {
                     file.durable[at..at + data.len()].copy_from_slice(&data);
                 }
             }
-            // The pages are clean now, and were not written.
+            // The pages are marked clean although they were not written.
             Err(_) if failing => file.pending.clear(),
             Err(_) => {}
         }

@@ -1,7 +1,7 @@
-//! The writer's thread and the queue before it.
+//! The writer thread and its queue.
 //!
-//! Group commit without a timer: while one batch is being synced the next one gathers, so a lone
-//! append waits for nobody and a crowd shares each sync.
+//! Group commit needs no timer: the next batch accumulates while the current one is being synced. A single
+//! append is therefore never delayed, and concurrent appends share one sync.
 
 use std::collections::VecDeque;
 use std::io;
@@ -21,29 +21,30 @@ use crate::options::{BATCH_BYTES, Completion, Record};
 use crate::position::Position;
 use crate::segment::{Segment, Segments, Tail};
 
-/// Or this many appends.
+/// Maximum number of appends in a batch.
 const BATCH_APPENDS: usize = 128;
-/// A batch smaller than this has zeros written ahead of it; a larger one is not worth it.
+/// Only batches smaller than this many bytes write zeros ahead of the tail. Larger batches gain too little.
 const SMALL_BATCH: u64 = 256 << 10;
-/// Nor is a small one where batches have so many bytes on average: these would all be written twice.
+/// Zeros are written ahead only while the mean batch is smaller than this many bytes. Otherwise the large
+/// batches would all be written twice.
 const SMALL_MEAN: u64 = 128 << 10;
-/// The last batch counts as one of so many in that average.
+/// Smoothing factor of the mean batch size: the latest batch has a weight of one in this many.
 const MEAN_OVER: u64 = 8;
-/// Cold records go past the page cache if there are enough of them in one piece.
+/// Minimum size in bytes of a cold record that is written with direct I/O.
 const DIRECT_IO_MIN_BYTES: u64 = 192 << 10;
-/// How far ahead.
+/// Bytes of zeros to write ahead of the tail.
 const ZERO_AHEAD: u64 = 2 << 20;
-/// So long after the last batch it gets a mark behind it.
+/// Idle time after which a sync marker is written after the last batch.
 const IDLE: Duration = Duration::from_millis(50);
-/// Between two words about what the process is short of.
+/// Minimum interval between warnings about resource exhaustion.
 const WARN_EVERY: Duration = Duration::from_secs(1);
-/// The most appends that may wait, whatever their size.
+/// Maximum number of queued appends, regardless of their size.
 const QUEUE_APPENDS: usize = 8192;
 
 pub(crate) struct Append {
     pub(crate) records: Vec<Record>,
     pub(crate) done: Completion,
-    /// Whether it may use the reserve.
+    /// Whether the append may use the reserve.
     pub(crate) maintenance: bool,
 }
 
@@ -61,7 +62,7 @@ struct QueueState {
     fenced: Option<String>,
 }
 
-/// Bounded in appends and bytes; a full queue answers `Busy` at once.
+/// The writer's queue, limited in both appends and bytes. A full queue returns `Busy` immediately.
 pub(crate) struct Queue {
     limit: u64,
     state: Mutex<QueueState>,
@@ -77,7 +78,7 @@ impl Queue {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    // The append comes back with the error, so that its completion is called outside the lock.
+    // The append is returned with the error, so that its completion callback runs outside the lock.
     #[allow(clippy::result_large_err)]
     pub(crate) fn push(&self, append: Append) -> Result<(), (Append, AppendError)> {
         let bytes = append.bytes();
@@ -89,7 +90,7 @@ impl Queue {
         if state.closed {
             return Err((append, AppendError::Closed));
         }
-        // An append alone in the queue always fits, so the limit never refuses for good.
+        // An empty queue accepts an append of any size, so the limit never rejects one permanently.
         let full = !state.appends.is_empty() && state.bytes + bytes > self.limit;
         if full || state.appends.len() >= QUEUE_APPENDS {
             return Err((append, AppendError::Busy));
@@ -100,8 +101,8 @@ impl Queue {
         Ok(())
     }
 
-    /// Waits for appends and takes a batch of them: an empty one if none has come for a while and `wake` asks
-    /// for that; none once closed and empty.
+    /// Waits for appends and takes one batch. If `wake` is set, returns an empty batch after `IDLE` without
+    /// appends. Returns `None` once the queue is closed and empty.
     fn take(&self, wake: bool) -> Option<Vec<Append>> {
         let mut state = self.lock();
         while state.appends.is_empty() {
@@ -154,19 +155,19 @@ pub(crate) struct Writer {
     writes: Arc<Delays>,
     limits: Limits,
     tail: Option<Tail>,
-    /// Up to here the present segment is known to be durable. A mark is behind it.
+    /// Offset up to which the current segment is known to be durable. Excludes a trailing sync marker.
     synced: u64,
-    /// Whether the last batch has no mark behind it.
+    /// Whether the last batch still needs a sync marker.
     unmarked: bool,
-    /// Up to here the present segment's blocks have been written once, if only with zeros.
+    /// Offset up to which the current segment's blocks have been written at least once, with data or zeros.
     zeroed: u64,
-    /// The moving average of the bytes of a batch.
+    /// Moving average of the batch size in bytes.
     mean_batch: u64,
-    /// When it was last said that the process is short of something.
+    /// Time of the last warning about resource exhaustion.
     warned: Option<Instant>,
 }
 
-/// The room that a journal has.
+/// The size limits of a journal.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Limits {
     pub(crate) segment_bytes: u64,
@@ -174,13 +175,13 @@ pub(crate) struct Limits {
     pub(crate) reserve_bytes: u64,
 }
 
-/// The reason why a batch stopped.
+/// The reason a batch could not be written.
 enum Stop {
-    /// No room for a new segment. The journal is as it was.
+    /// There is no space for a new segment. The journal is unchanged.
     Full,
-    /// The process has no file or no memory left for a new segment. The journal is as it was.
+    /// The process lacks the file descriptors or memory for a new segment. The journal is unchanged.
     Busy(io::Error),
-    /// The tail's content is unknown now.
+    /// A write or sync failed, so the contents of the tail are unknown.
     Fence(io::Error),
 }
 
@@ -192,7 +193,7 @@ impl Writer {
         limits: Limits,
         tail: Option<Tail>,
     ) -> Self {
-        // Recovery has synced what it found.
+        // Recovery has already synced everything up to the tail.
         let synced = tail.as_ref().map_or(0, |t| t.offset);
         Self {
             segments,
@@ -214,13 +215,12 @@ impl Writer {
                 self.mark();
                 continue;
             }
-            // The records that fit in the present segment are one batch with one sync; the rest goes on in a
-            // new one.
+            // The appends that fit in the current segment share one sync. The rest continue in a new segment.
             let mut rest = VecDeque::from(batch);
             while !rest.is_empty() {
                 match self.write_some(&mut rest) {
                     Ok(()) => {}
-                    // The next one may be smaller, or allowed to use the reserve.
+                    // Fail only the first append. The next may be smaller, or allowed to use the reserve.
                     Err(Stop::Full) => {
                         if let Some(append) = rest.pop_front() {
                             (append.done)(Err(AppendError::Full));
@@ -269,8 +269,9 @@ impl Writer {
             }
             taken.push((append.done, positions));
         }
-        // Preallocated blocks that were never written cost a commit of the file system's own journal at
-        // each sync. Small batches write zeros ahead, once per few hundred of them, and then overwrite.
+        // The first write to a preallocated block makes the next sync commit the file system's own journal.
+        // To avoid that cost, small batches write zeros ahead once every few hundred batches and then
+        // overwrite them.
         let mut zeroed = self.zeroed.max(offset);
         self.mean_batch = (self.mean_batch * (MEAN_OVER - 1) + offset - start) / MEAN_OVER;
         if offset > self.zeroed && offset - start < SMALL_BATCH && self.mean_batch < SMALL_MEAN {
@@ -300,8 +301,8 @@ impl Writer {
         }
     }
 
-    /// Writes a mark behind the last batch, if there is room. It is not synced: it says nothing that is not
-    /// so without it. An error is left to the next batch, which meets it again.
+    /// Writes a sync marker after the last batch, if it fits. The marker is not synced, because losing it is
+    /// harmless. Errors are ignored; the next batch will hit them again.
     fn mark(&mut self) {
         self.unmarked = false;
         let Some(tail) = &mut self.tail else { return };
@@ -317,13 +318,13 @@ impl Writer {
         }
     }
 
-    /// Whether the newest segment is one of the reserve. Others than maintenance would take the room there
-    /// that compaction needs to free any.
+    /// Returns whether the journal has grown into the reserve. If so, only maintenance appends are accepted,
+    /// because others would use up the space that compaction needs.
     fn in_reserve(&self) -> bool {
         self.segments.bytes() > self.limits.max_bytes.saturating_sub(self.limits.reserve_bytes)
     }
 
-    /// Seals the segment and starts the next if `bytes` do not fit any more.
+    /// Seals the current segment and starts a new one if `bytes` more would not fit.
     fn make_room(&mut self, bytes: u64, maintenance: bool) -> Result<(), Stop> {
         if !maintenance && self.in_reserve() {
             return Err(Stop::Full);
@@ -334,17 +335,18 @@ impl Writer {
             return Ok(());
         }
         let number = self.tail.as_ref().map_or(0, |t| t.segment + 1);
-        // An append of several records may be longer than a usual segment; it gets one that fits.
+        // An append of several records may exceed the usual segment size. It then gets a larger segment.
         let Limits { segment_bytes, max_bytes, reserve_bytes } = self.limits;
         let size = segment_bytes.max(SEGMENT_OVERHEAD + bytes);
         let room = if maintenance { max_bytes } else { max_bytes.saturating_sub(reserve_bytes) };
         if self.segments.bytes() + size > room {
             return Err(Stop::Full);
         }
-        // Prepared before the old one is sealed: with no room for it, the old one stays open.
+        // Create the new segment before sealing the old one, so that the old one stays open if the disk is
+        // full.
         let file = self.segments.create(number, size).map_err(|error| match IoFault::of(&error) {
             IoFault::Full => Stop::Full,
-            // The segment has no records yet.
+            // Nothing has been written yet, so there is no need to fence.
             IoFault::Process => Stop::Busy(error),
             IoFault::Medium | IoFault::Disk => Stop::Fence(error),
         })?;
@@ -364,7 +366,7 @@ impl Writer {
         Ok(())
     }
 
-    /// Tells of what the process is short of, once a second at most.
+    /// Logs a warning about resource exhaustion, at most once per second.
     fn warn(&mut self, error: &io::Error) {
         if self.warned.is_none_or(|at| at.elapsed() >= WARN_EVERY) {
             self.warned = Some(Instant::now());
@@ -382,7 +384,8 @@ impl Writer {
     }
 }
 
-/// Closes a segment. One that was recovered with its seal in place has no room left and needs none.
+/// Writes and syncs a segment's seal. Does nothing if recovery marked the tail as full, as it does for a
+/// segment that is already sealed.
 fn seal(tail: &Tail, synced: u64) -> io::Result<()> {
     if tail.offset == tail.size {
         return Ok(());
@@ -395,7 +398,8 @@ fn seal(tail: &Tail, synced: u64) -> io::Result<()> {
     tail.file.sync_data()
 }
 
-/// The writes of a batch, in runs of cold and long records, and of others.
+/// The writes of a batch, split into contiguous runs: large cold records use direct I/O, and all others are
+/// buffered.
 struct Runs(Vec<Run>);
 
 struct Run {
@@ -409,7 +413,7 @@ impl Runs {
         Self(vec![Run { cold: false, offset, parts: Vec::new() }])
     }
 
-    /// Where a record that begins at this offset goes.
+    /// Returns the buffer list of the run for a record that starts at `offset`.
     fn next(&mut self, record: &Record, offset: u64) -> &mut Vec<Bytes> {
         self.run(record.cold && record.size() >= DIRECT_IO_MIN_BYTES, offset)
     }

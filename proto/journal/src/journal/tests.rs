@@ -42,7 +42,7 @@ fn number(meta: &[u8]) -> u32 {
     u32::from_le_bytes(meta.try_into().unwrap())
 }
 
-/// Opens and returns the numbers that the replay found, in order.
+/// Opens the journal and returns it with the numbers of the replayed records, in order.
 fn reopen(disk: Arc<dyn Disk>) -> Result<(Journal, Vec<u32>), OpenError> {
     let mut seen = Vec::new();
     let journal = Journal::open(disk, options(), |found| {
@@ -52,8 +52,8 @@ fn reopen(disk: Arc<dyn Disk>) -> Result<(Journal, Vec<u32>), OpenError> {
     Ok((journal, seen))
 }
 
-/// A small history, equal on any disk: appends of many sizes over several segments. Returns what was
-/// acknowledged.
+/// Runs a fixed workload of appends of many sizes that spans several segments. Returns the numbers of the
+/// acknowledged records.
 fn history(disk: Arc<dyn Disk>) -> Vec<u32> {
     let acknowledged = Arc::new(Mutex::new(Vec::new()));
     let Ok((journal, _)) = reopen(disk) else { return Vec::new() };
@@ -76,7 +76,7 @@ fn history(disk: Arc<dyn Disk>) -> Vec<u32> {
     Arc::try_unwrap(acknowledged).unwrap().into_inner().unwrap()
 }
 
-/// The conformance test of [`Disk`]: the same on the real one and the simulated one.
+/// Conformance test for [`Disk`], run against both the real and the simulated implementation.
 fn appends_survive_a_clean_stop(disk: Arc<dyn Disk>) {
     let acknowledged = history(disk.clone());
     assert_eq!(acknowledged, (0..48).collect::<Vec<_>>());
@@ -113,7 +113,7 @@ fn the_simulated_disk_conforms() {
 fn a_power_cut_at_any_operation_loses_nothing_acknowledged() {
     let whole = SimDisk::new();
     history(Arc::new(whole.clone()));
-    // Batches form by chance, so the count of operations varies; enumerate to well past the usual.
+    // Batching depends on timing, so the number of operations varies. Go well past the usual count.
     for at in 1..=whole.operations() + 8 {
         for how in [Crash::Drop, Crash::Tear, Crash::Reorder] {
             let disk = SimDisk::new();
@@ -126,7 +126,7 @@ fn a_power_cut_at_any_operation_loses_nothing_acknowledged() {
             let expected: Vec<u32> = (0..seen.len() as u32).collect();
             assert_eq!(seen, expected, "a prefix, in order: cut at {at}, {how:?}");
             assert!(seen.len() >= acknowledged.len(), "cut at {at}, {how:?}: {acknowledged:?}");
-            // Recovery is idempotent, and the journal goes on from there.
+            // Recovery is idempotent, and the journal accepts appends afterwards.
             journal.append_and_wait(vec![record(seen.len() as u32, 8)]).unwrap();
             drop(journal);
             let (_, again) = reopen(Arc::new(after)).unwrap();
@@ -153,24 +153,25 @@ fn a_full_disk_refuses_and_recovers() {
     let disk = SimDisk::new();
     let (journal, _) = reopen(Arc::new(disk.clone())).unwrap();
     journal.append_and_wait(vec![record(0, 3000)]).unwrap();
-    disk.fail_at(disk.operations() + 1, Fault::Full); // the birth of the next segment
+    disk.fail_at(disk.operations() + 1, Fault::Full); // the creation of the next segment
     assert_eq!(journal.append_and_wait(vec![record(1, 3000)]), Err(AppendError::Full));
     journal.append_and_wait(vec![record(1, 3000)]).unwrap();
     drop(journal);
     assert_eq!(reopen(Arc::new(disk)).unwrap().1, [0, 1]);
 }
 
-/// An open that fails for want of files has written nothing. The same error of a write or a sync fences.
+/// Running out of file descriptors while creating a segment writes nothing, so it yields `Busy`. The same
+/// error from a write or a sync fences the journal.
 #[test]
 fn a_process_without_files_is_busy_and_its_disk_is_well() {
     let disk = SimDisk::new();
     let (journal, _) = reopen(Arc::new(disk.clone())).unwrap();
     journal.append_and_wait(vec![record(0, 3000)]).unwrap();
-    disk.fail_at(disk.operations() + 1, Fault::NoFiles); // the birth of the next segment
+    disk.fail_at(disk.operations() + 1, Fault::NoFiles); // the creation of the next segment
     assert_eq!(journal.append_and_wait(vec![record(1, 3000)]), Err(AppendError::Busy));
     assert_eq!(journal.fenced(), None);
     journal.append_and_wait(vec![record(1, 3000)]).unwrap();
-    disk.fail_at(disk.operations() + 4, Fault::NoFiles); // the sync of the third one's headers
+    disk.fail_at(disk.operations() + 4, Fault::NoFiles); // the sync of the third segment's headers
     assert!(matches!(journal.append_and_wait(vec![record(2, 3000)]), Err(AppendError::Fenced(_))));
     drop(journal);
     assert_eq!(reopen(Arc::new(disk)).unwrap().1, [0, 1]);
@@ -206,8 +207,8 @@ fn rot_before_acknowledged_records_is_an_error_and_not_a_tail() {
     }
 }
 
-/// Bytes that a killed process had written but not synced are believed by the next one, so they must be safe
-/// by then.
+/// A restarted process replays what the killed process wrote but did not sync, so recovery must make that
+/// data durable.
 #[test]
 fn a_power_cut_after_a_restart_takes_nothing_that_the_restart_has_seen() {
     let whole = SimDisk::new();
@@ -225,8 +226,8 @@ fn a_power_cut_after_a_restart_takes_nothing_that_the_restart_has_seen() {
     }
 }
 
-/// A sync fails, the process is started again without a restart of the machine: what the kernel has in memory
-/// and never wrote must not be taken for durable, whatever a later sync says.
+/// A sync fails and the process restarts without a reboot. Pages that are still cached but never reached the
+/// disk must not be treated as durable, even if a later sync succeeds.
 #[test]
 fn what_a_failed_sync_did_not_write_is_not_believed_after_a_restart() {
     let whole = SimDisk::new();
@@ -241,7 +242,7 @@ fn what_a_failed_sync_did_not_write_is_not_believed_after_a_restart() {
             reopen(Arc::new(after.clone())).unwrap_or_else(|e| panic!("error at {at}: {e}"));
         assert!(seen.starts_with(&acknowledged), "error at {at}: {acknowledged:?} of {seen:?}");
         lost += 48 - seen.len();
-        // It goes on, and then the power fails.
+        // Append another record, then cut the power.
         let next = seen.len() as u32;
         journal.append_and_wait(vec![record(next, 8)]).unwrap();
         drop(journal);
@@ -252,7 +253,7 @@ fn what_a_failed_sync_did_not_write_is_not_believed_after_a_restart() {
     assert!(lost > 0, "no error was met");
 }
 
-/// An owner that can do without single records gets all the others, and is told.
+/// `open_damaged` reports the damaged record and replays all the others.
 #[test]
 fn rot_can_be_passed_over_record_by_record() {
     let disk = SimDisk::new();
@@ -287,7 +288,7 @@ fn rot_can_be_passed_over_record_by_record() {
             let others: Vec<u32> = (0..12).filter(|n| *n != victim as u32).collect();
             let last_segment = place.segment == 2;
             match byte {
-                // Payloads of sealed segments are checked by whoever reads them.
+                // Payloads in sealed segments are verified by the reader, not during replay.
                 300 if !last_segment => assert_eq!(seen.len(), 12, "{context}"),
                 300 => assert_eq!((&seen, &payloads), (&others, &vec![victim as u32]), "{context}"),
                 _ => assert_eq!((&seen, gaps), (&others, 1), "{context}"),
@@ -297,7 +298,7 @@ fn rot_can_be_passed_over_record_by_record() {
     }
 }
 
-/// The last batch has nothing behind it that vouches for it, until a mark is written.
+/// Until a sync marker is written, no later record proves that the last batch was durable.
 #[test]
 fn rot_in_the_last_batch_is_told_from_a_torn_tail_once_it_has_its_mark() {
     let disk = SimDisk::new();
@@ -313,7 +314,7 @@ fn rot_in_the_last_batch_is_told_from_a_torn_tail_once_it_has_its_mark() {
     let rotten = disk.killed();
     rotten.flip("0000000000.seg", at.offset as usize + 60);
     assert!(matches!(reopen(Arc::new(rotten)), Err(OpenError::Corrupt { .. })));
-    // The mark is nobody's record, and what comes behind it is found.
+    // The marker is not replayed, and records after it are.
     let (journal, seen) = reopen(Arc::new(disk.clone())).unwrap();
     assert_eq!(seen, [0]);
     journal.append_and_wait(vec![record(1, 100)]).unwrap();
@@ -321,8 +322,8 @@ fn rot_in_the_last_batch_is_told_from_a_torn_tail_once_it_has_its_mark() {
     assert_eq!(reopen(Arc::new(disk)).unwrap().1, [0, 1]);
 }
 
-/// A mark is not synced. If a power cut takes it and leaves a part of the batch behind it, that is a torn
-/// tail and no rot.
+/// A sync marker is not synced itself. If a power cut loses it but keeps part of the following batch, that is
+/// a torn tail, not corruption.
 #[test]
 fn a_batch_behind_a_lost_mark_does_not_vouch_for_it() {
     let disk = SimDisk::new();
@@ -336,7 +337,7 @@ fn a_batch_behind_a_lost_mark_does_not_vouch_for_it() {
     }
     let second = journal.append_and_wait(vec![record(1, 100)]).unwrap()[0];
     drop(journal);
-    // As if the second batch's sync had not come, and the sector with the mark had not reached the disk.
+    // Simulate a crash before the second batch's sync, in which the sector with the marker was lost.
     let after = disk.crash(Crash::Drop, 0);
     let mark = first.offset + record(0, 100).size();
     let gap = vec![0u8; (second.offset - mark) as usize];
@@ -387,8 +388,8 @@ fn replay_starts_where_it_is_told_and_retired_segments_are_gone() {
     assert_eq!(seen, (30..48).collect::<Vec<_>>());
 }
 
-/// A history that retires segments from the middle while it goes on. Returns what was acknowledged, and the
-/// segments whose retirement was.
+/// Runs a workload that retires segments from the middle while appending. Returns the acknowledged records
+/// and the segments that were retired successfully.
 fn history_with_retirement(disk: Arc<dyn Disk>) -> (Vec<u32>, Vec<u64>) {
     let (mut acknowledged, mut retired) = (Vec::new(), Vec::new());
     let Ok((journal, _)) = reopen(disk) else { return (acknowledged, retired) };
@@ -396,7 +397,7 @@ fn history_with_retirement(disk: Arc<dyn Disk>) -> (Vec<u32>, Vec<u64>) {
         if journal.append_and_wait(vec![record(n, 1500)]).is_ok() {
             acknowledged.push(n);
         }
-        // Two records a segment.
+        // Each segment holds two records.
         let gone = match n {
             6 => 1,
             9 => 3,
@@ -462,7 +463,7 @@ fn a_gap_that_was_not_retired_is_damage_and_the_reserve_is_for_maintenance() {
         let _ = sender.send(outcome.is_ok());
     });
     assert!(receiver.recv().unwrap());
-    // The segment has room, which is kept for maintenance as well.
+    // The free space left in the reserve segment is also kept for maintenance.
     assert!(matches!(journal.append_and_wait(vec![record(8, 10)]), Err(AppendError::Full)));
     let mut seen = Vec::new();
     journal
@@ -478,7 +479,7 @@ fn a_gap_that_was_not_retired_is_damage_and_the_reserve_is_for_maintenance() {
     assert_eq!(seen, [1]);
 }
 
-/// The newest segment is never retired: a list that is alone is what is left of a journal.
+/// The newest segment is never retired, so a retired list without any segment means that segments were lost.
 #[test]
 fn a_list_of_retired_segments_without_segments_is_damage_and_no_empty_journal() {
     let disk = SimDisk::new();
@@ -523,7 +524,7 @@ proptest! {
     }
 }
 
-/// Long and short ones, some of them past the page cache: read back and replayed as they were written.
+/// Long and short records, some written with direct I/O, are read back and replayed unchanged.
 #[test]
 fn what_is_cold_is_written_like_anything_else() {
     let folder = tempfile::tempdir().unwrap();

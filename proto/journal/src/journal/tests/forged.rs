@@ -1,11 +1,12 @@
-//! Bytes that a writer stores and that look like records. A writer who stores them can't know a segment's
-//! nonce.
+//! Tests of payloads that are crafted to look like records. The client that supplies a payload cannot know
+//! the segment's nonce.
 
 use super::*;
 use crate::error::OpenError;
 use crate::options::{Nonces, Options, Record};
 
-/// A payload that holds copies of all that is in a segment, each where it would say that it is.
+/// Returns a record whose payload is `copy` from offset `at` on, so that each copied record lands at the
+/// offset in its own header.
 fn planted(copy: &[u8], at: u64) -> Record {
     let payload = copy[at as usize..].to_vec();
     Record { kind: 1, meta: 7u32.to_le_bytes().to_vec(), payload: vec![payload.into()], ..Record::default() }
@@ -17,7 +18,7 @@ fn content(disk: &SimDisk, segment: &str) -> Vec<u8> {
     file.read_vec(0, size).unwrap()
 }
 
-/// A journal whose first segment holds records that say that what is before them was durable.
+/// Returns the bytes of a segment full of records, each stating that the data before it was durable.
 fn donor(nonce: Nonces) -> Vec<u8> {
     let disk = SimDisk::new();
     let with = Options { nonce, ..options() };
@@ -29,8 +30,8 @@ fn donor(nonce: Nonces) -> Vec<u8> {
     content(&disk, "0000000000.seg")
 }
 
-/// Appends a record whose payload is what a donor has at the very same offsets, and cuts the power: its
-/// header is torn off, and its payload stands. Opens, strictly and passing over.
+/// Appends a record whose payload copies a donor segment at the same offsets, then simulates a power cut that
+/// loses the header but keeps the payload. Returns the records replayed by `open` and by `open_damaged`.
 fn torn_over(nonce: Nonces) -> (Result<Vec<u32>, OpenError>, Vec<u32>) {
     let copy = donor(nonce);
     let disk = SimDisk::new();
@@ -45,7 +46,7 @@ fn torn_over(nonce: Nonces) -> (Result<Vec<u32>, OpenError>, Vec<u32>) {
     drop(journal);
     let file = disk.open("0000000000.seg").unwrap();
     file.write_at(&[vec![0u8; (start - tail) as usize].into()], tail).unwrap();
-    // The mark behind it, if there is one, did not reach the disk either.
+    // The sync marker after the record, if any, did not reach the disk either.
     let end = tail + crate::format::record_size(4, room);
     let rest = (SEGMENT - crate::format::SEGMENT_FOOTER - end) as usize;
     file.write_at(&[vec![0u8; rest].into()], end).unwrap();
@@ -64,12 +65,12 @@ fn torn_over(nonce: Nonces) -> (Result<Vec<u32>, OpenError>, Vec<u32>) {
 fn a_payload_that_copies_records_of_another_journal_vouches_for_nothing_behind_a_torn_tail() {
     let (strict, passed) = torn_over(|_| [0xee; 16]);
     assert_eq!((strict.unwrap(), passed), (vec![0], vec![0]));
-    // Nor do those of another segment of the same journal.
+    // Records copied from another segment of the same journal are ignored too.
     let (strict, passed) = torn_over(|_| (options().nonce)(1));
     assert_eq!((strict.unwrap(), passed), (vec![0], vec![0]));
 }
 
-/// With the nonce known the payload would pass: this is what the nonce is for.
+/// Shows why the nonce is needed: a payload built with the right nonce is mistaken for records.
 #[test]
 fn a_payload_that_knew_the_nonce_would_pass_for_records() {
     let (strict, passed) = torn_over(options().nonce);

@@ -1,5 +1,4 @@
-//! Sectors that the disk can't read: an owner that can do without single records loses those that are hit and
-//! no other, and one that can't is told.
+//! Tests of unreadable sectors. `open_damaged` loses only the affected records, and `open` returns an error.
 
 use std::collections::BTreeSet;
 
@@ -17,7 +16,8 @@ fn long() -> Options {
 
 type Written = (u32, Position, u64);
 
-/// Records of all sizes over several segments, the first of which are retired. Returns where they are.
+/// Writes records of many sizes across several segments and retires segment 1. Returns the number, position
+/// and size of each remaining record.
 fn written(disk: &SimDisk) -> Vec<Written> {
     let journal = Journal::open(Arc::new(disk.clone()), long(), |_| Ok(())).unwrap();
     let mut places = Vec::new();
@@ -33,7 +33,7 @@ fn written(disk: &SimDisk) -> Vec<Written> {
     places
 }
 
-/// Records that touch the piece of 4 KiB that this sector is in.
+/// Returns the records that overlap the 4 KiB block containing `sector`.
 fn hit(places: &[Written], segment: u64, sector: usize) -> BTreeSet<u32> {
     let from = (sector * SECTOR) as u64 / PIECE * PIECE;
     let touches = |at: u64, size: u64| at < from + PIECE && at + size > from;
@@ -41,8 +41,8 @@ fn hit(places: &[Written], segment: u64, sector: usize) -> BTreeSet<u32> {
     places.iter().filter_map(of).collect()
 }
 
-/// The finds of an opening: the records, those that it names as damaged, and whether it met damage that it
-/// can't name.
+/// Opens the journal with `open_damaged`. Returns it with the replayed records, the records reported as
+/// damaged, and whether any damage could not be attributed to a record.
 fn passed_over(disk: &SimDisk) -> (Journal, BTreeSet<u32>, BTreeSet<u32>, bool) {
     let (mut seen, mut named, mut unnamed) = (BTreeSet::new(), BTreeSet::new(), false);
     let replay = |found: Found<'_>| {
@@ -73,7 +73,7 @@ fn an_unreadable_sector_anywhere_costs_the_records_that_it_hits_and_the_journal_
             let lost: BTreeSet<u32> = all.difference(&seen).copied().collect();
             assert!(lost.is_subset(&hit), "{context}: {lost:?} of {hit:?}");
             assert!(unnamed || lost.is_subset(&named), "{context}: {lost:?} are lost without a word");
-            // Reading fails where it must, as an error of the medium, and nowhere else.
+            // Only reads of affected records fail, and they fail with a media error.
             for (n, at, _) in places.iter().filter(|(n, ..)| seen.contains(n)) {
                 let length = record(*n, (*n as usize * 1237) % 9000).payload_length();
                 let read = journal.read_vec(at.segment, Journal::payload_offset(*at, 4), length);
@@ -83,7 +83,7 @@ fn an_unreadable_sector_anywhere_costs_the_records_that_it_hits_and_the_journal_
                     "{context}: {n}"
                 );
             }
-            // The scan of a compaction says the same.
+            // The scan that compaction uses gives the same result.
             if segment != *segments.last().unwrap() {
                 let (mut scanned, mut gaps) = (BTreeSet::new(), 0);
                 let visit = |found: Found<'_>| {
@@ -96,7 +96,7 @@ fn an_unreadable_sector_anywhere_costs_the_records_that_it_hits_and_the_journal_
                 let missed: BTreeSet<u32> = missed.difference(&scanned).copied().collect();
                 assert!(missed.is_subset(&hit) && (gaps > 0 || missed.is_empty()), "{context}: {missed:?}");
             }
-            // It goes on, and what it takes is there at the next start.
+            // The journal still accepts appends, and they survive a restart.
             for n in 100..110 {
                 journal.append_and_wait(vec![record(n, 5000)]).unwrap_or_else(|e| panic!("{context}: {e}"));
             }
@@ -108,7 +108,7 @@ fn an_unreadable_sector_anywhere_costs_the_records_that_it_hits_and_the_journal_
     }
 }
 
-/// A log that must be whole is never cut off at a place that can't be read.
+/// `open` never truncates the log at an unreadable sector.
 #[test]
 fn a_journal_that_must_be_whole_is_refused_or_has_everything() {
     let whole = SimDisk::new();
@@ -141,7 +141,8 @@ fn a_journal_that_must_be_whole_is_refused_or_has_everything() {
     assert!(refused > 50 && opened > 50, "{refused} refused, {opened} opened");
 }
 
-/// The header is there twice; without both, the segment is a gap, and the records of the others stand.
+/// A segment has two copies of its header. If both are lost, the whole segment is a gap, and the other
+/// segments are unaffected.
 #[test]
 fn a_segment_without_its_headers_is_lost_alone() {
     let whole = SimDisk::new();
@@ -166,7 +167,8 @@ fn a_segment_without_its_headers_is_lost_alone() {
     }
 }
 
-/// A segment that has lost its headers is told of where its records are to be replayed, not at every start.
+/// A segment that has lost both headers is reported only if it is within the replayed range, not on every
+/// start.
 #[test]
 fn a_segment_without_its_headers_that_is_known_already_is_not_told_of() {
     let disk = SimDisk::new();
@@ -184,8 +186,8 @@ fn a_segment_without_its_headers_that_is_known_already_is_not_told_of() {
     assert_eq!([None, Some(0), Some(2), Some(3), Some(last)].map(gaps), [1, 1, 1, 0, 0]);
 }
 
-/// The remains of a crash are cleared in steps, each of whole pieces but for the ends: a piece that can't be
-/// read is overwritten at once, or not at all.
+/// A torn tail is zeroed in block-aligned steps, so that an unreadable block is overwritten either completely
+/// or not at all.
 #[test]
 fn a_long_torn_tail_with_unreadable_pieces_is_cleared() {
     const TAIL: usize = 3 << 20;
@@ -198,7 +200,7 @@ fn a_long_torn_tail_with_unreadable_pieces_is_cleared() {
     let torn = vec![Bytes::from(vec![7u8; TAIL])];
     let file = disk.open("0000000000.seg").unwrap();
     file.write_at(&torn, tail).and_then(|()| file.sync_data()).unwrap();
-    // Those that steps of 1 MiB from the tail on would overwrite in part.
+    // These sectors would be partly overwritten by unaligned 1 MiB steps that start at the tail.
     for end in [1u64 << 20, 2 << 20] {
         disk.lose_sector("0000000000.seg", (tail + end) as usize / SECTOR);
     }
@@ -208,7 +210,7 @@ fn a_long_torn_tail_with_unreadable_pieces_is_cleared() {
     }
 }
 
-/// Segments that the list of retired ones explained are not missed without it, and it is made anew.
+/// If the retired list is unreadable, it is rebuilt, and the retired segments are not reported as missing.
 #[test]
 fn an_unreadable_list_of_retired_segments_is_made_anew() {
     let disk = SimDisk::new();
@@ -224,7 +226,7 @@ fn an_unreadable_list_of_retired_segments_is_made_anew() {
     assert!(!unnamed && again == all);
 }
 
-/// A disk that can't read much of a segment has failed as a whole.
+/// If much of a segment is unreadable, the whole disk counts as failed.
 #[test]
 fn a_segment_of_which_much_is_unreadable_is_an_error_of_the_disk() {
     let large = Options { segment_bytes: 6 << 20, max_bytes: 100 << 20, ..options() };
