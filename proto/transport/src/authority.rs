@@ -42,7 +42,7 @@ pub fn create_issuer(folder: &Path) -> Result<Issuer, AuthorityError> {
     let (pem, key) = (read(CA_FILE)?, read(CA_KEY_FILE)?);
     let cluster = cluster_of(&pem).ok_or_else(|| IdentityError::Malformed {
         path: folder.join(CA_FILE).display().to_string(),
-        what: "certificate of a wmall cluster",
+        what: "wmall cluster CA certificate",
     })?;
     let ca = rcgen::Issuer::from_ca_cert_pem(&pem, KeyPair::from_pem(&key)?)?;
     let own = KeyPair::generate()?;

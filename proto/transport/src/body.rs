@@ -68,7 +68,7 @@ pub fn check_length(received: usize, length: usize) -> Result<(), RpcError> {
     if received == length {
         return Ok(());
     }
-    let what = if received > length { "more than" } else { "only" };
-    let reason = format!("{what} {received} bytes came where {length} were announced");
+    let what = if received > length { "at least" } else { "only" };
+    let reason = format!("received {what} {received} bytes, but the announced length is {length}");
     Err(RpcError::new(ErrorCode::BadRequest, reason))
 }

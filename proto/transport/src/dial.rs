@@ -109,10 +109,10 @@ impl Resolver {
     ) -> Found {
         let found = match tokio::time::timeout_at(deadline, answer.wait_for(Option::is_some)).await {
             Ok(Ok(found)) => found.clone(),
-            Ok(Err(_)) => Some(Err(format!("the lookup of {name} was broken off"))),
+            Ok(Err(_)) => Some(Err(format!("the DNS lookup of {name} was aborted"))),
             Err(_) => None,
         };
-        let found = found.unwrap_or_else(|| Err(format!("the lookup of {name} took too long")));
+        let found = found.unwrap_or_else(|| Err(format!("the DNS lookup of {name} timed out")));
         let last = || self.lock().get(name).map(|known| known.last.clone()).filter(|last| !last.is_empty());
         found.or_else(|why| last().ok_or(why))
     }
@@ -130,10 +130,10 @@ impl Resolver {
         tokio::spawn(async move {
             let found = match tokio::net::lookup_host((name.as_str(), 0)).await {
                 Ok(found) => Ok(found.map(|address| address.ip().to_canonical()).collect::<Vec<_>>()),
-                Err(error) => Err(format!("the name {name} does not resolve ({error})")),
+                Err(error) => Err(format!("cannot resolve host name {name} ({error})")),
             };
             let found = found.and_then(|ips| match ips.is_empty() {
-                true => Err(format!("the name {name} leads to no address")),
+                true => Err(format!("host name {name} resolves to no address")),
                 false => Ok(ips),
             });
             let mut names = this.lock();

@@ -15,7 +15,7 @@ pub enum IdentityError {
         source: std::io::Error,
     },
     /// A file is not what its name says.
-    #[error("{path} holds no {what}")]
+    #[error("{path} does not contain a {what}")]
     Malformed {
         /// The file or folder.
         path: String,
@@ -31,7 +31,7 @@ pub enum IdentityError {
 #[derive(Debug, thiserror::Error)]
 pub enum AuthorityError {
     /// There is one already, and a second would lock the first one's nodes out.
-    #[error("{0} holds a certificate authority already")]
+    #[error("{0} already contains a certificate authority")]
     Exists(String),
     /// The disk's error.
     #[error("cannot write {path}")]
@@ -46,7 +46,7 @@ pub enum AuthorityError {
     #[error(transparent)]
     Load(#[from] IdentityError),
     /// The certificate could not be made.
-    #[error("the certificate could not be made: {0}")]
+    #[error("cannot generate the certificate: {0}")]
     Certificate(#[from] rcgen::Error),
 }
 

@@ -15,7 +15,7 @@ pub(crate) fn write_private(path: &Path, content: &[u8]) -> Result<(), Authority
     // A name of its own: another process may be renewing the same identity.
     let mut random = [0u8; 8];
     let drawn = rustls::crypto::aws_lc_rs::default_provider().secure_random.fill(&mut random);
-    drawn.map_err(|_| failed(std::io::Error::other("no random numbers")))?;
+    drawn.map_err(|_| failed(std::io::Error::other("the random number generator failed")))?;
     let temporary = path.with_extension(format!("{}.new", wmall_proto::ids::to_hex(&random)));
     let mut file =
         OpenOptions::new().write(true).create_new(true).mode(0o600).open(&temporary).map_err(failed)?;

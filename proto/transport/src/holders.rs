@@ -121,12 +121,13 @@ impl Client {
         let rate = if self.privileged { NODE_RATE } else { USER_RATE };
         let mut rates = self.holders.rates.lock().unwrap_or_else(PoisonError::into_inner);
         if !rates.take(&self.holder, rate) {
-            let reason = format!("{} makes more than {} calls a second", self.holder, rate.a_second);
-            return Err(RpcError::new(ErrorCode::Busy, reason).hint("make fewer calls, and try again"));
+            let reason =
+                format!("{} exceeds the rate limit of {} calls per second", self.holder, rate.a_second);
+            return Err(RpcError::new(ErrorCode::Busy, reason).hint("reduce the call rate and try again"));
         }
         drop(rates);
         let place = self.holders.calls.try_take(self.holder.clone(), self.privileged, 1);
-        place.map_err(|refusal| self.busy(refusal, "calls under way", CALLS))
+        place.map_err(|refusal| self.busy(refusal, "calls in flight", CALLS))
     }
 
     /// An empty place for the bytes of a header.
@@ -135,7 +136,7 @@ impl Client {
     }
 
     pub(crate) fn no_header(&self, refusal: Refusal) -> RpcError {
-        self.busy(refusal, "bytes of requests under way", HEADERS)
+        self.busy(refusal, "request bytes in flight", HEADERS)
     }
 
     pub(crate) fn answers(&self) -> Answers {
@@ -145,11 +146,11 @@ impl Client {
     fn busy(&self, refusal: Refusal, what: &str, bounds: Bounds) -> RpcError {
         let reason = match refusal {
             Refusal::Own => {
-                format!("{} has too many {what} at this node; {} at most", self.holder, bounds.most)
+                format!("{} has too many {what} on this node; the limit is {}", self.holder, bounds.most)
             }
-            Refusal::All => format!("this node has too many {what}; {} at most", bounds.room),
+            Refusal::All => format!("this node has too many {what}; the limit is {}", bounds.room),
         };
-        RpcError::new(ErrorCode::Busy, reason).hint("let what is under way end, and try again")
+        RpcError::new(ErrorCode::Busy, reason).hint("wait for calls in flight to finish, then try again")
     }
 }
 
@@ -176,7 +177,7 @@ impl Answers {
     }
 
     fn not_read(&self, refusal: Refusal) -> RpcError {
-        self.client.busy(refusal, "bytes of answers that were not read", ANSWERS)
+        self.client.busy(refusal, "unread response bytes", ANSWERS)
     }
 }
 

@@ -56,7 +56,7 @@ impl Issuer {
             what,
         };
         let (ca, pem, key_pem) = (text(CA_FILE)?, text(ISSUER_FILE)?, text(ISSUER_KEY_FILE)?);
-        let cluster = cluster_of(&ca).ok_or_else(|| malformed(CA_FILE, "certificate of a wmall cluster"))?;
+        let cluster = cluster_of(&ca).ok_or_else(|| malformed(CA_FILE, "wmall cluster CA certificate"))?;
         let ca =
             CertificateDer::from_pem_slice(ca.as_bytes()).map_err(|_| malformed(CA_FILE, "certificate"))?;
         let certificate = CertificateDer::from_pem_slice(pem.as_bytes())
@@ -175,7 +175,7 @@ pub fn requested_key(csr: &[u8]) -> Result<Vec<u8>, RpcError> {
 /// Checks the signature too.
 fn read_request(csr: &[u8]) -> Result<CertificateSigningRequestParams, RpcError> {
     let bad = |e: rcgen::Error| {
-        RpcError::new(ErrorCode::BadRequest, format!("the certificate request is no good: {e}"))
+        RpcError::new(ErrorCode::BadRequest, format!("invalid certificate signing request: {e}"))
     };
     CertificateSigningRequestParams::from_der(&CertificateSigningRequestDer::from(csr)).map_err(bad)
 }

@@ -78,7 +78,7 @@ impl JoinServer {
                 match tokio::time::timeout(LONGEST, answer(incoming, &*handler)).await {
                     Ok(Ok(())) => {}
                     Ok(Err(error)) => tracing::info!(%from, error, "join request failed"),
-                    Err(_) => tracing::info!(%from, "a join request took too long"),
+                    Err(_) => tracing::info!(%from, "join request timed out"),
                 }
                 drop(place);
             });
@@ -106,7 +106,8 @@ async fn answer<H: JoinHandler>(incoming: quinn::Incoming, handler: &H) -> Resul
     };
     // A stranger without a question holds a place no longer than that.
     let asked = tokio::time::timeout(ASKING, asking).await;
-    let (connection, mut send, bytes) = asked.map_err(|_| "no question came".to_string())??;
+    let (connection, mut send, bytes) =
+        asked.map_err(|_| "timed out waiting for the request".to_string())??;
     let reply = match JoinRequest::decode(&bytes) {
         Ok(request) => handler.join(request).await,
         Err(error) => Err(RpcError::new(ErrorCode::BadRequest, error.to_string())),
@@ -136,11 +137,11 @@ fn transport() -> Arc<TransportConfig> {
 #[derive(Debug, thiserror::Error)]
 #[allow(missing_docs)] // Each is the error of the part it names.
 pub enum JoinError {
-    #[error("{0} holds an identity already; a second one would replace it")]
+    #[error("{0} already contains an identity, which joining would replace")]
     HasIdentity(String),
-    #[error("the token is for {0}; leave the name out, or give that one")]
+    #[error("the token is for the name {0}; use that name or omit the name")]
     OtherName(NodeName),
-    #[error("the token is for a {token}, not for a {wanted}")]
+    #[error("the token is for the {token} role, not the {wanted} role")]
     OtherRole { token: wmall_proto::Role, wanted: wmall_proto::Role },
     #[error(transparent)]
     Refused(#[from] RpcError),
@@ -152,7 +153,7 @@ pub enum JoinError {
     Tls(#[from] TlsError),
     #[error("cannot open a UDP socket")]
     Socket(#[source] std::io::Error),
-    #[error("the certificate that came is not for {0}")]
+    #[error("the received certificate is not for {0}, or does not match the token")]
     WrongCertificate(NodeName),
 }
 
@@ -198,7 +199,9 @@ pub async fn join_again(
         return Err(JoinError::WrongCertificate(name.clone()));
     }
     if peer.is_ahead(now_ms()) {
-        tracing::warn!("the certificate lies ahead; check the clocks here and on the metadata nodes");
+        tracing::warn!(
+            "the new certificate is not valid yet; check the clocks here and on the metadata nodes"
+        );
     }
     write_private(&folder.join(CA_FILE), pem(&issued.ca).as_bytes())?;
     forget(&folder.join(FORMER_FILE))?;
@@ -248,9 +251,11 @@ fn not_taken(said: &Said) -> RpcError {
     if !error.code.is_transient() {
         return error;
     }
-    let reason = format!("no metadata node took the token; {}", said.told());
-    RpcError::new(ErrorCode::Unreachable, reason)
-        .hint("check that the join ports of the metadata nodes can be reached from here, and the clocks")
+    let reason = format!("no metadata node accepted the token; {}", said.told());
+    RpcError::new(ErrorCode::Unreachable, reason).hint(
+        "check that the join ports of the metadata nodes are reachable from here, and that the clocks \
+             are in sync",
+    )
 }
 
 /// The asking side, with what it takes to reach the join ports.
@@ -265,7 +270,7 @@ impl Asker {
         match tokio::time::timeout(LONGEST, self.ask(member, request)).await {
             Ok(reply) => reply,
             Err(_) => {
-                let reason = format!("{} at {} did not answer", member.name, member.join);
+                let reason = format!("{} at {} did not respond", member.name, member.join);
                 Err(RpcError::new(ErrorCode::Timeout, reason))
             }
         }
@@ -282,7 +287,7 @@ impl Asker {
             DialError::Refused(error) => failed(&error),
             DialError::Nowhere(why) => failed(&why),
             DialError::Stranger(error) => failed(&error),
-            DialError::Late => failed(&"no answer"),
+            DialError::Late => failed(&"no response"),
         })?;
         let (mut send, mut receive) = connection.open_bi().await.map_err(|e| failed(&e))?;
         send.write_all(&codec::encode(request)).await.map_err(|e| failed(&e))?;

@@ -113,8 +113,8 @@ impl Members {
                     tracing::warn!(
                         member = %seed.node,
                         configured = %seed.address,
-                        known = known.map_or_else(|| "no member".into(), ToString::to_string),
-                        "`metadata` in the configuration is not what the metadata nodes have agreed on"
+                        known = known.map_or_else(|| "not a member".into(), ToString::to_string),
+                        "`metadata` in the configuration does not match the cluster's member list"
                     );
                 }
             }
@@ -195,7 +195,7 @@ impl Members {
             return Err(said.error());
         }
         if said.count() > 0 {
-            tracing::warn!(error = %said.told(), "some metadata nodes have no answer");
+            tracing::warn!(error = %said.told(), "the call failed on some metadata nodes");
         }
         Ok(answers)
     }

@@ -137,7 +137,7 @@ async fn within<T>(
     match tokio::time::timeout_at(deadline.into(), work).await {
         Ok(outcome) => outcome,
         Err(_) => {
-            let reason = format!("{} at {} did not answer in time", target.node, target.address);
+            let reason = format!("{} at {} did not respond in time", target.node, target.address);
             Err(RpcError::new(ErrorCode::Timeout, reason))
         }
     }
@@ -165,8 +165,9 @@ fn broken(target: &Target, error: &dyn std::fmt::Display) -> RpcError {
 
 /// Garbage tells of the peer that sent it, and not of the request.
 fn malformed(target: &Target, error: &dyn std::fmt::Display) -> RpcError {
-    RpcError::internal(format!("{} at {} sent a {error}", target.node, target.address)).hint(format!(
-        "if the node is of the first release (format 1), {}",
-        wmall_proto::release::MIGRATE_HINT
-    ))
+    RpcError::internal(format!("{} at {} sent an invalid response: {error}", target.node, target.address))
+        .hint(format!(
+            "if the node runs the first release (format 1), {}",
+            wmall_proto::release::MIGRATE_HINT
+        ))
 }

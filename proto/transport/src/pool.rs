@@ -167,7 +167,7 @@ impl Pool {
             DialError::Refused(error) => connection_error(target, &error),
             DialError::Stranger(error) => error,
             DialError::Nowhere(why) => unreachable(target, &why),
-            DialError::Late => unreachable(target, "no answer within 1.5 s"),
+            DialError::Late => unreachable(target, "no response within 1.5 s"),
         })
     }
 
@@ -176,11 +176,14 @@ impl Pool {
         let cluster = self.credentials.peer().cluster;
         let Some(peer) = peer_of(connection).filter(|p| p.cluster == cluster) else {
             connection.close(CLOSED_OTHER_CLUSTER.into(), b"another cluster");
-            return Err(denied(target, "its certificate is of another cluster"));
+            return Err(denied(target, "its certificate belongs to a different cluster"));
         };
         if peer.role != target.role {
             connection.close(CLOSED_OTHER_CLUSTER.into(), b"another role");
-            return Err(denied(target, &format!("it is a {} and not a {}", peer.role, target.role)));
+            return Err(denied(
+                target,
+                &format!("its certificate has the role {}, expected {}", peer.role, target.role),
+            ));
         }
         if self.is_revoked(&peer) {
             connection.close(CLOSED_REVOKED.into(), b"revoked");
@@ -203,9 +206,8 @@ fn unreachable(target: &Target, why: &str) -> RpcError {
 }
 
 fn denied(target: &Target, why: &str) -> RpcError {
-    RpcError::new(ErrorCode::Denied, format!("{} at {}: {why}", target.node, target.address)).hint(
-        "check the clocks, and that this identity was issued by the CA of that cluster and is still valid",
-    )
+    RpcError::new(ErrorCode::Denied, format!("{} at {}: {why}", target.node, target.address))
+        .hint("check the clocks, and that this identity was issued by that cluster's CA and has not expired")
 }
 
 /// A broken connection, as the caller should see it: a refused certificate is a denial, the rest is a
@@ -217,7 +219,7 @@ pub(crate) fn connection_error(target: &Target, error: &ConnectionError) -> RpcE
     const OTHER_PROTOCOL: u64 = 0x0100 + 120;
     if let ConnectionError::ApplicationClosed(close) = error {
         match u32::try_from(close.error_code.into_inner()) {
-            Ok(CLOSED_OTHER_CLUSTER) => return denied(target, "it is of another cluster"),
+            Ok(CLOSED_OTHER_CLUSTER) => return denied(target, "it belongs to a different cluster"),
             Ok(CLOSED_REVOKED) => {
                 return RpcError::new(
                     ErrorCode::Denied,
@@ -227,9 +229,9 @@ pub(crate) fn connection_error(target: &Target, error: &ConnectionError) -> RpcE
             }
             Ok(CLOSED_TOO_MANY) => {
                 let reason =
-                    format!("{} at {} has no room for more connections", target.node, target.address);
+                    format!("{} at {} has reached its connection limit", target.node, target.address);
                 return RpcError::new(ErrorCode::Busy, reason)
-                    .hint("end other processes that use this certificate, and try again");
+                    .hint("stop other processes that use this certificate, then try again");
             }
             _ => return unreachable(target, &error.to_string()),
         }
@@ -243,12 +245,15 @@ pub(crate) fn connection_error(target: &Target, error: &ConnectionError) -> RpcE
         Some(OTHER_PROTOCOL) => {
             let own = wmall_proto::PROTOCOL_VERSION;
             let reason = format!(
-                "{} at {} speaks none of the protocols that this release speaks, up to version {own}",
+                "{} at {} supports no protocol version in common with this release, which supports up to \
+                 version {own}",
                 target.node, target.address
             );
             // A code of its own would pass for the word of the whole cluster: other members may speak one.
-            RpcError::new(ErrorCode::Denied, reason)
-                .hint("upgrade one release at a time: `wmall upgrade status` shows what runs")
+            RpcError::new(ErrorCode::Denied, reason).hint(
+                "upgrade one release at a time; `wmall upgrade status` shows which releases are \
+                     running",
+            )
         }
         Some(code) if CRYPTO_ERRORS.contains(&code) => denied(target, &error.to_string()),
         _ => unreachable(target, &error.to_string()),

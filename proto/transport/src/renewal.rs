@@ -71,7 +71,7 @@ impl Renewal {
                     }
                 }
                 Err(error) => {
-                    tracing::warn!(%error, ?left, "the certificate could not be renewed; trying again");
+                    tracing::warn!(%error, ?left, "cannot renew the certificate; retrying");
                     tokio::time::sleep(pause).await;
                 }
             }
@@ -112,7 +112,11 @@ impl Renewal {
                 let request = MetadataRequest::Renew { csr }.into();
                 match members.call_around(&request, TIMEOUT).await? {
                     Response::Renewed(issued) => issued,
-                    _ => return Err(RpcError::internal("the renewal got another answer")),
+                    _ => {
+                        return Err(RpcError::internal(
+                            "unexpected response to the certificate renewal request",
+                        ));
+                    }
                 }
             }
         };
@@ -124,11 +128,14 @@ impl Renewal {
     fn keep(&self, before: &Identity, issued: &IssuedCertificate) -> Result<Identity, RpcError> {
         let (peer, now) = (check(before, issued)?, now_ms());
         if peer.remaining(now).is_zero() {
-            return Err(out_of_step("has ended by the clock here"));
+            return Err(out_of_step("has already expired according to the local clock"));
         }
         let early = peer.is_ahead(now).then(|| {
             let seconds = peer.begins_ms.saturating_sub(now).div_ceil(1000);
-            out_of_step(&format!("begins {seconds} s from now by the clock here, and is shown from then on"))
+            out_of_step(&format!(
+                "is not valid for another {seconds} s according to the local clock, and will be used from \
+                 then on"
+            ))
         });
         if let Some(error) = &early
             && self.has_waiting_before(&peer, now)
@@ -159,7 +166,7 @@ impl Renewal {
 /// Whom a new certificate names: the same holder as the one before.
 fn check(before: &Identity, issued: &IssuedCertificate) -> Result<Peer, RpcError> {
     let wrong =
-        |what| RpcError::new(ErrorCode::BadRequest, format!("the new certificate has another {what}"));
+        |what| RpcError::new(ErrorCode::BadRequest, format!("the new certificate has a different {what}"));
     if issued.ca != before.ca.as_ref() {
         return Err(wrong("CA"));
     }

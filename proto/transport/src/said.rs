@@ -91,7 +91,7 @@ impl Said {
     /// member's reason.
     pub(crate) fn error(&self) -> RpcError {
         match self.words.iter().max_by_key(|w| self.weight(w)) {
-            None => RpcError::new(ErrorCode::Unreachable, "no metadata node answers"),
+            None => RpcError::new(ErrorCode::Unreachable, "no metadata node is responding"),
             Some(only) if self.words.len() == 1 => only.error.clone(),
             Some(most) => RpcError { reason: self.told(), ..most.error.clone() },
         }
@@ -106,10 +106,12 @@ impl Said {
             false => format!("{state}; {}", self.told()),
         };
         match error.code {
-            ErrorCode::NotLeader => RpcError::new(ErrorCode::NoQuorum, because("no metadata node leads"))
-                .hint("check that a majority of the metadata nodes is up"),
+            ErrorCode::NotLeader => {
+                RpcError::new(ErrorCode::NoQuorum, because("the metadata nodes have no leader"))
+                    .hint("check that a majority of the metadata nodes is up")
+            }
             code if is_silence(code) => {
-                RpcError::new(ErrorCode::Unreachable, because("no metadata node answers"))
+                RpcError::new(ErrorCode::Unreachable, because("no metadata node is responding"))
                     .hint("check the addresses in the configuration, and that the metadata nodes are up")
             }
             _ => error,

@@ -60,7 +60,7 @@ pub trait Handler: Send + Sync + 'static {
 
     /// Hears of a call that the table of roles refuses, and returns the answer.
     fn refuse(&self, peer: &Peer, kind: CallKind, error: RpcError) -> RpcError {
-        tracing::warn!(by = %peer.actor(), call = kind.as_str(), "a call is refused for its caller's role");
+        tracing::warn!(by = %peer.actor(), call = kind.as_str(), "call denied: the caller's role does not permit it");
         error
     }
 }
@@ -89,9 +89,9 @@ impl Replier {
     pub async fn send(mut self, answer: Result<Response, RpcError>) {
         match &answer {
             Err(error) if error.code == ErrorCode::Internal => {
-                tracing::error!(%error, "a call failed by a fault of this node");
+                tracing::error!(%error, "call failed with an internal error");
             }
-            Err(error) => tracing::debug!(%error, "a call was refused"),
+            Err(error) => tracing::debug!(%error, "call rejected"),
             Ok(_) => {}
         }
         let mut frame = Bytes::from(codec::encode_frame(&answer));
@@ -131,12 +131,12 @@ impl Replier {
             match tokio::time::timeout(TAKING_NOTHING, writing).await {
                 Ok(Ok(_)) => {}
                 Ok(Err(error)) => {
-                    let reason = format!("the caller is gone: {error}");
+                    let reason = format!("the caller disconnected: {error}");
                     return Err(RpcError::new(ErrorCode::Unreachable, reason));
                 }
                 Err(_) => {
                     let _ = self.send.reset(NOT_READ.into());
-                    let reason = format!("the caller took nothing of its answer for {TAKING_NOTHING:?}");
+                    let reason = format!("the caller read nothing of the response for {TAKING_NOTHING:?}");
                     return Err(RpcError::new(ErrorCode::Timeout, reason));
                 }
             }
@@ -198,10 +198,10 @@ impl Endpoint {
                             drop(shaking);
                             serving.connection(connection).await;
                         }
-                        Ok(Err(error)) => tracing::info!(%error, "a handshake failed"),
-                        Err(_) => tracing::info!("a handshake took too long"),
+                        Ok(Err(error)) => tracing::info!(%error, "handshake failed"),
+                        Err(_) => tracing::info!("handshake timed out"),
                     },
-                    Err(error) => tracing::info!(%error, "a connection was refused"),
+                    Err(error) => tracing::info!(%error, "cannot accept a connection"),
                 }
             });
         }
@@ -261,7 +261,7 @@ impl<H: Handler> Serving<H> {
         let mut calls = JoinSet::new();
         loop {
             if peer.is_revoked(&self.revoked.borrow_and_update()) {
-                tracing::info!(peer = %peer.actor(), "closing the connection of a revoked certificate");
+                tracing::info!(peer = %peer.actor(), "closing a connection because its certificate was revoked");
                 calls.abort_all();
                 return connection.close(CLOSED_REVOKED.into(), b"revoked");
             }
@@ -333,7 +333,7 @@ async fn serve_call_in_time<H: Handler>(
 ) {
     let answering = serve_call(replier, receive, caller, handler);
     if tokio::time::timeout(HANDLER_TIMEOUT, answering).await.is_err() {
-        tracing::warn!("a call took longer than {HANDLER_TIMEOUT:?} and was cut off");
+        tracing::warn!("call cancelled because it took longer than {HANDLER_TIMEOUT:?}");
     }
 }
 
@@ -347,7 +347,7 @@ async fn serve_call<H: Handler>(replier: Replier, mut receive: RecvStream, calle
     };
     let kind = request.kind();
     if !peer.role.may_call(kind) {
-        let reason = format!("a {} may not call {}", peer.role, kind.as_str());
+        let reason = format!("the {} role may not call {}", peer.role, kind.as_str());
         let error = handler.refuse(&peer, kind, RpcError::new(ErrorCode::Denied, reason));
         return replier.send(Err(error)).await;
     }
@@ -389,7 +389,7 @@ async fn read_request(
         let chunk = receive.read_chunk(length.min(room) - bytes.len(), true).await;
         match chunk.map_err(|e| bad(e.to_string()))? {
             Some(chunk) => bytes.extend_from_slice(&chunk.bytes),
-            None => return Err(bad("the request ends early".into())),
+            None => return Err(bad("the request is truncated".into())),
         }
     }
     let request = codec::decode(&bytes).map_err(|e| bad(e.to_string()))?;
