@@ -1,6 +1,5 @@
-//! The cluster's own certificate authority, as `wmall cluster init` makes it. Its key signs issuers and
-//! nothing else, and is needed again only when one has to be replaced or a node was off for so long that its
-//! certificate ended.
+//! The cluster CA, as created by `wmall cluster init`. Its key signs only issuer certificates. It is needed
+//! again only to replace an issuer, or when a node was offline for so long that its certificate expired.
 
 use std::fs;
 use std::path::Path;
@@ -15,11 +14,11 @@ use crate::files::write_private;
 use crate::issuer::Issuer;
 
 const CA_KEY_FILE: &str = "ca.key";
-/// Ten years: CA and issuer are renewed by hand.
+/// Validity period of CA and issuer certificates: ten years, because they are renewed manually.
 const CA_LIFETIME: Duration = Duration::from_secs(10 * 365 * 86_400);
 
-/// Makes a CA for a new cluster in this folder, `ca.pem` and `ca.key`, and an issuer beside it, which is
-/// returned.
+/// Creates the CA of a new cluster (`ca.pem` and `ca.key`) and a first issuer in `folder`. Returns the
+/// issuer.
 pub fn create_authority(folder: &Path, cluster: ClusterId) -> Result<Issuer, AuthorityError> {
     if folder.join(CA_KEY_FILE).exists() {
         return Err(AuthorityError::Exists(folder.display().to_string()));
@@ -32,7 +31,7 @@ pub fn create_authority(folder: &Path, cluster: ClusterId) -> Result<Issuer, Aut
     create_issuer(folder)
 }
 
-/// Makes another issuer with the CA of this folder.
+/// Creates a new issuer in `folder`, signed by the CA that is stored there.
 pub fn create_issuer(folder: &Path) -> Result<Issuer, AuthorityError> {
     let read = |name: &str| {
         let path = folder.join(name);

@@ -1,4 +1,4 @@
-//! Bulk bytes behind a header: as many as were announced, no more and no fewer.
+//! The bulk bytes that follow a header. Their length must match the announced length exactly.
 
 use std::pin::pin;
 use std::task::{Context, Waker};
@@ -7,7 +7,7 @@ use bytes::Bytes;
 use quinn::RecvStream;
 use wmall_proto::{ErrorCode, RpcError};
 
-/// The bytes of a call or an answer, in the parts that the network delivers.
+/// The body of a request or response, read in parts as the network delivers them.
 pub struct Body {
     stream: RecvStream,
 }
@@ -17,13 +17,13 @@ impl Body {
         Self { stream }
     }
 
-    /// The next part; none at the end.
+    /// Returns the next part, or `None` at the end of the body.
     pub async fn next(&mut self) -> Result<Option<Bytes>, RpcError> {
         self.next_of(usize::MAX).await
     }
 
-    /// The next part, of so many bytes at most; none at the end. Dropped before it is ready, it loses
-    /// nothing.
+    /// Returns the next part of at most `most` bytes, or `None` at the end of the body. Cancel-safe: dropping
+    /// the future loses no data.
     pub async fn next_of(&mut self, most: usize) -> Result<Option<Bytes>, RpcError> {
         match self.stream.read_chunk(most, true).await {
             Ok(chunk) => Ok(chunk.map(|c| c.bytes)),
@@ -35,16 +35,17 @@ impl Body {
 }
 
 impl Drop for Body {
-    /// Reads the end, if it has come. Of a stream that is let go before its end was read, quinn tells the
-    /// peer to send no more: that would be a datagram for each call, and another one that acknowledges it.
+    /// Consumes the end of the stream if it has arrived. If a stream is dropped before its end is read, quinn
+    /// sends `STOP_SENDING`, which would cost every call one extra datagram and its acknowledgement.
     fn drop(&mut self) {
         let end = pin!(self.stream.read_chunk(1, true));
-        // Bytes that are still there were not wanted: the peer is told to stop.
+        // Any remaining bytes are unwanted, and quinn then tells the peer to stop.
         let _ = end.poll(&mut Context::from_waker(Waker::noop()));
     }
 }
 
-/// Reads exactly `length` bytes and hands each part to `each` as it comes. More or fewer are an error.
+/// Reads a body of exactly `length` bytes, calling `each` on every part as it arrives. Fails if the body is
+/// longer or shorter.
 pub async fn collect(
     body: &mut Body,
     length: usize,
@@ -63,7 +64,7 @@ pub async fn collect(
     Ok(parts)
 }
 
-/// Refuses more or fewer bytes than were announced.
+/// Rejects a body whose length differs from the announced length.
 pub fn check_length(received: usize, length: usize) -> Result<(), RpcError> {
     if received == length {
         return Ok(());

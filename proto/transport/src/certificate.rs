@@ -1,4 +1,4 @@
-//! Parts of certificates that more than one module reads, and the names of their files.
+//! Certificate helpers and file names that several modules share.
 
 use std::time::Duration;
 
@@ -7,15 +7,15 @@ use rustls::pki_types::pem::PemObject;
 use wmall_proto::ids::ClusterId;
 use x509_parser::prelude::{FromDer, X509Certificate};
 
-/// Clocks of peers may differ by this much: a certificate begins so long before it is issued.
+/// Tolerated clock skew between peers. A certificate's validity starts this long before it is issued.
 pub(crate) const CLOCK_SKEW: Duration = Duration::from_millis(wmall_proto::clock::UPLOAD_SKEW_MS);
 
-/// Names of the files in an identity's folder. The certificate's file has the issuer's behind its own.
+/// File names in an identity directory. `CERT_FILE` holds the process's certificate followed by the issuer's.
 pub(crate) const CA_FILE: &str = "ca.pem";
 
 pub(crate) const CERT_FILE: &str = "cert.pem";
 
-/// The certificate before that one, for as long as the clock does not call the newest one valid.
+/// The previous certificate, used while the newest one is not valid by the local clock.
 pub(crate) const FORMER_FILE: &str = "cert.former.pem";
 
 pub(crate) const KEY_FILE: &str = "key.pem";

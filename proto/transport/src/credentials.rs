@@ -1,5 +1,5 @@
-//! The identity that a process shows now. It is renewed while the process runs: handshakes take the newest,
-//! connections that stand go on with what they began with.
+//! The identity that a process currently presents. It can be renewed at run time: new handshakes use the
+//! newest certificate, and established connections keep the one they started with.
 
 use std::fmt;
 use std::sync::{Arc, PoisonError, RwLock};
@@ -15,7 +15,7 @@ use crate::identity::{Identity, Peer, certified};
 struct Current {
     key: Arc<CertifiedKey>,
     peer: Peer,
-    /// Counts renewals; connections that were dialled before the last one are dialled anew.
+    /// Number of renewals so far. Connections dialled before the latest renewal are replaced.
     generation: u64,
 }
 
@@ -35,7 +35,7 @@ impl Credentials {
         self.0.read().unwrap_or_else(PoisonError::into_inner).generation
     }
 
-    /// From now on, this one.
+    /// Uses `identity` for all later handshakes.
     pub(crate) fn renew(&self, identity: &Identity) -> Result<(), TlsError> {
         let key = certified(identity)?;
         let mut current = self.0.write().unwrap_or_else(PoisonError::into_inner);

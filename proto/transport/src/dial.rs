@@ -1,9 +1,12 @@
-//! From an address to a connection: a name is resolved each time anew, and what it leads to is tried in turn.
+//! Connects to an address. Host names are resolved on every dial, and the resulting IP addresses are tried in
+//! turn.
 //!
-//! The next address gets its try when the one before has failed or had its head start, and the first
-//! connection to the peer that is meant is taken (as RFC 8305 does for both address families). One lookup a
-//! name is under way at most, however many wait for it: a resolver that hangs holds no more than one thread
-//! for each. Where an address is known without it, as written or by the last answer, it is hardly waited for.
+//! The next address is tried when the previous attempt has failed or has had its head start. The first
+//! connection to the intended peer wins, as in RFC 8305 (Happy Eyeballs).
+//!
+//! At most one lookup per name is in flight, however many callers wait for it, so a hung resolver blocks only
+//! one thread per name. If an IP address is already known, as a literal or from the previous lookup, the dial
+//! waits only briefly for the lookup.
 
 use std::collections::{HashMap, HashSet};
 use std::net::{IpAddr, SocketAddr};
@@ -20,49 +23,50 @@ use wmall_proto::{Address, RpcError};
 
 use crate::sockets::Sockets;
 
-/// How long the lookup of a name is waited for where nothing else leads on.
+/// Timeout of a DNS lookup when no IP address is known yet.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(1);
-/// How long all handshakes of a dial may take together.
+/// Total timeout for all handshakes of one dial.
 const DIAL_TIMEOUT: Duration = Duration::from_millis(1500);
-/// How long an address is tried alone, and a lookup waited for where an address is known.
+/// Delay before the next address is tried. Also the lookup timeout when an IP address is already known.
 const HEAD_START: Duration = Duration::from_millis(250);
-/// Addresses that are tried of all that names lead to.
+/// Maximum number of resolved addresses that one dial tries.
 const MAX_TRIED: usize = 8;
 
-/// Why no connection came of an address.
+/// The reason a dial failed.
 #[derive(Debug)]
 pub(crate) enum DialError {
-    /// The target has no address to be tried, or there is no way to try it.
+    /// No address could be resolved, or no socket could start the connection.
     Nowhere(String),
-    /// The answer of a peer, or of the network.
+    /// The handshake failed with an error from the peer or the network.
     Refused(ConnectionError),
-    /// A peer that is not the one that is meant.
+    /// The peer that responded is not the intended one.
     Stranger(RpcError),
-    /// No answer.
+    /// No response before the timeout.
     Late,
 }
 
 impl DialError {
-    /// Whether the peer is not the one that is meant, by its certificate.
+    /// Returns whether the peer's certificate shows that it is not the intended peer.
     fn is_of_a_stranger(&self) -> bool {
-        // Errors that this side finds. An alert of the other side comes as a closed connection.
+        // `TransportError` is detected locally. A TLS alert from the peer arrives as `ConnectionClosed`
+        // instead.
         matches!(self, Self::Stranger(_) | Self::Refused(ConnectionError::TransportError(_)))
     }
 }
 
-/// The answer of a lookup, or why there is none.
+/// The result of a DNS lookup.
 type Found = Result<Vec<IpAddr>, String>;
 
-/// Lookups of a name, the present and the last one.
+/// The lookup state of one host name.
 #[derive(Default)]
 struct KnownAddresses {
-    /// The lookup that is under way.
+    /// The lookup in flight, if any.
     running: Option<watch::Receiver<Option<Found>>>,
-    /// The last answer with an address. It stands in for one that is late or fails.
+    /// The last successful result. Used when a lookup fails or times out.
     last: Vec<IpAddr>,
 }
 
-/// The names that were dialled. Bounded by those that configurations and the map name.
+/// Lookup state by host name. Bounded by the number of names in the configuration and the cluster map.
 #[derive(Clone, Default)]
 pub(crate) struct Resolver(Arc<Mutex<HashMap<HostName, KnownAddresses>>>);
 
@@ -71,14 +75,15 @@ impl Resolver {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The addresses behind these, each once and of each in its turn; or why there is none.
+    /// Resolves `addresses`, then interleaves and deduplicates the results. Fails only if none of them
+    /// resolves.
     async fn resolve(&self, addresses: &[Address]) -> Result<Vec<SocketAddr>, String> {
         let is_known = |address: &Address| match address.host() {
             Host::Ip(_) => true,
             Host::Name(name) => self.lock().get(name).is_some_and(|known| !known.last.is_empty()),
         };
         let wait = if addresses.iter().any(is_known) { HEAD_START } else { LOOKUP_TIMEOUT };
-        // All lookups run at once, so together they take no longer than one.
+        // Run all lookups concurrently, so that they share one timeout.
         let running = |address: &Address| match address.host() {
             Host::Ip(ip) => Ok(*ip),
             Host::Name(name) => Err((name.clone(), self.begin(name))),
@@ -100,7 +105,7 @@ impl Resolver {
         if found.is_empty() { Err(failed.join("; ")) } else { Ok(found) }
     }
 
-    /// The answer of a lookup if it comes in time, else that of the one before it.
+    /// Waits for a lookup until `deadline`. Falls back to the previous result if it fails or times out.
     async fn answer(
         &self,
         name: &HostName,
@@ -117,7 +122,7 @@ impl Resolver {
         found.or_else(|why| last().ok_or(why))
     }
 
-    /// Joins the lookup of this name, or begins one.
+    /// Subscribes to the lookup in flight for `name`, or starts one.
     fn begin(&self, name: &HostName) -> watch::Receiver<Option<Found>> {
         let mut names = self.lock();
         let known = names.entry(name.clone()).or_default();
@@ -149,8 +154,8 @@ impl Resolver {
     }
 }
 
-/// The first of each list, then the second of each, and so on: one name with many addresses does not keep the
-/// others from their try.
+/// Takes the first address of each list, then the second of each, and so on, so that a name with many
+/// addresses cannot crowd out the others.
 fn in_turn(lists: &[Vec<SocketAddr>]) -> Vec<SocketAddr> {
     let longest = lists.iter().map(Vec::len).max().unwrap_or(0);
     let all = (0..longest).flat_map(|at| lists.iter().filter_map(move |list| list.get(at).copied()));
@@ -158,8 +163,8 @@ fn in_turn(lists: &[Vec<SocketAddr>]) -> Vec<SocketAddr> {
     all.filter(|address| seen.insert(*address)).take(MAX_TRIED).collect()
 }
 
-/// Connects to the holder of a certificate with this name at one of these addresses, if it is the peer that
-/// is meant. Tries first the address that answered last time, if it is still one of them.
+/// Connects to one of `addresses` whose certificate is for `name` and which `is_meant` accepts. The address
+/// that responded last time is tried first, if it is still among them.
 pub(crate) async fn dial<T>(
     resolver: &Resolver,
     sockets: &Sockets,
@@ -171,7 +176,7 @@ pub(crate) async fn dial<T>(
     let mut found = resolver.resolve(addresses).await.map_err(DialError::Nowhere)?;
     found.sort_by_key(|address| Some(*address) != answered);
     let deadline = Instant::now() + DIAL_TIMEOUT;
-    // Of many addresses each has its try in the first half of the time.
+    // Shorten the head start so that all attempts begin within the first half of the timeout.
     let head_start = HEAD_START.min(DIAL_TIMEOUT / 2 / found.len().max(1) as u32);
     let (mut left, mut tries) = (found.into_iter(), JoinSet::new());
     let mut failed = None;
@@ -194,12 +199,13 @@ pub(crate) async fn dial<T>(
                 Ok(known) => return Ok((connection, known)),
                 Err(error) => failed = Some(DialError::Stranger(error)),
             },
-            // A word of a peer says more than the silence of another.
+            // An error from one address is more informative than a timeout from another.
             Ok(Some(Ok(Err(error)))) => failed = Some(DialError::Refused(error)),
             Ok(Some(Err(_))) => {}
             Ok(None) if left.len() == 0 => return Err(failed.unwrap_or(DialError::Late)),
             Ok(None) => {}
-            // Somebody else at an old address says nothing about the one that has yet to answer.
+            // Report the timeout instead of a wrong peer at a stale address, which says nothing about the
+            // address that has not responded.
             Err(_) if Instant::now() >= deadline => {
                 return Err(failed.filter(|error| !error.is_of_a_stranger()).unwrap_or(DialError::Late));
             }
@@ -224,7 +230,7 @@ mod tests {
         assert!(error.contains("no-such-host.invalid"), "{error}");
         let found = resolver.resolve(&[nowhere.clone(), loopback.into()]).await;
         assert_eq!(found, Ok(vec![loopback]), "one that leads nowhere does not hide the others");
-        // Its last answer stands in for a lookup that fails.
+        // If a lookup fails, the previous result is used.
         let Host::Name(name) = nowhere.host() else { panic!("an IP address") };
         resolver.lock().entry(name.clone()).or_default().last = vec![loopback.ip()];
         assert_eq!(resolver.resolve(&[nowhere]).await, Ok(vec![loopback]));

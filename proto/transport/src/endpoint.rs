@@ -1,4 +1,4 @@
-//! A bound socket with an identity: it dials, keeps connections, and serves if asked.
+//! A bound socket with an identity. It dials peers, pools connections and optionally serves calls.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -19,53 +19,53 @@ use crate::sockets::Sockets;
 use crate::target::Target;
 use crate::{tls, tuning};
 
-/// Handshakes that may wait to be looked at.
+/// Maximum number of incoming connection attempts that may wait to be accepted.
 const MAX_INCOMING: usize = 1024;
-/// Bytes that one of them may buffer, and all together.
+/// Maximum bytes buffered for one waiting connection attempt; the next constant limits the total.
 const INCOMING_BUFFER: u64 = 64 << 10;
 const INCOMING_BUFFER_TOTAL: u64 = 16 << 20;
 
-/// Why an endpoint can't be made.
+/// An error from creating an endpoint.
 #[derive(Debug, thiserror::Error)]
 pub enum BindError {
-    /// The address is taken or not ours.
+    /// The socket cannot be bound, for example because the address is in use or is not local.
     #[error("cannot listen on UDP {address}")]
     Socket {
-        /// The address.
+        /// The address that could not be bound.
         address: SocketAddr,
-        /// The system's error.
+        /// The operating system's error.
         #[source]
         source: std::io::Error,
     },
-    /// The identity is of no use.
+    /// The identity cannot be used for TLS.
     #[error(transparent)]
     Tls(#[from] TlsError),
 }
 
-/// One UDP socket for all connections of a process.
+/// A QUIC endpoint that carries all RPC connections of a process.
 #[derive(Clone)]
 pub struct Endpoint {
     pub(crate) sockets: Arc<Sockets>,
     pub(crate) credentials: Arc<Credentials>,
     cluster: ClusterId,
     ca_fingerprint: [u8; 32],
-    /// Whose certificates are refused. Each change is looked at by every connection that stands.
+    /// The revocation list. Every open connection is checked again whenever the list changes.
     pub(crate) revoked: Arc<watch::Sender<Arc<[Revocation]>>>,
     pub(crate) server_tls: Option<Arc<quinn::crypto::rustls::QuicServerConfig>>,
     pub(crate) pool: Arc<Pool>,
-    /// Connections, calls and memory that peers hold.
+    /// The connections, calls and memory that each principal is using.
     pub(crate) holders: Holders,
 }
 
 impl Endpoint {
-    /// Binds a socket that [`Endpoint::serve`] will answer on. Needs a tokio runtime around it.
+    /// Binds a socket on which [`Endpoint::serve`] will accept calls. Must be called within a tokio runtime.
     pub fn server(address: SocketAddr, identity: &Identity) -> Result<Self, BindError> {
         let credentials = Credentials::new(identity)?;
         let tls = tls::server(identity, credentials.clone())?;
         Self::bind(address, identity, credentials, Some(tls))
     }
 
-    /// Binds a socket that only calls.
+    /// Binds a socket for outgoing calls only.
     pub fn client(identity: &Identity) -> Result<Self, BindError> {
         let credentials = Credentials::new(identity)?;
         Self::bind(SocketAddr::from(([0, 0, 0, 0], 0)), identity, credentials, None)
@@ -81,7 +81,7 @@ impl Endpoint {
         let sockets = sockets.map_err(|source| BindError::Socket { address, source })?;
         let small_buffers = sockets.small_buffers();
         let client_tls = tls::client(identity, credentials.clone())?;
-        // Each connection gets the settings for its own peer; these are for what comes before.
+        // This is only the default configuration. `serve` tunes each accepted connection for its peer.
         if let Some(tls) = &server_tls {
             sockets.serve(server_config(tls, address.ip(), small_buffers, tuning::FULL_WINDOW));
         }
@@ -99,18 +99,18 @@ impl Endpoint {
         Ok(Self { sockets, credentials, cluster, ca_fingerprint, revoked, server_tls, pool, holders })
     }
 
-    /// Where it listens.
+    /// Returns the local address of the socket.
     pub fn address(&self) -> std::io::Result<SocketAddr> {
         self.sockets.main.local_addr()
     }
 
-    /// Its identity, by its present certificate.
+    /// Returns the identity in this endpoint's current certificate.
     pub fn peer(&self) -> Peer {
         self.credentials.peer()
     }
 
-    /// Returns the state of this process's certificate and sockets, by its clock. Of settings it knows
-    /// nothing.
+    /// Returns the state of this process's certificate and sockets at time `now_ms`. `changed_settings` is
+    /// always zero, because the transport does not know the settings.
     pub fn facts(&self, now_ms: u64) -> ProcessFacts {
         let peer = self.peer();
         ProcessFacts {
@@ -121,34 +121,34 @@ impl Endpoint {
         }
     }
 
-    /// Bytes that the system grants its socket, in the smaller of its buffers.
+    /// Returns the smaller of the socket's send and receive buffer sizes in bytes, as granted by the kernel.
     pub fn buffer_bytes(&self) -> u64 {
         self.sockets.buffer_bytes as u64
     }
 
-    /// Each thing that peers take of this server, with how much of it is taken, and how much there is.
+    /// Returns the name, current usage and capacity of each server resource that peers consume.
     pub fn queues(&self) -> [(&'static str, u64, u64); 4] {
         self.holders.queues()
     }
 
-    /// The cluster it belongs to.
+    /// Returns the id of the cluster that this endpoint belongs to.
     pub fn cluster(&self) -> ClusterId {
         self.cluster
     }
 
-    /// BLAKE3 of the CA's certificate, as join tokens carry it.
+    /// Returns the BLAKE3 hash of the CA certificate, as used in join tokens.
     pub fn ca_fingerprint(&self) -> [u8; 32] {
         self.ca_fingerprint
     }
 
-    /// Shows this identity from now on. Calls under way end on the connections that they began on; the next
-    /// ones are made on new ones.
+    /// Presents `identity` from now on. Calls in flight finish on their existing connections; later calls use
+    /// new connections.
     pub fn renew(&self, identity: &Identity) -> Result<(), BindError> {
         Ok(self.credentials.renew(identity)?)
     }
 
-    /// Refuses these certificates from now on, and ends the connections that were made with them. The list is
-    /// in the order of its holders.
+    /// Replaces the revocation list and closes the connections that use a revoked certificate. The list must
+    /// be sorted by principal.
     pub fn set_revoked(&self, revoked: &[Revocation]) {
         let news = self.revoked.send_if_modified(|now| {
             let news = **now != *revoked;
@@ -162,13 +162,13 @@ impl Endpoint {
         }
     }
 
-    /// Learns further addresses of nodes, as a configuration has them. A dial tries them where the address
-    /// that it was given does not answer, so a node is found as long as one of its addresses is right.
+    /// Registers fallback addresses for nodes, such as those in the configuration. A dial tries them if the
+    /// given address does not respond, so a node is reachable as long as one of its addresses is correct.
     pub fn also_at(&self, targets: &[Target]) {
         self.pool.also_at(targets);
     }
 
-    /// Closes every connection and waits, briefly, until the peers have heard.
+    /// Closes all connections and waits up to 500 ms for the peers to be notified.
     pub async fn close(&self) {
         let _ = tokio::time::timeout(std::time::Duration::from_millis(500), self.sockets.close()).await;
     }

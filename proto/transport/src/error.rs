@@ -1,65 +1,65 @@
-//! Why identities, certificates and TLS can't be used or made.
+//! Errors of identities, the certificate authority and TLS setup.
 
 use quinn::crypto::rustls::NoInitialCipherSuite;
 
-/// Why an identity can't be used.
+/// An error from loading an identity.
 #[derive(Debug, thiserror::Error)]
 pub enum IdentityError {
     /// A file is missing or unreadable.
     #[error("cannot read {path}")]
     Read {
-        /// The file or folder.
+        /// Path of the file or directory.
         path: String,
-        /// The system's error.
+        /// The operating system's error.
         #[source]
         source: std::io::Error,
     },
-    /// A file is not what its name says.
+    /// A file does not have the expected contents.
     #[error("{path} does not contain a {what}")]
     Malformed {
-        /// The file or folder.
+        /// Path of the file or directory.
         path: String,
-        /// The expected contents.
+        /// Description of the expected contents.
         what: &'static str,
     },
-    /// The certificate does not say who its holder is.
+    /// The certificate does not identify a cluster, role and node.
     #[error("the certificate has no SAN URI of the form wmall://<cluster>/<role>/<node>")]
     NoRole,
 }
 
-/// Why the authority could not do what it was asked.
+/// An error from creating or using the cluster CA or an issuer.
 #[derive(Debug, thiserror::Error)]
 pub enum AuthorityError {
-    /// There is one already, and a second would lock the first one's nodes out.
+    /// The directory already contains a CA. Replacing it would lock out the existing nodes.
     #[error("{0} already contains a certificate authority")]
     Exists(String),
-    /// The disk's error.
+    /// A file could not be written.
     #[error("cannot write {path}")]
     Write {
-        /// The file.
+        /// Path of the file.
         path: String,
-        /// The system's error.
+        /// The operating system's error.
         #[source]
         source: std::io::Error,
     },
-    /// Its files do not load.
+    /// The files of the CA or issuer could not be loaded.
     #[error(transparent)]
     Load(#[from] IdentityError),
-    /// The certificate could not be made.
+    /// The certificate could not be generated.
     #[error("cannot generate the certificate: {0}")]
     Certificate(#[from] rcgen::Error),
 }
 
-/// Why an identity makes no TLS configuration.
+/// An error from building a TLS configuration for an identity.
 #[derive(Debug, thiserror::Error)]
 pub enum TlsError {
-    /// rustls refused the certificate or the key.
+    /// rustls rejected the certificate or the key.
     #[error("the certificate or key is not usable: {0}")]
     Rustls(#[from] rustls::Error),
-    /// The CA's certificate can't verify anybody.
+    /// No certificate verifier can be built from the CA certificate.
     #[error("the CA's certificate is not usable: {0}")]
     Verifier(#[from] rustls::server::VerifierBuilderError),
-    /// The cryptography lacks what QUIC needs.
+    /// The crypto provider lacks the cipher suite that QUIC requires.
     #[error("no cipher suite for QUIC: {0}")]
     Cipher(#[from] NoInitialCipherSuite),
 }

@@ -1,4 +1,4 @@
-//! Small secret files: readable by their owner only, written durably and never half.
+//! Writes small secret files atomically and durably, readable only by their owner.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{ErrorKind, Write};
@@ -12,7 +12,7 @@ pub(crate) fn write_private(path: &Path, content: &[u8]) -> Result<(), Authority
     if let Some(parent) = path.parent() {
         fs::create_dir_all(parent).map_err(failed)?;
     }
-    // A name of its own: another process may be renewing the same identity.
+    // Use a unique temporary name, because another process may be renewing the same identity.
     let mut random = [0u8; 8];
     let drawn = rustls::crypto::aws_lc_rs::default_provider().secure_random.fill(&mut random);
     drawn.map_err(|_| failed(std::io::Error::other("the random number generator failed")))?;
@@ -25,7 +25,7 @@ pub(crate) fn write_private(path: &Path, content: &[u8]) -> Result<(), Authority
     folder.map_or(Ok(()), |f| f.sync_all()).map_err(failed)
 }
 
-/// Removes a file, if it is there.
+/// Removes a file if it exists.
 pub(crate) fn forget(path: &Path) -> Result<(), AuthorityError> {
     match fs::remove_file(path) {
         Err(source) if source.kind() != ErrorKind::NotFound => {

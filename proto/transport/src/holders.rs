@@ -1,14 +1,15 @@
-//! Bounds of a server for each holder of a certificate: one room for each thing that a peer can fill.
+//! A server's resource limits per principal (the holder of a certificate). Each resource that peers can
+//! exhaust has its own budget, a `Room`.
 //!
-//! Every bound holds for a holder first and for all of them second. A part of each room is kept for those who
-//! have little, and a reserve for the cluster's nodes and for operators, so that an operator can revoke a
-//! holder who fills the rest.
+//! Each budget has a per-principal limit and a total limit. Part of it is set aside for principals that use
+//! little. There is also a reserve for cluster nodes and operators, so that an operator can still revoke a
+//! principal that has used up the rest.
 
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-/// How long a reader may take nothing of an answer.
+/// How long a caller may go without reading any of its response.
 pub(crate) const TAKING_NOTHING: Duration = Duration::from_secs(20);
 
 use wmall_proto::identity::Actor;
@@ -21,31 +22,32 @@ use wmall_proto::share::{Bounds, Refusal};
 
 const MIB: u64 = 1 << 20;
 
-/// Handshakes under way, by source address: who has shown no certificate yet is no holder.
+/// Limits on handshakes in progress. Counted per source address, because the principal is not known yet.
 const HANDSHAKES: Bounds = Bounds { room: 256, most: 128, kept: 64, first: 16, reserve: 0 };
-/// Connections that stand.
+/// Limits on established connections.
 const CONNECTIONS: Bounds = Bounds { room: 1024, most: 256, kept: 256, first: 16, reserve: 256 };
-/// Calls under way, from a stream's first byte to the end of its answer.
+/// Limits on calls in flight, from the first byte of the stream to the end of the response.
 const CALLS: Bounds = Bounds { room: 8192, most: 1024, kept: 2048, first: 128, reserve: 2048 };
-/// Bytes of requests' headers beyond [`FREE_HEADER`] each, from their arrival to the end of the call.
+/// Limits on request header bytes beyond [`FREE_HEADER`] per call, held from their arrival to the end of the
+/// call.
 const HEADERS: Bounds =
     Bounds { room: 128 * MIB, most: 32 * MIB, kept: 64 * MIB, first: 8 * MIB, reserve: 64 * MIB };
-/// Bytes of answers that their readers have not taken.
+/// Limits on response bytes that callers have not read yet.
 const ANSWERS: Bounds =
     Bounds { room: 256 * MIB, most: 64 * MIB, kept: 96 * MIB, first: 16 * MIB, reserve: 128 * MIB };
-/// Calls a second. Thirty-two small puts at once are some two thousand.
+/// Calls per second for each user. For scale, 32 concurrent small puts make about 2,000 calls per second.
 const USER_RATE: Rate = Rate { a_second: 10_000, burst: 20_000 };
 const NODE_RATE: Rate = Rate { a_second: 40_000, burst: 80_000 };
 
-/// A header up to this size needs no place.
+/// Request headers up to this many bytes are not charged to the budget.
 pub(crate) const FREE_HEADER: usize = 16 << 10;
-/// Nor does an answer.
+/// Responses up to this many bytes are not charged to the budget.
 pub(crate) const FREE_ANSWER: usize = 16 << 10;
 
-/// Somebody with a certificate; all of its certificates and processes are one holder.
+/// A principal: the role and name in a certificate. All its certificates and processes share the same limits.
 pub type Holder = Arc<Actor>;
 
-/// All rooms of a server.
+/// All resource budgets and rate limiters of a server.
 #[derive(Clone)]
 pub(crate) struct Holders {
     handshakes: Room<IpAddr>,
@@ -69,7 +71,7 @@ impl Default for Holders {
     }
 }
 
-/// A peer with what it may have.
+/// A principal's handle on the server's budgets.
 #[derive(Clone)]
 pub(crate) struct Client {
     pub(crate) holder: Holder,
@@ -78,7 +80,7 @@ pub(crate) struct Client {
 }
 
 impl Holders {
-    /// Each thing with how much of it is taken, and how much there is.
+    /// Returns the name, current usage and capacity of each budget.
     pub(crate) fn queues(&self) -> [(&'static str, u64, u64); 4] {
         let of = |name, room: &Room<Holder>| {
             let (taken, most) = room.filled();
@@ -103,20 +105,21 @@ impl Holders {
 }
 
 impl Client {
-    /// A place for one more connection, how many this holder has then, and how many all have.
+    /// Reserves one connection. Returns the reservation, this principal's connection count and the total
+    /// count.
     pub(crate) fn connect(&self) -> Result<(Reservation<Holder>, u64, u64), Refusal> {
         let place = self.holders.connections.try_take(self.holder.clone(), self.privileged, 1)?;
         let (own, all) = self.connections();
         Ok((place, own, all))
     }
 
-    /// How many connections this holder has now, and how many all have.
+    /// Returns this principal's connection count and the total count.
     pub(crate) fn connections(&self) -> (u64, u64) {
         let standing = self.holders.connections.standing(&self.holder);
         (standing.own, standing.room.saturating_add(standing.reserve))
     }
 
-    /// A place for one more call.
+    /// Reserves one call, or fails with `Busy` if the rate limit or the concurrency limit is reached.
     pub(crate) fn call(&self) -> Result<Reservation<Holder>, RpcError> {
         let rate = if self.privileged { NODE_RATE } else { USER_RATE };
         let mut rates = self.holders.rates.lock().unwrap_or_else(PoisonError::into_inner);
@@ -130,7 +133,7 @@ impl Client {
         place.map_err(|refusal| self.busy(refusal, "calls in flight", CALLS))
     }
 
-    /// An empty place for the bytes of a header.
+    /// Returns an empty reservation for the bytes of a request header.
     pub(crate) fn header(&self) -> Reservation<Holder> {
         self.holders.headers.place(self.holder.clone(), self.privileged)
     }
@@ -154,22 +157,22 @@ impl Client {
     }
 }
 
-/// Room for the bytes of a holder's answers.
+/// A principal's memory budget for response bytes.
 #[derive(Clone)]
 pub struct Answers {
     client: Client,
 }
 
 impl Answers {
-    /// Room for an answer that is there already, at once or not at all.
+    /// Reserves memory for a response that is already built. Fails instead of waiting.
     pub(crate) fn take(&self, bytes: usize) -> Result<Reservation<Holder>, RpcError> {
         let Client { holder, privileged, holders } = &self.client;
         let place = holders.answers.try_take(holder.clone(), *privileged, bytes as u64);
         place.map_err(|refusal| self.not_read(refusal))
     }
 
-    /// Room for bytes that are about to be made: waits for readers to take what was there before, no longer
-    /// than they may let others wait.
+    /// Reserves memory for response bytes that are about to be produced. Waits for callers to read earlier
+    /// responses, for at most the timeout after which a stalled reader is dropped.
     pub async fn room(&self, bytes: usize) -> Result<Reservation<Holder>, RpcError> {
         let Client { holder, privileged, holders } = &self.client;
         let waiting = holders.answers.take(holder.clone(), *privileged, bytes as u64, TAKING_NOTHING);
@@ -181,7 +184,8 @@ impl Answers {
     }
 }
 
-/// Source that an address stands for: in IPv6 everybody has a whole network of them.
+/// Maps an IP address to the source that limits are counted against. For IPv6 this is the /64 prefix, because
+/// one host can use a whole network.
 pub fn source(address: IpAddr) -> IpAddr {
     match address.to_canonical() {
         IpAddr::V6(v6) => IpAddr::V6((v6.to_bits() >> 64 << 64).into()),

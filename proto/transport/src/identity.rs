@@ -1,4 +1,5 @@
-//! The identity of a process: a key, a certificate with the role in its SAN URI, and the cluster's CA.
+//! The identity of a process: a private key, a certificate with the role in its SAN URI, and the cluster CA
+//! certificate.
 
 use std::fs;
 use std::path::Path;
@@ -19,34 +20,34 @@ use crate::clock::now_ms;
 use crate::error::{IdentityError, TlsError};
 use crate::provider::provider;
 
-/// Whom a certificate names, and for how long.
+/// The subject and validity period of a certificate.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Peer {
-    /// The cluster.
+    /// Id of the cluster that issued the certificate.
     pub cluster: ClusterId,
-    /// The holder's role.
+    /// Role of the principal.
     pub role: Role,
-    /// Its name.
+    /// Name of the principal.
     pub node: NodeName,
-    /// Version of the map by which the certificate was issued, from its serial number: revocations go by it.
-    /// 0 for one that was issued without a cluster at hand.
+    /// Cluster map version at the time of issue, taken from the serial number. Revocations are compared with
+    /// it. 0 if the certificate was issued without access to a cluster map.
     pub map_version: u64,
-    /// When the certificate was issued, in milliseconds since the Unix epoch: from its serial number. (Its
-    /// `notBefore` is earlier, for clocks that are slow.)
+    /// Time of issue in milliseconds since the Unix epoch, taken from the serial number. `notBefore` is
+    /// earlier, to allow for slow clocks.
     pub issued_ms: u64,
-    /// When it begins to be valid, likewise: its `notBefore`.
+    /// Start of validity (`notBefore`) in milliseconds since the Unix epoch.
     pub begins_ms: u64,
-    /// When it ends, likewise.
+    /// End of validity (`notAfter`) in milliseconds since the Unix epoch.
     pub expires_ms: u64,
 }
 
-/// The SAN URI of a role.
+/// Formats the SAN URI that identifies a principal.
 pub(crate) fn role_uri(cluster: &ClusterId, role: Role, node: &NodeName) -> String {
     format!("wmall://{cluster}/{role}/{node}")
 }
 
 impl Peer {
-    /// Reads the SAN URI of a certificate that TLS has verified already.
+    /// Parses the subject and validity period of a certificate that TLS has already verified.
     pub(crate) fn of_certificate(certificate: &CertificateDer<'_>) -> Result<Self, IdentityError> {
         let (_, parsed) = X509Certificate::from_der(certificate).map_err(|_| IdentityError::NoRole)?;
         let names = parsed.subject_alternative_name().ok().flatten().ok_or(IdentityError::NoRole)?;
@@ -63,59 +64,60 @@ impl Peer {
         Ok(Self { cluster, role, node, map_version, issued_ms, begins_ms, expires_ms })
     }
 
-    /// Reads a certificate in DER whose authority and time are checked already. None if it names no role.
+    /// Parses a DER certificate whose chain and validity period have already been verified. Returns `None` if
+    /// it specifies no role.
     pub fn of_verified(certificate: &[u8]) -> Option<Self> {
         Self::of_certificate(&CertificateDer::from(certificate)).ok()
     }
 
-    /// The holder, without regard to which of its certificates this is.
+    /// Returns the principal (role and name), which is the same for all of its certificates.
     pub fn actor(&self) -> Actor {
         Actor { role: self.role, name: self.node.clone() }
     }
 
-    /// Whether this certificate is refused.
+    /// Returns whether this certificate is revoked. `revoked` must be sorted by principal.
     pub fn is_revoked(&self, revoked: &[Revocation]) -> bool {
         let found = revoked.binary_search_by(|r| (r.actor.role, &r.actor.name).cmp(&(self.role, &self.node)));
         found.is_ok_and(|at| self.map_version < revoked[at].before)
     }
 
-    /// How long until this certificate is due for renewal: two thirds into its life, or at once if it lies
-    /// ahead.
+    /// Returns the time until renewal is due, which is after two thirds of the validity period. Returns zero
+    /// if the certificate is not valid yet.
     pub fn due_in(&self, now_ms: u64) -> Duration {
         if self.is_ahead(now_ms) {
             return Duration::ZERO;
         }
-        // A certificate whose time of issue is far from its beginning was made by two clocks; the earlier one
-        // counts.
+        // If the time of issue is much later than `notBefore`, the two came from different clocks. Use the
+        // earlier one.
         let issued = self.issued_ms.min(self.begins_ms.saturating_add(CLOCK_SKEW.as_millis() as u64));
         let life = self.expires_ms.saturating_sub(issued);
         Duration::from_millis((issued + life / 3 * 2).saturating_sub(now_ms))
     }
 
-    /// Whether it is due for renewal.
+    /// Returns whether the certificate is due for renewal.
     pub fn is_due(&self, now_ms: u64) -> bool {
         self.due_in(now_ms).is_zero()
     }
 
-    /// Whether it begins only later by this clock: its issuer's clock was ahead by more than the slack, or
-    /// this one is slow.
+    /// Returns whether the certificate is not valid yet at `now_ms`. This means that the issuer's clock was
+    /// ahead by more than the tolerated skew, or that the local clock is slow.
     pub fn is_ahead(&self, now_ms: u64) -> bool {
         self.begins_ms > now_ms
     }
 
-    /// Whether this clock calls it valid.
+    /// Returns whether `now_ms` is within the validity period.
     pub(crate) fn is_valid(&self, now_ms: u64) -> bool {
         !self.is_ahead(now_ms) && !self.remaining(now_ms).is_zero()
     }
 
-    /// How long it is still valid.
+    /// Returns the time until the certificate expires, or zero if it has expired.
     pub fn remaining(&self, now_ms: u64) -> Duration {
         Duration::from_millis(self.expires_ms.saturating_sub(now_ms))
     }
 }
 
-/// Version of the map and time of issue, as [`crate::issuer`] puts them into a serial number: a big-endian
-/// number, so bytes may be missing in front.
+/// Extracts the cluster map version and the time of issue from a serial number written by [`crate::issuer`].
+/// The serial is a big-endian integer, so leading zero bytes may be missing.
 fn parse_serial(serial: &[u8]) -> (u64, u64) {
     let word = |bytes: &[u8]| bytes.iter().fold(0u64, |n, &b| n << 8 | u64::from(b));
     let (rest, _random) = serial.split_at(serial.len().saturating_sub(6));
@@ -135,26 +137,27 @@ fn parse_uri(uri: &str) -> Option<(ClusterId, Role, NodeName)> {
 #[derive(Debug)]
 pub struct Identity {
     pub(crate) ca: CertificateDer<'static>,
-    /// Its own certificate, then the issuer's.
+    /// The process's own certificate, followed by the issuer's.
     pub(crate) chain: Vec<CertificateDer<'static>>,
     pub(crate) key: PrivateKeyDer<'static>,
     peer: Peer,
 }
 
 impl Identity {
-    /// Reads `ca.pem`, `cert.pem` and `key.pem` from a folder. Where the clock does not call the certificate
-    /// valid, the one before it stands in, if that is.
+    /// Reads `ca.pem`, `cert.pem` and `key.pem` from a directory. If the certificate is not currently valid
+    /// but the previous one is, uses the previous one.
     pub fn load(folder: &Path) -> Result<Self, IdentityError> {
         Self::load_at(folder, now_ms())
     }
 
-    /// Reads an identity by another clock.
+    /// Like `load`, with `now_ms` as the current time.
     pub(crate) fn load_at(folder: &Path, now_ms: u64) -> Result<Self, IdentityError> {
         let newest = Self::with(folder, CERT_FILE)?;
         if newest.peer.is_valid(now_ms) {
             return Ok(newest);
         }
-        // One of another holder or key was left there by somebody who put other files beside it.
+        // Ignore a previous certificate for a different principal or key. It is left over from manually
+        // replacing the other files.
         let stands_in = |former: &Self| {
             former.peer.is_valid(now_ms)
                 && former.peer.actor() == newest.peer.actor()
@@ -165,7 +168,7 @@ impl Identity {
         Ok(former.unwrap_or(newest))
     }
 
-    /// The identity with the certificate of this file.
+    /// Loads the identity using the certificate file named `certificate`.
     pub(crate) fn with(folder: &Path, certificate: &str) -> Result<Self, IdentityError> {
         let malformed = |name: &str, what| IdentityError::Malformed {
             path: folder.join(name).display().to_string(),
@@ -190,27 +193,27 @@ impl Identity {
         certified(self).map(drop).map_err(mismatch)
     }
 
-    /// Whether this folder holds one.
+    /// Returns whether the directory contains an identity.
     pub fn exists(folder: &Path) -> bool {
         folder.join(CERT_FILE).exists()
     }
 
-    /// Whom it names.
+    /// Returns the subject and validity period of the certificate.
     pub fn peer(&self) -> &Peer {
         &self.peer
     }
 
-    /// The cluster it belongs to.
+    /// Returns the id of the cluster that this identity belongs to.
     pub fn cluster(&self) -> ClusterId {
         self.peer.cluster
     }
 
-    /// BLAKE3 of the CA's certificate, as join tokens carry it.
+    /// Returns the BLAKE3 hash of the CA certificate, as used in join tokens.
     pub fn ca_fingerprint(&self) -> [u8; 32] {
         wmall_proto::ChunkId::of(&self.ca).0
     }
 
-    /// The key once more, for certificate requests.
+    /// Returns the key in the form needed to sign certificate requests.
     pub(crate) fn key_pair(&self) -> Result<KeyPair, rcgen::Error> {
         KeyPair::try_from(&self.key)
     }
@@ -225,7 +228,7 @@ pub(crate) fn read(folder: &Path, name: &str) -> Result<Vec<u8>, IdentityError> 
     Ok(wmall_proto::text::decode(&bytes).map_or(bytes, tidy))
 }
 
-/// Certificate and key, which must belong together.
+/// Pairs the certificate chain with the private key. Fails if they do not match.
 pub(crate) fn certified(identity: &Identity) -> Result<Arc<CertifiedKey>, TlsError> {
     let key = CertifiedKey::from_der(identity.chain.clone(), identity.key.clone_key(), &provider())?;
     Ok(Arc::new(key))

@@ -1,5 +1,5 @@
-//! The issuer of certificates: a key whose certificate the CA has signed. The metadata nodes have it; the
-//! CA's own key stays with the operator, off the nodes.
+//! The issuer: an intermediate CA that the cluster CA has signed. The metadata nodes hold its key. The
+//! cluster CA's own key stays with the operator and is not stored on any node.
 
 use std::path::Path;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -23,7 +23,7 @@ use crate::identity::{read, role_uri};
 pub(crate) const ISSUER_FILE: &str = "issuer.pem";
 pub(crate) const ISSUER_KEY_FILE: &str = "issuer.key";
 
-/// Issues certificates of one cluster.
+/// An intermediate CA that issues the certificates of one cluster.
 pub struct Issuer {
     cluster: ClusterId,
     ca: CertificateDer<'static>,
@@ -33,22 +33,22 @@ pub struct Issuer {
     issuer: rcgen::Issuer<'static, KeyPair>,
 }
 
-/// Whom a certificate is for, and for how long.
+/// The principal and validity period of a certificate to be issued.
 #[derive(Debug, Clone)]
 pub struct Subject {
-    /// Their role.
+    /// Role of the principal.
     pub role: Role,
-    /// Their name.
+    /// Name of the principal.
     pub node: NodeName,
-    /// How long it is valid.
+    /// Validity period of the certificate.
     pub lifetime: Duration,
-    /// Version of the map by which it is issued: a later revocation of its holder refuses it. 0 where no map
-    /// is known.
+    /// Current cluster map version, or 0 if unknown. Revoking the principal at a later version invalidates
+    /// the certificate.
     pub map_version: u64,
 }
 
 impl Issuer {
-    /// Loads the issuer of this folder, with the CA's certificate beside it.
+    /// Loads the issuer and the CA certificate from a directory.
     pub fn load(folder: &Path) -> Result<Self, AuthorityError> {
         let text = |name| read(folder, name).map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
         let malformed = |name: &str, what| IdentityError::Malformed {
@@ -65,30 +65,30 @@ impl Issuer {
         Ok(Self { cluster, ca, pem, key_pem, certificate, issuer })
     }
 
-    /// Whether this folder holds one.
+    /// Returns whether the directory contains an issuer.
     pub fn exists(folder: &Path) -> bool {
         folder.join(ISSUER_KEY_FILE).exists()
     }
 
-    /// Its certificate and key, both PEM.
+    /// Returns the issuer's certificate and private key, both as PEM.
     pub fn to_pem(&self) -> (String, String) {
         (self.pem.clone(), self.key_pem.clone())
     }
 
-    /// Writes an issuer that came as PEM beside the CA's certificate.
+    /// Writes an issuer's PEM certificate and key to the directory that holds the CA certificate.
     pub fn save(folder: &Path, certificate: &str, key: &str) -> Result<(), AuthorityError> {
         write_private(&folder.join(ISSUER_FILE), certificate.as_bytes())?;
-        // Last: it is what `exists` looks for.
+        // Write the key last, because `exists` checks for it.
         write_private(&folder.join(ISSUER_KEY_FILE), key.as_bytes())
     }
 
-    /// Answers a certificate request (PKCS #10, DER). The request is ignored but for the key, whose
-    /// possession its signature proves.
+    /// Issues a certificate for a signing request (PKCS #10, DER). Only the request's public key is used; its
+    /// signature proves possession of the private key.
     pub fn answer(&self, csr: &[u8], subject: &Subject) -> Result<IssuedCertificate, RpcError> {
         self.answer_at(csr, subject, SystemTime::now())
     }
 
-    /// Issues a certificate by another clock.
+    /// Like `answer`, with `now` as the current time.
     pub(crate) fn answer_at(
         &self,
         csr: &[u8],
@@ -104,7 +104,8 @@ impl Issuer {
         })
     }
 
-    /// Makes a key and a certificate, and writes them to a folder that [`crate::Identity::load`] reads.
+    /// Generates a key and a certificate, and writes them to a directory that [`crate::Identity::load`] can
+    /// read.
     pub fn issue(
         &self,
         folder: &Path,
@@ -116,7 +117,7 @@ impl Issuer {
         self.issue_at(folder, &subject, SystemTime::now())
     }
 
-    /// Issues a certificate by another clock.
+    /// Like `issue`, with `now` as the current time.
     pub(crate) fn issue_at(
         &self,
         folder: &Path,
@@ -152,27 +153,28 @@ impl Issuer {
     }
 }
 
-/// Version of the map (8 bytes), time of issue in milliseconds (6), and 48 random bits; big-endian, and the
-/// 20 bytes that RFC 5280, section 4.1.2.2, allows for.
+/// Builds a big-endian serial number from the cluster map version (8 bytes), the time of issue in
+/// milliseconds (6 bytes) and 6 random bytes. These 20 bytes are the maximum in RFC 5280, section 4.1.2.2.
 fn serial(map_version: u64, issued: SystemTime) -> SerialNumber {
     let since = issued.duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as u64;
-    // Versions have 63 bits at most, so the number is positive.
+    // Map versions use at most 63 bits, so the serial number is positive.
     let mut bytes = map_version.to_be_bytes().to_vec();
     bytes.extend_from_slice(&since.to_be_bytes()[2..]);
     let mut random = [0u8; 6];
-    // Without randomness, certificates of one millisecond share a number, which nothing here depends on.
+    // If this fails, certificates issued in the same millisecond share a serial number. Nothing here needs it
+    // to be unique.
     let _ = rustls::crypto::aws_lc_rs::default_provider().secure_random.fill(&mut random);
     bytes.extend_from_slice(&random);
     SerialNumber::from(bytes)
 }
 
-/// The public key (SubjectPublicKeyInfo, DER) that a certificate request is for.
+/// Returns the public key (SubjectPublicKeyInfo, DER) in a certificate signing request.
 pub fn requested_key(csr: &[u8]) -> Result<Vec<u8>, RpcError> {
     let request = read_request(csr)?;
     Ok(request.public_key.subject_public_key_info())
 }
 
-/// Checks the signature too.
+/// Parses a certificate signing request and verifies its signature.
 fn read_request(csr: &[u8]) -> Result<CertificateSigningRequestParams, RpcError> {
     let bad = |e: rcgen::Error| {
         RpcError::new(ErrorCode::BadRequest, format!("invalid certificate signing request: {e}"))
@@ -180,12 +182,13 @@ fn read_request(csr: &[u8]) -> Result<CertificateSigningRequestParams, RpcError>
     CertificateSigningRequestParams::from_der(&CertificateSigningRequestDer::from(csr)).map_err(bad)
 }
 
-/// One certificate as PEM (RFC 7468).
+/// Encodes one certificate as PEM (RFC 7468).
 pub(crate) fn pem(der: &[u8]) -> String {
     pem::encode(&pem::Pem::new("CERTIFICATE", der))
 }
 
-/// Writes a certificate with the issuer's behind it: one file, so that a crash leaves the old or the new.
+/// Writes a certificate followed by the issuer's into a single file, so that a crash leaves either the old
+/// chain or the new one.
 pub(crate) fn write_chain(folder: &Path, file: &str, chain: &[&[u8]]) -> Result<(), AuthorityError> {
     let text: String = chain.iter().map(|der| pem(der)).collect();
     write_private(&folder.join(file), text.as_bytes())

@@ -1,5 +1,6 @@
-//! The port where those who have a token and no certificate ask for one: TLS from the server's side only, one
-//! question a connection, and windows so small that strangers can't fill any memory.
+//! The join port, where a process exchanges a join token for a certificate. Only the server is authenticated,
+//! and each connection carries one request. Flow control windows are small, so that unauthenticated peers
+//! cannot exhaust memory.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -29,22 +30,22 @@ use crate::serve::admit;
 use crate::sockets::Sockets;
 use crate::{tls, tuning};
 
-/// Strangers at once, and those of one address.
+/// Maximum number of concurrent join connections. `STRANGERS` adds the limit per source address.
 const MAX_CONNECTIONS: usize = 32;
 const STRANGERS: Bounds =
     Bounds { room: MAX_CONNECTIONS as u64, most: MAX_CONNECTIONS as u64 / 2, kept: 8, first: 2, reserve: 0 };
-/// How long one may take, handshake and answer together.
+/// Timeout for a whole join connection, from handshake to response.
 const LONGEST: Duration = Duration::from_secs(15);
-/// How long handshake and question together may take.
+/// Timeout for the handshake and the request together.
 const ASKING: Duration = Duration::from_secs(3);
-/// How long all metadata nodes together may take to answer a joiner.
+/// Total time that a joining process keeps trying the metadata nodes.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(45);
-/// Between rounds over them.
+/// Pause between rounds over the metadata nodes.
 const PAUSE: Duration = Duration::from_millis(300);
 
-/// Answers strangers.
+/// Handles join requests from unauthenticated peers.
 pub trait JoinHandler: Send + Sync + 'static {
-    /// Answers one question.
+    /// Handles one join request.
     fn join(&self, request: JoinRequest) -> impl Future<Output = JoinReply> + Send;
 }
 
@@ -52,7 +53,7 @@ pub trait JoinHandler: Send + Sync + 'static {
 pub struct JoinServer(quinn::Endpoint);
 
 impl JoinServer {
-    /// Binds it. Needs a tokio runtime around it.
+    /// Binds the join port. Must be called within a tokio runtime.
     pub fn bind(address: SocketAddr, identity: &Identity) -> Result<Self, BindError> {
         let config = server_config(identity)?;
         let failed = |source| BindError::Socket { address, source };
@@ -61,13 +62,13 @@ impl JoinServer {
         Ok(Self(quinn::Endpoint::new(endpoint, Some(config), socket, runtime).map_err(failed)?))
     }
 
-    /// Shows this identity from now on.
+    /// Presents `identity` in all later handshakes.
     pub fn renew(&self, identity: &Identity) -> Result<(), BindError> {
         self.0.set_server_config(Some(server_config(identity)?));
         Ok(())
     }
 
-    /// Answers until it is dropped.
+    /// Serves join requests until the future is dropped.
     pub async fn serve<H: JoinHandler>(&self, handler: Arc<H>) {
         let places = Room::new(STRANGERS);
         while let Some(incoming) = self.0.accept().await {
@@ -104,7 +105,7 @@ async fn answer<H: JoinHandler>(incoming: quinn::Incoming, handler: &H) -> Resul
         let bytes = receive.read_to_end(MAX_JOIN_MESSAGE).await.map_err(|e| e.to_string())?;
         Ok::<_, String>((connection, send, bytes))
     };
-    // A stranger without a question holds a place no longer than that.
+    // Limit how long a peer that sends no request can occupy a connection slot.
     let asked = tokio::time::timeout(ASKING, asking).await;
     let (connection, mut send, bytes) =
         asked.map_err(|_| "timed out waiting for the request".to_string())??;
@@ -114,7 +115,7 @@ async fn answer<H: JoinHandler>(incoming: quinn::Incoming, handler: &H) -> Resul
     };
     send.write_all(&codec::encode(&reply)).await.map_err(|e| e.to_string())?;
     send.finish().map_err(|e| e.to_string())?;
-    // The asker closes once it has read; the time for all of this is bounded.
+    // The client closes the connection after reading the response. `LONGEST` bounds the wait.
     connection.closed().await;
     Ok(())
 }
@@ -133,9 +134,9 @@ fn transport() -> Arc<TransportConfig> {
     Arc::new(config)
 }
 
-/// Why somebody did not get in.
+/// An error from joining a cluster.
 #[derive(Debug, thiserror::Error)]
-#[allow(missing_docs)] // Each is the error of the part it names.
+#[allow(missing_docs)] // The variants' messages and wrapped errors explain them.
 pub enum JoinError {
     #[error("{0} already contains an identity, which joining would replace")]
     HasIdentity(String),
@@ -157,8 +158,8 @@ pub enum JoinError {
     WrongCertificate(NodeName),
 }
 
-/// Gets a certificate with a token, and leaves it as an identity in `folder`. The key is made here, once: who
-/// is interrupted asks again with the same key, and the same token is still good for it.
+/// Exchanges a join token for a certificate and stores the identity in `folder`. The key is generated
+/// locally, once. An interrupted join retries with the same key, for which the token remains valid.
 pub async fn join(
     folder: &std::path::Path,
     token: &JoinToken,
@@ -205,18 +206,19 @@ pub async fn join_again(
     }
     write_private(&folder.join(CA_FILE), pem(&issued.ca).as_bytes())?;
     forget(&folder.join(FORMER_FILE))?;
-    // Last: with it the identity is whole.
+    // Write the certificate last, because its presence marks the identity as complete.
     write_chain(folder, CERT_FILE, &[&issued.certificate, &issued.issuer])?;
     Ok(Identity::load(folder)?)
 }
 
-/// A request for a certificate (PKCS #10), signed with the key. It says nothing else: who the holder is, the
-/// issuer decides.
+/// Builds a certificate signing request (PKCS #10) for `key`. It has no subject, because the issuer decides
+/// the role and name.
 pub(crate) fn certificate_request(key: &KeyPair) -> Result<Vec<u8>, rcgen::Error> {
     Ok(CertificateParams::new(Vec::new())?.serialize_request(key)?.der().to_vec())
 }
 
-/// Asks one metadata node after the other, past every error, until one has issued or their refusal is final.
+/// Tries the metadata nodes in turn, continuing after any error, until one issues a certificate, the
+/// rejection is final or `JOIN_TIMEOUT` expires.
 async fn ask(token: &JoinToken, request: &JoinRequest) -> Result<IssuedCertificate, JoinError> {
     let sockets = Sockets::bind(SocketAddr::from(([0, 0, 0, 0], 0)), None).map_err(JoinError::Socket)?;
     let mut config = ClientConfig::new(tls::join_client(token.ca)?);
@@ -235,7 +237,7 @@ async fn ask(token: &JoinToken, request: &JoinRequest) -> Result<IssuedCertifica
                 Err(error) => words.hear(&member.name, error),
             }
         }
-        // Only the leader judges a token. The others have no more to say than who that is.
+        // Only the leader validates tokens. The other nodes can only point to the leader.
         if words.is_final(token.metadata.len()) || words.leader_refused() {
             return Err(words.error().into());
         }
@@ -245,7 +247,7 @@ async fn ask(token: &JoinToken, request: &JoinRequest) -> Result<IssuedCertifica
     Err(not_taken(&said).into())
 }
 
-/// The error for a joiner that gave up.
+/// Builds the error to return when `JOIN_TIMEOUT` expires.
 fn not_taken(said: &Said) -> RpcError {
     let error = said.error();
     if !error.code.is_transient() {
@@ -258,7 +260,7 @@ fn not_taken(said: &Said) -> RpcError {
     )
 }
 
-/// The asking side, with what it takes to reach the join ports.
+/// The client side of the join protocol.
 struct Asker {
     sockets: Sockets,
     resolver: Resolver,

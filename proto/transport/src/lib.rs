@@ -1,12 +1,12 @@
-//! Calls between the processes of a cluster: QUIC with mutual TLS, one stream a call.
+//! RPC between the processes of a cluster, over QUIC with mutual TLS. Each call uses one stream.
 //!
-//! A call is a frame (length and encoded [`wmall_proto::rpc::Request`]), then bulk bytes if the call carries
-//! any; the answer has the same form. The role in the caller's certificate is checked here, before a handler
-//! sees the call.
+//! A request is a frame (a length and an encoded [`wmall_proto::rpc::Request`]), optionally followed by a
+//! body of bulk bytes. The response has the same form. The role in the caller's certificate is checked here,
+//! before a handler sees the call.
 //!
-//! Deliberately absent: retries of anything but calls to the metadata nodes that say they are safe to
-//! repeat (`members.rs`), and any queue of its own: QUIC's windows and
-//! the rooms of each holder (`holders.rs`) are the bounds.
+//! Only calls to the metadata nodes are retried, and only if they are safe to repeat (`members.rs`). The
+//! transport has no queues of its own: load is bounded by QUIC's flow control windows and by per-principal
+//! limits (`holders.rs`).
 
 #![warn(missing_docs)]
 

@@ -1,11 +1,11 @@
-//! Calls to the metadata nodes: to the one that leads, wherever it is now, or to any of them.
+//! Routes calls to the metadata nodes: either to the current leader or to any member.
 //!
-//! A verdict on the request or on the replicated state is final at once. Any other error may be one member's
-//! own view and leads on to the next member (`said.rs`).
+//! An error about the request or the replicated state is final immediately. Any other error may be local to
+//! one member, so the next member is tried, and `Said` merges the errors.
 //!
-//! Configured members are seeds. Whom the cluster's map names, and whom a member calls the leader, are asked
-//! from then on, at the addresses that are told; a seed that is not among them is asked as well after a round
-//! that brought no answer.
+//! The configured members are only seeds. Members named by the cluster map or by a leader hint are used from
+//! then on, at the addresses given there. After a round without a response, seeds that are not among them are
+//! tried as well.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Once, PoisonError, RwLock};
@@ -19,20 +19,21 @@ use crate::outgoing::Reply;
 use crate::said::Said;
 use crate::target::Target;
 
-/// How long one round may take. The first member's part is a little more than it gives a proposal itself.
+/// Timeout for one round over the members. The first member's share is slightly longer than its own proposal
+/// timeout.
 const CALL_TIMEOUT: Duration = Duration::from_secs(12);
-/// The part of a round that is kept for the members not yet asked: one that hangs leaves them a sixteenth.
+/// One sixteenth of the remaining time is kept for the members not yet tried, in case the current one hangs.
 const KEPT_FOR_OTHERS: u32 = 16;
-/// Between rounds, growing up to the second number.
+/// Initial pause between rounds. It doubles up to `LONGEST_PAUSE`.
 const FIRST_PAUSE: Duration = Duration::from_millis(50);
 const LONGEST_PAUSE: Duration = Duration::from_millis(800);
 
-/// Those that are asked. Never empty; bounded by what the map and the seeds name.
+/// The nodes to send calls to. Never empty, and bounded by the cluster map and the seeds.
 #[derive(Clone)]
 struct KnownMembers {
-    /// The members as far as is known, then the seeds that were fallen back to.
+    /// The known members, followed by the seeds that were added as a fallback.
     targets: Vec<Target>,
-    /// How many are members.
+    /// Number of leading entries in `targets` that are known members.
     members: usize,
 }
 
@@ -43,39 +44,40 @@ impl KnownMembers {
     }
 }
 
-/// The metadata nodes, and which of them led last.
+/// A client for the metadata nodes that tracks their addresses and the last known leader.
 pub struct Members {
     endpoint: Endpoint,
     seeds: Vec<Target>,
     seeds_compared: Once,
     known: RwLock<Arc<KnownMembers>>,
-    /// The member that led last.
+    /// Index of the last known leader in `targets`.
     leader: AtomicUsize,
     next: AtomicUsize,
 }
 
-/// An error, and whether the request may have been carried out all the same.
+/// An error, together with whether the request may have taken effect anyway.
 #[derive(Debug)]
 pub struct Refused {
-    /// The error.
+    /// The error to report.
     pub error: RpcError,
-    /// False if every member that was asked before has said that it did nothing.
+    /// False only if every earlier attempt failed with an error which shows that the request was not
+    /// executed.
     pub may_have_effect: bool,
 }
 
-/// Why a round brought no answer.
+/// The reason a round produced no response.
 enum Unanswered {
-    /// Every member would say the same. Others may have said something before.
+    /// An error that every member would return, with the errors collected earlier in the round.
     Verdict(RpcError, Said),
-    /// Each has a view of its own.
+    /// Only errors that may be local to each member.
     Each(Said),
 }
 
 impl Members {
-    /// Calls go out from this endpoint. `members` is not empty.
+    /// Creates a client that sends calls from `endpoint`. `members` must not be empty.
     pub fn new(endpoint: Endpoint, members: &[MetadataAddress]) -> Self {
         let seeds = targets(members);
-        // Where the map leads astray, the configuration may still be right.
+        // The configured address may still work if the one in the cluster map is wrong.
         endpoint.also_at(&seeds);
         let known = RwLock::new(Arc::new(KnownMembers::new(seeds.clone())));
         let (leader, next) = Default::default();
@@ -86,12 +88,12 @@ impl Members {
         self.known.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// The members as far as is known.
+    /// Returns the known members, followed by any fallback seeds.
     pub fn targets(&self) -> Vec<Target> {
         self.known().targets.clone()
     }
 
-    /// Asks these members from now on, as the cluster's map names them. An empty list tells nothing.
+    /// Replaces the known members with those from the cluster map. Ignores an empty list.
     pub fn learn(&self, members: &[MetadataAddress]) {
         let members = targets(members);
         if !members.is_empty() && members != self.known().targets {
@@ -100,8 +102,8 @@ impl Members {
         }
     }
 
-    /// Warns once where the configuration misleads about a member, by a map that the members have just sent.
-    /// Seeds may be fewer than the members.
+    /// Compares the configured seeds with a fresh member list, and warns about unknown names and wrong
+    /// addresses. Runs only once. The seeds may be a subset of the members.
     pub fn compare_seeds(&self, members: &[MetadataAddress]) {
         if members.is_empty() {
             return;
@@ -121,7 +123,7 @@ impl Members {
         });
     }
 
-    /// Takes one member in, or its new address; the others keep their places.
+    /// Adds a member or updates its address, keeping the order of the others.
     fn learn_one(&self, member: &MetadataAddress) {
         let target = Target::metadata(&member.name, &member.address);
         let mut known = self.known.write().unwrap_or_else(PoisonError::into_inner);
@@ -138,10 +140,10 @@ impl Members {
         }
     }
 
-    /// The known ones have no answer: those of the configuration are asked as well.
+    /// Adds the missing seeds to the targets, after the known members have failed to serve a call.
     fn fall_back(&self, said: &Said) {
         let mut known = self.known.write().unwrap_or_else(PoisonError::into_inner);
-        // More of them would change nothing about a refusal by all.
+        // If all members rejected the call, trying more nodes would not help.
         if said.is_final(known.targets.len()) {
             return;
         }
@@ -152,12 +154,14 @@ impl Members {
         }
     }
 
-    /// Asks the member that led last, then whom it names, then the others; each about once.
+    /// Sends a request to the last known leader, then follows leader hints, then tries the remaining members.
+    /// Each member is normally tried once.
     pub async fn call(&self, request: &Request) -> Result<Response, RpcError> {
         Ok(self.open(request, CALL_TIMEOUT).await?.response)
     }
 
-    /// Asks for an answer with bytes behind it, all members together having this long for its beginning.
+    /// Like `call`, for a response that has a body. `timeout` covers all members together, up to the response
+    /// header.
     pub async fn open(&self, request: &Request, timeout: Duration) -> Result<Reply, RpcError> {
         match self.round(request, Instant::now() + timeout).await {
             Ok(reply) => Ok(reply),
@@ -166,7 +170,7 @@ impl Members {
         }
     }
 
-    /// Asks the member with this name and no other.
+    /// Sends a request to the named member only.
     pub async fn open_at(
         &self,
         name: &NodeName,
@@ -179,8 +183,8 @@ impl Members {
         self.endpoint.ask(member, request, timeout).await
     }
 
-    /// Asks every member for its own answer. It is an error only if none has one; members without are named
-    /// in the log.
+    /// Sends a request to every member and returns all successful responses. Fails only if no member
+    /// succeeds; otherwise the failures are logged.
     pub async fn call_each(&self, request: &Request) -> Result<Vec<Response>, RpcError> {
         let known = self.known();
         let members = &known.targets[..known.members];
@@ -200,14 +204,13 @@ impl Members {
         Ok(answers)
     }
 
-    /// Goes round until there is an answer or a verdict, every member has refused, or the time is over. Safe
-    /// for reads and for commands with a request id.
+    /// Retries until there is a response or a final error, every member has rejected the request, or
+    /// `deadline` passes. Safe for reads, and for commands that carry a request id.
     pub async fn call_until(&self, request: &Request, deadline: Instant) -> Result<Response, RpcError> {
         self.try_until(request, deadline).await.map_err(|refused| refused.error)
     }
 
-    /// Does as [`Self::call_until`], and says if the request may have been carried out although it was
-    /// refused.
+    /// Like [`Self::call_until`], but also reports whether a failed request may have taken effect.
     pub async fn try_until(&self, request: &Request, deadline: Instant) -> Result<Response, Refused> {
         let mut pause = FIRST_PAUSE;
         let mut said = Said::default();
@@ -232,13 +235,14 @@ impl Members {
         }
     }
 
-    /// Asks any member, each in its turn; for what needs no leader.
+    /// Sends a request that needs no leader to any member, round-robin. Tries the next member after an error
+    /// that may be local to one.
     pub async fn call_any(&self, request: &Request, timeout: Duration) -> Result<Response, RpcError> {
         self.around(request, timeout, ErrorCode::is_own_view).await
     }
 
-    /// Asks any member, past every error; for what any one member can give and none can refuse for the
-    /// others.
+    /// Like `call_any`, but tries the next member after every error. For requests that any member can serve
+    /// and that no member can reject on behalf of the others.
     pub async fn call_around(&self, request: &Request, timeout: Duration) -> Result<Response, RpcError> {
         self.around(request, timeout, |_| true).await
     }
@@ -255,7 +259,8 @@ impl Members {
         let (deadline, count) = (Instant::now() + timeout, known.targets.len());
         let mut said = Said::default();
         for (i, member) in members[first..].iter().chain(&members[..first]).chain(seeds).enumerate() {
-            // The rest is shared among the members not yet asked, so that a silent one costs its part.
+            // Split the remaining time among the members not yet tried, so that an unresponsive one uses only
+            // its share.
             let share = left(deadline) / (count - i) as u32;
             match self.endpoint.call(member, request, share).await {
                 Err(error) if moves_on(error.code) => said.hear(&member.node, error),
@@ -285,7 +290,7 @@ impl Members {
                 Err(error) => error,
             };
             if error.code == ErrorCode::Timeout {
-                // It took nearly all of the time. The next round begins with another one.
+                // This member used nearly all of the time, so start the next round with a different one.
                 let another = (at + 1) % members.len();
                 let _ = self.leader.compare_exchange(at, another, Ordering::Relaxed, Ordering::Relaxed);
             }
@@ -293,7 +298,8 @@ impl Members {
                 self.learn_one(&leader);
                 members = self.known().targets.clone();
             }
-            // The others can't do what the leader has no room for. One that another member names leads.
+            // Stop if the leader is busy, because no other member can serve the call. A member counts as the
+            // leader if another member has named it.
             let full = error.code == ErrorCode::Busy && said.is_named(&member.node);
             let hinted = members.iter().position(|m| Some(m.node.as_str()) == error.leader_name());
             said.hear(&member.node, error);
@@ -302,7 +308,7 @@ impl Members {
                 _ if full => None,
                 Some(to) if code_of(to) == Some(ErrorCode::Busy) => None,
                 Some(to) if code_of(to).is_none() => Some(to),
-                // It did not lead when it was asked, and may by now. That is looked up once.
+                // The hinted member was not the leader when it was tried, but may be by now. Retry it once.
                 Some(to) if to != at && !again && code_of(to) == Some(ErrorCode::NotLeader) => {
                     again = true;
                     Some(to)
@@ -325,7 +331,8 @@ fn left(deadline: Instant) -> Duration {
     deadline.saturating_duration_since(Instant::now())
 }
 
-/// The time for one member out of what is left for all that are `unasked`, itself among them.
+/// Returns one member's share of the time `left`. `unasked` is the number of members still to try, including
+/// this one.
 fn share(left: Duration, unasked: usize) -> Duration {
     if unasked > 1 { left - left / KEPT_FOR_OTHERS } else { left }
 }

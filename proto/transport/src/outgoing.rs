@@ -1,4 +1,4 @@
-//! Making calls.
+//! The client side of a call.
 
 use std::pin::pin;
 use std::time::{Duration, Instant};
@@ -16,28 +16,28 @@ use crate::endpoint::Endpoint;
 use crate::pool::connection_error;
 use crate::target::Target;
 
-/// A call that is being made: the header is sent, bulk bytes may follow, then the answer comes.
+/// A call in flight whose header has been sent. The caller may write a body and then waits for the response.
 pub struct Call {
     target: Target,
     send: SendStream,
     receive: RecvStream,
     deadline: Instant,
     round_trip: Duration,
-    /// Its part of a trace ends with the call.
+    /// The call's trace span, which ends with the call.
     _span: Span,
     _frame: Frame,
 }
 
-/// The answer to a call, with the bytes behind it.
+/// The response to a call, with its body.
 pub struct Reply {
-    /// The peer's answer.
+    /// The response header.
     pub response: Response,
-    /// The bytes behind it, if the response announces any.
+    /// The bulk bytes that follow the header, if it announces any.
     pub body: Body,
 }
 
 impl Endpoint {
-    /// Makes a call without bulk bytes and waits for the answer, no longer than `timeout`.
+    /// Makes a call that has no body in either direction, and waits at most `timeout` for the response.
     pub async fn call(
         &self,
         target: &Target,
@@ -47,7 +47,7 @@ impl Endpoint {
         Ok(self.ask(target, request, timeout).await?.response)
     }
 
-    /// Makes a call and returns the answer with the bytes behind it.
+    /// Makes a call without a request body, and returns the response with its body.
     pub async fn ask(
         &self,
         target: &Target,
@@ -57,13 +57,13 @@ impl Endpoint {
         self.open(target, request, timeout).await?.finish().await
     }
 
-    /// The connection to a peer, to do on it what no caller of ours does.
+    /// Returns the raw connection to a peer, so that tests can act as a misbehaving client.
     #[cfg(feature = "testing")]
     pub async fn connection(&self, target: &Target) -> Result<quinn::Connection, RpcError> {
         self.pool.get(target).await
     }
 
-    /// Starts a call; `timeout` covers everything up to its answer.
+    /// Starts a call. `timeout` covers everything up to the response header.
     pub async fn open(
         &self,
         target: &Target,
@@ -90,28 +90,28 @@ impl Endpoint {
     }
 }
 
-/// Whether the peer knows what a trace is.
+/// Returns whether the negotiated protocol supports trace context.
 fn may_carry_traces(connection: &quinn::Connection) -> bool {
     let data = connection.handshake_data().and_then(|data| data.downcast::<HandshakeData>().ok());
     data.is_some_and(|data| data.protocol.as_deref() == Some(TRACED_ALPN))
 }
 
 impl Call {
-    /// How far away the peer is, as far as is known.
+    /// Returns the estimated round-trip time to the peer.
     pub fn round_trip(&self) -> Duration {
         self.round_trip
     }
 
-    /// Sends bulk bytes.
+    /// Sends part of the request body.
     pub async fn write(&mut self, part: Bytes) -> Result<(), RpcError> {
         let Self { target, send, deadline, .. } = self;
         let writing = async { send.write_chunk(part).await.map_err(|e| not_written(target, e)) };
         within(target, *deadline, writing).await
     }
 
-    /// Ends the bulk bytes and waits for the answer.
+    /// Ends the request body and waits for the response.
     pub async fn finish(mut self) -> Result<Reply, RpcError> {
-        // A stream that the peer has stopped already still carries its answer.
+        // The response is still readable if the peer has already stopped the stream.
         let _ = self.send.finish();
         let Self { target, mut receive, deadline, _span, _frame, .. } = self;
         let reading = async {
@@ -143,7 +143,8 @@ async fn within<T>(
     }
 }
 
-/// The reason that the peer closed the connection with says more than that it is gone.
+/// Converts a write error. If the connection was lost, reports the peer's close reason, which is more
+/// informative.
 fn not_written(target: &Target, error: WriteError) -> RpcError {
     match error {
         WriteError::ConnectionLost(lost) => connection_error(target, &lost),
@@ -163,7 +164,7 @@ fn broken(target: &Target, error: &dyn std::fmt::Display) -> RpcError {
     RpcError::new(ErrorCode::Unreachable, reason)
 }
 
-/// Garbage tells of the peer that sent it, and not of the request.
+/// Reports an undecodable response as `Internal`: it is the fault of that peer, not of the request.
 fn malformed(target: &Target, error: &dyn std::fmt::Display) -> RpcError {
     RpcError::internal(format!("{} at {} sent an invalid response: {error}", target.node, target.address))
         .hint(format!(

@@ -1,7 +1,7 @@
-//! One connection a peer, dialled on first use, dialled again when it breaks.
+//! A connection pool with one connection per peer. It is dialled on first use and again after it breaks.
 //!
-//! A dial that failed is remembered for [`BACKOFF`]: callers in that time are told at once, so that a
-//! dead node costs one of them a timeout and not all.
+//! A failed dial is cached for [`BACKOFF`]. Calls during that time fail immediately, so that only one caller
+//! waits for a dead node's timeout.
 
 use std::collections::HashMap;
 use std::net::SocketAddr;
@@ -19,16 +19,16 @@ use crate::identity::Peer;
 use crate::sockets::Sockets;
 use crate::target::Target;
 
-/// Why a connection was closed, as the other side reads it.
+/// Application error codes that tell the peer why a connection was closed.
 pub(crate) const CLOSED_OTHER_CLUSTER: u32 = 1;
 pub(crate) const CLOSED_REVOKED: u32 = 2;
 pub(crate) const CLOSED_EXPIRED: u32 = 3;
 pub(crate) const CLOSED_TOO_MANY: u32 = 4;
 
-/// How long a failed dial is not tried again.
+/// Time after a failed dial during which no new dial is attempted.
 const BACKOFF: Duration = Duration::from_millis(500);
 
-/// A connection, to whom, and with which of our certificates it was made.
+/// A pooled connection, its peer, and the generation of the local certificate that it was made with.
 #[derive(Clone)]
 struct Made {
     connection: Connection,
@@ -40,7 +40,7 @@ struct Made {
 struct Slot {
     made: Option<Made>,
     failed: Option<(Instant, RpcError)>,
-    /// The address that the last connection led to.
+    /// Remote address of the last successful connection.
     answered: Option<SocketAddr>,
 }
 
@@ -54,9 +54,9 @@ pub(crate) struct Pool {
     configure: Configure,
     credentials: Arc<Credentials>,
     revoked: watch::Receiver<Arc<[Revocation]>>,
-    // Bounded by the number of nodes that the topology names.
+    // Bounded by the number of nodes in the cluster map.
     slots: Mutex<Slots>,
-    /// Further addresses of nodes. Bounded by what configurations name.
+    /// Fallback addresses of nodes. Bounded by the configuration.
     elsewhere: Mutex<Elsewhere>,
 }
 
@@ -81,7 +81,7 @@ impl Pool {
         }
     }
 
-    /// The address of the target, and further ones that are known of it.
+    /// Returns the target's address, followed by its fallback addresses.
     fn addresses(&self, target: &Target) -> Vec<Address> {
         let elsewhere = self.elsewhere.lock().unwrap_or_else(PoisonError::into_inner);
         let further = elsewhere.get(&(target.role, target.node.clone()));
@@ -93,8 +93,8 @@ impl Pool {
         peer.is_revoked(&self.revoked.borrow())
     }
 
-    /// Ends the connections to those whose certificates are refused. One that is being dialled is looked at
-    /// when it stands.
+    /// Closes the connections to peers whose certificates are revoked. A connection that is still being
+    /// dialled is checked once it is established.
     pub(crate) fn drop_revoked(&self) {
         let slots = self.slots.lock().unwrap_or_else(PoisonError::into_inner);
         for slot in slots.values() {
@@ -105,18 +105,18 @@ impl Pool {
         }
     }
 
-    /// Whether calls may still go over a connection.
+    /// Returns whether the connection is still open and its peer is not revoked.
     fn is_usable(&self, made: &Made) -> bool {
         made.connection.close_reason().is_none() && !self.is_revoked(&made.peer)
     }
 
-    /// A live connection to the target, whose certificate names it.
+    /// Returns an open, authenticated connection to the target, dialling if necessary.
     pub(crate) async fn get(self: &Arc<Self>, target: &Target) -> Result<Connection, RpcError> {
         let slot = {
             let mut slots = self.slots.lock().unwrap_or_else(PoisonError::into_inner);
             slots.entry((target.node.clone(), target.address.clone())).or_default().clone()
         };
-        // Held across the dial, so that many callers share one.
+        // The lock is held during the dial, so that concurrent callers share one attempt.
         let mut slot = slot.lock_owned().await;
         let generation = self.credentials.generation();
         let usable = slot.made.as_ref().filter(|made| self.is_usable(made));
@@ -128,17 +128,17 @@ impl Pool {
         {
             return usable.map(|made| made.connection.clone()).ok_or(error.clone());
         }
-        // A caller with little time gives up, and the dial goes on for those that come after.
+        // Dial in a separate task, so that it continues for later callers if this one times out.
         let (this, target) = (self.clone(), target.clone());
         let dialling = tokio::spawn(async move { this.fill(&mut slot, &target, generation).await });
         dialling.await.map_err(RpcError::internal)?
     }
 
-    /// Dials, and keeps what comes of it.
+    /// Dials the target and stores the connection or the error in `slot`.
     async fn fill(&self, slot: &mut Slot, target: &Target, generation: u64) -> Result<Connection, RpcError> {
         match self.dial(target, slot.answered).await {
             Ok((connection, peer)) => {
-                // A socket for both address families has IPv4 mapped into IPv6.
+                // A dual-stack socket reports IPv4 peers as IPv4-mapped IPv6 addresses.
                 let at = connection.remote_address();
                 let answered = Some(SocketAddr::new(at.ip().to_canonical(), at.port()));
                 let made = Some(Made { connection: connection.clone(), peer, generation });
@@ -147,7 +147,8 @@ impl Pool {
             }
             Err(error) => {
                 slot.failed = Some((Instant::now(), error.clone()));
-                // One that was made before our certificate was renewed is still good for a while.
+                // Fall back to a connection from before the local certificate was renewed. It remains valid
+                // for a while.
                 slot.made.take_if(|made| !self.is_usable(made));
                 slot.made.as_ref().map(|made| made.connection.clone()).ok_or(error)
             }
@@ -171,7 +172,8 @@ impl Pool {
         })
     }
 
-    /// The peer at the other end, if it is the target. Else the connection is closed.
+    /// Checks the cluster, role and revocation status in the peer's certificate. Closes the connection if a
+    /// check fails.
     fn is_meant(&self, target: &Target, connection: &Connection) -> Result<Peer, RpcError> {
         let cluster = self.credentials.peer().cluster;
         let Some(peer) = peer_of(connection).filter(|p| p.cluster == cluster) else {
@@ -187,14 +189,14 @@ impl Pool {
         }
         if self.is_revoked(&peer) {
             connection.close(CLOSED_REVOKED.into(), b"revoked");
-            // As good as gone: another node will do.
+            // Treat the node as unreachable, so that the caller tries another one.
             return Err(unreachable(target, "its certificate was revoked"));
         }
         Ok(peer)
     }
 }
 
-/// Whom the other end's certificate names.
+/// Returns the identity in the peer's certificate.
 pub(crate) fn peer_of(connection: &Connection) -> Option<Peer> {
     let certificates =
         connection.peer_identity()?.downcast::<Vec<rustls::pki_types::CertificateDer<'static>>>().ok()?;
@@ -210,8 +212,8 @@ fn denied(target: &Target, why: &str) -> RpcError {
         .hint("check the clocks, and that this identity was issued by that cluster's CA and has not expired")
 }
 
-/// A broken connection, as the caller should see it: a refused certificate is a denial, the rest is a
-/// peer that can't be reached.
+/// Converts a connection error into an RPC error. A rejected certificate or protocol becomes `Denied`, a
+/// connection limit becomes `Busy`, and anything else becomes `Unreachable`.
 pub(crate) fn connection_error(target: &Target, error: &ConnectionError) -> RpcError {
     // RFC 9001 section 4.8: a TLS alert travels as transport error 0x0100 plus the alert.
     const CRYPTO_ERRORS: std::ops::RangeInclusive<u64> = 0x0100..=0x01ff;
@@ -249,7 +251,8 @@ pub(crate) fn connection_error(target: &Target, error: &ConnectionError) -> RpcE
                  version {own}",
                 target.node, target.address
             );
-            // A code of its own would pass for the word of the whole cluster: other members may speak one.
+            // Use `Denied`: a dedicated code would be treated as final for the whole cluster, but other
+            // members may be compatible.
             RpcError::new(ErrorCode::Denied, reason).hint(
                 "upgrade one release at a time; `wmall upgrade status` shows which releases are \
                      running",

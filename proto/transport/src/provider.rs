@@ -1,4 +1,4 @@
-//! The cryptography of every TLS connection.
+//! The crypto provider for all TLS connections.
 
 use rustls::crypto::CryptoProvider;
 

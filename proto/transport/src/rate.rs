@@ -1,21 +1,21 @@
-//! Calls a second: a token bucket for each holder.
+//! Call rate limiting, with one token bucket per principal.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-/// Holders above which those are forgotten who have not called for long.
+/// Number of buckets above which those that have refilled completely are dropped.
 const MANY: usize = 1024;
 
-/// Calls that a holder may make in a time.
+/// The parameters of a token bucket.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Rate {
-    /// In the long run, in a second.
+    /// Sustained rate in calls per second.
     pub a_second: u32,
-    /// At once, after a rest.
+    /// Maximum number of calls in one burst after an idle period.
     pub burst: u32,
 }
 
-/// A bucket: what is left of it, in thousandths of a call, as of a time.
+/// A token bucket: the tokens left at time `at`, in thousandths of a call.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Bucket {
     left: u64,
@@ -27,14 +27,14 @@ impl Rate {
         u64::from(self.burst) * 1000
     }
 
-    /// The bucket as it is later: a thousandth of the rate flows in each millisecond.
+    /// Returns the bucket's level at time `now`. Each millisecond adds one thousandth of the per-second rate.
     fn refilled(self, bucket: Bucket, now: Duration) -> u64 {
         let ms = u64::try_from(now.saturating_sub(bucket.at).as_millis()).unwrap_or(u64::MAX);
         bucket.left.saturating_add(ms.saturating_mul(u64::from(self.a_second))).min(self.full())
     }
 }
 
-/// The buckets of all holders.
+/// A rate limiter with one token bucket per key.
 #[derive(Debug)]
 pub struct Rates<K> {
     begun: Instant,
@@ -42,12 +42,12 @@ pub struct Rates<K> {
 }
 
 impl<K: Ord + Clone> Rates<K> {
-    /// All buckets are full.
+    /// Creates a rate limiter in which every bucket is full.
     pub fn new() -> Self {
         Self { begun: Instant::now(), buckets: BTreeMap::new() }
     }
 
-    /// Takes one out of a holder's bucket; false if it is empty.
+    /// Takes one token from the bucket of `who`. Returns false if the bucket is empty.
     pub fn take(&mut self, who: &K, rate: Rate) -> bool {
         self.take_at(who, rate, self.begun.elapsed())
     }
@@ -59,7 +59,7 @@ impl<K: Ord + Clone> Rates<K> {
         let new = Bucket { left: rate.full(), at: now };
         let bucket = self.buckets.entry(who.clone()).or_insert(new);
         let left = rate.refilled(*bucket, now);
-        // Only whole milliseconds have flowed in; the rest of this one is still to come.
+        // Advance only by whole milliseconds, so that the remaining fraction is credited later.
         let at = bucket.at + Duration::from_millis(now.saturating_sub(bucket.at).as_millis() as u64);
         let taken = left >= 1000;
         *bucket = Bucket { left: if taken { left - 1000 } else { left }, at };

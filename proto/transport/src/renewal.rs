@@ -1,9 +1,9 @@
-//! Keeps a process's certificate valid: two thirds into its life a new one is asked for, with the same key,
-//! and shown from then on. Calls under way go on.
+//! Keeps a process's certificate valid. After two thirds of the validity period, requests a new certificate
+//! for the same key and switches to it. Calls in flight are not interrupted.
 //!
-//! The folder keeps the certificate before the newest one. It is shown for as long as the newest one lies
-//! ahead of this clock: then either this clock is slow, or the clock of the issuer was ahead and the peers
-//! refuse that certificate.
+//! The identity directory also keeps the previous certificate, which is used while the newest one is not
+//! valid yet by the local clock. That happens if the local clock is slow, or if the issuer's clock was ahead,
+//! in which case peers would reject the new certificate.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -21,32 +21,32 @@ use crate::issuer::{Issuer, Subject, write_chain};
 use crate::join::certificate_request;
 use crate::members::Members;
 
-/// How long one try may take.
+/// Timeout for one renewal attempt.
 const TIMEOUT: Duration = Duration::from_secs(10);
-/// Between looks at the clock: it may be set meanwhile.
+/// Maximum interval between checks of the wall clock, which may be adjusted at any time.
 const LOOK: Duration = Duration::from_secs(600);
-/// Between tries that fail, at most; a tenth of what is left, if that is less.
+/// Maximum pause after a failed attempt. The pause is one tenth of the remaining validity if that is shorter.
 const RETRY: Duration = Duration::from_secs(60);
 const SHORTEST: Duration = Duration::from_millis(200);
 
-/// The issuer of the new certificate.
+/// The source of renewed certificates.
 pub enum RenewBy {
-    /// This process itself: it is a metadata node.
+    /// The local issuer and the validity period to grant. Used by metadata nodes.
     Issuer(Arc<Issuer>, Duration),
-    /// The metadata nodes.
+    /// The metadata nodes, over RPC.
     Members(Arc<Members>),
 }
 
-/// Asks for new certificates in time.
+/// Renews a process's certificate before it expires.
 pub struct Renewal {
-    /// Where the identity is kept.
+    /// Directory that holds the identity.
     pub folder: PathBuf,
-    /// Whom to ask.
+    /// Source of new certificates.
     pub by: RenewBy,
 }
 
 impl Renewal {
-    /// Runs as long as it is not aborted; each new identity is shown by `endpoint` and handed to `also`.
+    /// Runs until aborted. Installs each new identity in `endpoint` and passes it to `also`.
     pub async fn run(self, endpoint: Endpoint, also: impl Fn(&Identity) + Send + Sync) {
         loop {
             let (peer, now) = (endpoint.peer(), now_ms());
@@ -78,7 +78,7 @@ impl Renewal {
         }
     }
 
-    /// Shows the better certificate of the folder, or a new one.
+    /// Switches the endpoint to another valid certificate from the directory, or else to a newly issued one.
     async fn show_another(&self, endpoint: &Endpoint) -> Result<Identity, RpcError> {
         let identity = match self.better_than(&endpoint.peer()) {
             Some(identity) => identity,
@@ -88,8 +88,8 @@ impl Renewal {
         Ok(identity)
     }
 
-    /// A valid certificate of the folder that is not shown: the newest one has begun by now, or the clock was
-    /// set back behind it and the one before it is good again.
+    /// Returns a valid certificate from the directory that differs from the one in use. Either the newest
+    /// certificate has become valid, or the clock was set back and the previous one is valid again.
     fn better_than(&self, shown: &Peer) -> Option<Identity> {
         let identity = Identity::load(&self.folder).ok()?;
         let peer = identity.peer();
@@ -97,7 +97,7 @@ impl Renewal {
         (same && peer != shown && peer.is_valid(now_ms())).then_some(identity)
     }
 
-    /// Gets a new certificate and leaves it in the folder.
+    /// Obtains a new certificate and stores it in the identity directory.
     pub async fn renew(&self) -> Result<Identity, RpcError> {
         let identity = Identity::load(&self.folder).map_err(RpcError::internal)?;
         let key = identity.key_pair().map_err(RpcError::internal)?;
@@ -123,8 +123,8 @@ impl Renewal {
         self.keep(&identity, &issued)
     }
 
-    /// Leaves the new certificate in the folder, and the present one beside it. It is an error if the present
-    /// one has to be shown for a while yet.
+    /// Stores the new certificate and keeps the current one as the previous certificate. Returns an error if
+    /// the new one has expired or is not valid yet, so that the current one stays in use.
     fn keep(&self, before: &Identity, issued: &IssuedCertificate) -> Result<Identity, RpcError> {
         let (peer, now) = (check(before, issued)?, now_ms());
         if peer.remaining(now).is_zero() {
@@ -142,7 +142,8 @@ impl Renewal {
         {
             return Err(error.clone());
         }
-        // In this order, so that a crash leaves one that can be shown. One that lies ahead is no help later.
+        // Write the previous certificate first, so that a crash leaves a usable one. A certificate that is
+        // not valid yet is useless as a fallback.
         if !before.peer().is_ahead(now) {
             let former: Vec<&[u8]> = before.chain.iter().map(|der| &der[..]).collect();
             write_chain(&self.folder, FORMER_FILE, &former).map_err(RpcError::internal)?;
@@ -155,15 +156,15 @@ impl Renewal {
         }
     }
 
-    /// Whether a certificate waits in the folder already that begins no later. To put each new one in its
-    /// place would put its beginning off for ever.
+    /// Returns whether the directory already holds a not-yet-valid certificate that starts no later than
+    /// `new`. Replacing it on every retry would postpone the start forever.
     fn has_waiting_before(&self, new: &Peer, now_ms: u64) -> bool {
         let waiting = Identity::with(&self.folder, CERT_FILE);
         waiting.is_ok_and(|w| w.peer().is_ahead(now_ms) && w.peer().begins_ms <= new.begins_ms)
     }
 }
 
-/// Whom a new certificate names: the same holder as the one before.
+/// Checks that the new certificate has the same CA and principal as the current one, and returns its subject.
 fn check(before: &Identity, issued: &IssuedCertificate) -> Result<Peer, RpcError> {
     let wrong =
         |what| RpcError::new(ErrorCode::BadRequest, format!("the new certificate has a different {what}"));

@@ -1,10 +1,11 @@
-//! Stateless resets that a peer believes after a restart.
+//! Stateless resets that remain valid across a restart.
 //!
-//! A process that comes back at its old address knows none of the connections from before. It answers their
-//! packets with a reset, whose token the peer was given when the connection was made. Token and connection
-//! ids derive from the identity's key and the port, so the new process makes the same ones, and the peer
-//! dials anew at once instead of after the idle timeout. Source: RFC 9000, section 10.3. The port keeps two
-//! sockets of one identity from answering for each other (section 21.11).
+//! A process that restarts at the same address has lost its connections. It responds to their packets with a
+//! stateless reset, whose token the peer received when the connection was established. The keys for tokens
+//! and connection ids are derived from the identity's private key and the port, so the new process computes
+//! the same tokens. The peer then reconnects immediately instead of waiting for the idle timeout (RFC 9000,
+//! section 10.3). Including the port stops two sockets with the same identity from resetting each other's
+//! connections (section 21.11).
 
 use std::sync::Arc;
 
@@ -14,7 +15,8 @@ use quinn::crypto::{CryptoError, HmacKey};
 use crate::connection_id::use_tagged_ids;
 use crate::identity::Identity;
 
-/// The source of tokens and connection ids; from an identity, for the sockets of a process.
+/// The secret from which a process's reset tokens and connection ids are derived. It is itself derived from
+/// the private key.
 #[derive(Clone, Copy)]
 pub(crate) struct ResetSecret([u8; 32]);
 
@@ -25,7 +27,7 @@ impl ResetSecret {
         Self(blake3::derive_key("wmall 2026-12 QUIC stateless reset", identity.key.secret_der()))
     }
 
-    /// Settings of the endpoint on this port.
+    /// Returns the endpoint configuration for a socket on `port`.
     pub(crate) fn endpoint_config(self, port: u16) -> EndpointConfig {
         let derived = |what: &[u8]| {
             let input = [what, &port.to_le_bytes()].concat();
@@ -48,7 +50,7 @@ impl HmacKey for TokenKey {
 
     fn verify(&self, data: &[u8], signature: &[u8]) -> Result<(), CryptoError> {
         let expected = blake3::keyed_hash(&self.0, data);
-        // The comparison of hashes takes the same time for all bytes.
+        // `blake3::Hash` compares in constant time.
         let given = <[u8; blake3::OUT_LEN]>::try_from(signature).map_err(|_| CryptoError)?;
         if expected == given { Ok(()) } else { Err(CryptoError) }
     }
@@ -71,7 +73,7 @@ mod tests {
         tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap()
     }
 
-    /// The server ends as by a kill, without a word, and comes back at its old address.
+    /// The server stops without closing its connections, as if killed, and restarts at the same address.
     #[test]
     fn a_peer_hears_of_a_restart_by_a_reset() {
         let cluster = TestCluster::new();
@@ -89,7 +91,7 @@ mod tests {
                 loop {
                     match Endpoint::server(target.address.to_bind(), &server) {
                         Ok(endpoint) => return endpoint,
-                        // The killed one's socket is closed a moment later.
+                        // The old server's socket is closed after a short delay.
                         Err(_) => tokio::time::sleep(Duration::from_millis(1)).await,
                     }
                 }

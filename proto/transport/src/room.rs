@@ -1,7 +1,7 @@
-//! A ledger of what holders have taken (`proto/src/share.rs`), shared by tasks. A [`Reservation`] gives back
-//! what it took when it is dropped.
+//! A resource budget that tasks share, with usage tracked per principal (see `proto/src/share.rs`). A
+//! [`Reservation`] releases its amount when it is dropped.
 //!
-//! Deliberately absent: queues in an order. A task that waits tries again whenever something is given back.
+//! Waiters are not served in order: every waiting task retries whenever something is released.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -20,7 +20,7 @@ impl<K> Shared<K> {
     }
 }
 
-/// A ledger that tasks share.
+/// A shared budget for one resource, with limits per key and in total.
 pub struct Room<K>(Arc<Shared<K>>);
 
 impl<K> Clone for Room<K> {
@@ -30,23 +30,23 @@ impl<K> Clone for Room<K> {
 }
 
 impl<K: Ord + Clone> Room<K> {
-    /// An empty room.
+    /// Creates a budget with nothing reserved.
     pub fn new(bounds: Bounds) -> Self {
         Self(Arc::new(Shared { ledger: Mutex::new(Ledger::new(bounds)), given: Notify::new() }))
     }
 
-    /// A place of a holder that is empty as yet.
+    /// Returns an empty reservation for `who`, which can be grown later.
     pub fn place(&self, who: K, privileged: bool) -> Reservation<K> {
         Reservation { shared: self.0.clone(), who, privileged, taken: Mutex::default() }
     }
 
-    /// A place of so much, if there is room.
+    /// Reserves `amount`, or fails immediately if that would exceed a limit.
     pub fn try_take(&self, who: K, privileged: bool, amount: u64) -> Result<Reservation<K>, Refusal> {
         let place = self.place(who, privileged);
         place.grow(amount).map(|()| place)
     }
 
-    /// Takes a place, and waits for others to give back, no longer than that.
+    /// Reserves `amount`, waiting up to `limit` for others to release theirs.
     pub async fn take(
         &self,
         who: K,
@@ -59,7 +59,7 @@ impl<K: Ord + Clone> Room<K> {
             loop {
                 let given = self.given();
                 tokio::pin!(given);
-                // Listening first: what is given back between the try and the wait is not missed.
+                // Register before trying, so that a release between the attempt and the wait is not missed.
                 given.as_mut().enable();
                 if place.grow(amount).is_ok() {
                     return;
@@ -73,23 +73,23 @@ impl<K: Ord + Clone> Room<K> {
         }
     }
 
-    /// Ends when something is given back.
+    /// Returns a future that completes when a reservation is released.
     pub fn given(&self) -> tokio::sync::futures::Notified<'_> {
         self.0.given.notified()
     }
 
-    /// How much is taken by everybody, and how much there is.
+    /// Returns the total amount reserved and the capacity.
     pub fn filled(&self) -> (u64, u64) {
         self.0.ledger().filled()
     }
 
-    /// Counts what is taken now.
+    /// Returns the amounts currently reserved by `who` and by all keys together.
     pub fn standing(&self, who: &K) -> Standing {
         self.0.ledger().standing(who)
     }
 }
 
-/// A holder's part of a room, until it is dropped.
+/// An amount reserved from a [`Room`]. Released on drop.
 pub struct Reservation<K: Ord + Clone> {
     shared: Arc<Shared<K>>,
     who: K,
@@ -102,14 +102,14 @@ impl<K: Ord + Clone> Reservation<K> {
         self.taken.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Takes so much more.
+    /// Reserves `amount` more, or fails if that would exceed a limit.
     pub fn grow(&self, amount: u64) -> Result<(), Refusal> {
         let more = self.shared.ledger().take(&self.who, self.privileged, amount)?;
         self.add(more);
         Ok(())
     }
 
-    /// Takes so much more whatever the bounds say.
+    /// Reserves `amount` more, ignoring the limits.
     pub fn force(&self, amount: u64) {
         let more = self.shared.ledger().force(&self.who, amount);
         self.add(more);
@@ -121,7 +121,7 @@ impl<K: Ord + Clone> Reservation<K> {
         taken.reserve += more.reserve;
     }
 
-    /// How much it is.
+    /// Returns the reserved amount.
     pub fn size(&self) -> u64 {
         self.taken().total()
     }

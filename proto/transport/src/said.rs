@@ -1,44 +1,47 @@
-//! The words of the metadata nodes on one question, each for itself, and the one error that they come to.
+//! Merges the errors that metadata nodes return for one request into a single error.
 //!
-//! One member's word is not the cluster's: its clock may be off, its disk broken, its connections cut. Such a
-//! word is final once every member has said the like. Verdicts of the replicated state are deliberately
-//! absent: one is enough.
+//! One node's error may have a local cause, such as clock skew, a failed disk or a partition. The request
+//! therefore fails for good only when every node has returned a non-transient error.
+//!
+//! Errors from the replicated state machine bypass this module: they are the same on every node, so the first
+//! one is final.
 
 use wmall_proto::{ErrorCode, NodeName, RpcError};
 
-/// A member and its last word.
+/// A member and the latest error from it.
 #[derive(Debug)]
 struct Word {
     node: NodeName,
     error: RpcError,
 }
 
-/// How much a word counts beside others.
+/// The priority of an error when errors are merged, from lowest to highest.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Weight {
-    /// No answer was heard.
+    /// The member did not respond.
     Silence,
-    /// A refusal that may be the member's own affair.
+    /// A rejection that may have a cause local to the member.
     Refusal,
-    /// A fault that passes, of which the member itself told.
+    /// A transient error that the member itself reported.
     Passing,
-    /// A member that would serve the call has no room.
+    /// The member would serve the call but is busy.
     Full,
-    /// A refusal by the member that another one calls the leader.
+    /// A rejection by the member that another member names as the leader.
     Leaders,
 }
 
-/// The last word of each member that was asked, in the order of asking.
+/// The latest error from each member that was tried, in the order of first attempt.
 #[derive(Debug, Default)]
 pub(crate) struct Said {
     words: Vec<Word>,
-    /// A member may have carried the request out. A later word of it that it did nothing is about a later
-    /// try.
+    /// Whether any attempt may have executed the request. Never reset, because a later error only describes a
+    /// later attempt.
     uncertain: bool,
 }
 
 impl Said {
-    /// Notes a member's word. Silence does not take the place of a word.
+    /// Records a member's error. `Timeout` and `Unreachable` do not replace an error that the member actually
+    /// returned.
     pub(crate) fn hear(&mut self, node: &NodeName, error: RpcError) {
         self.uncertain |= !did_nothing(error.code);
         let Some(word) = self.words.iter_mut().find(|w| w.node == *node) else {
@@ -49,46 +52,46 @@ impl Said {
         }
     }
 
-    /// Adds the words of a later round.
+    /// Merges in the errors of a later round.
     pub(crate) fn take(&mut self, later: Self) {
         self.uncertain |= later.uncertain;
         later.words.into_iter().for_each(|word| self.hear(&word.node, word.error));
     }
 
-    /// Whether a member may have carried the request out, or may still do so.
+    /// Returns whether a member may have executed the request, or may still do so.
     pub(crate) fn is_uncertain(&self) -> bool {
         self.uncertain
     }
 
-    /// How many members were asked.
+    /// Returns the number of members that were tried.
     pub(crate) fn count(&self) -> usize {
         self.words.len()
     }
 
-    /// The code of a member's word; none if it was not asked.
+    /// Returns a member's error code, or `None` if the member was not tried.
     pub(crate) fn code_of(&self, node: &NodeName) -> Option<ErrorCode> {
         self.words.iter().find(|w| w.node == *node).map(|w| w.error.code)
     }
 
-    /// Whether another member has named this one as the leader.
+    /// Returns whether a leader hint from any member names `node`.
     pub(crate) fn is_named(&self, node: &NodeName) -> bool {
         self.words
             .iter()
             .any(|w| w.error.code == ErrorCode::NotLeader && w.error.leader_name() == Some(node.as_str()))
     }
 
-    /// Whether each of so many members has refused, and time alone changes nothing about it.
+    /// Returns whether all `members` have returned a non-transient error.
     pub(crate) fn is_final(&self, members: usize) -> bool {
         self.words.len() == members && self.words.iter().all(|w| !w.error.code.is_transient())
     }
 
-    /// Whether the leader has refused, by the word of another member that it leads.
+    /// Returns whether the member that others name as the leader has returned a non-transient error.
     pub(crate) fn leader_refused(&self) -> bool {
         self.words.iter().any(|w| self.weight(w) == Weight::Leaders)
     }
 
-    /// One error for all: code and hint of the word that counts most, the later of two such, and each
-    /// member's reason.
+    /// Returns the merged error. It has the code and hint of the highest-priority error (the later one on a
+    /// tie), and lists every member's reason.
     pub(crate) fn error(&self) -> RpcError {
         match self.words.iter().max_by_key(|w| self.weight(w)) {
             None => RpcError::new(ErrorCode::Unreachable, "no metadata node is responding"),
@@ -97,8 +100,8 @@ impl Said {
         }
     }
 
-    /// One error for a caller that gave up waiting: a passing fault is told as the state of the cluster that
-    /// it means.
+    /// Returns the merged error for a caller whose deadline has passed. A transient error is restated as the
+    /// cluster's condition: no quorum, or unreachable.
     pub(crate) fn given_up(&self) -> RpcError {
         let error = self.error();
         let because = |state: &str| match self.words.is_empty() {
@@ -118,7 +121,7 @@ impl Said {
         }
     }
 
-    /// Each member with its reason, in one line; those that say the same together.
+    /// Formats all members' reasons on one line, grouping members with the same reason.
     pub(crate) fn told(&self) -> String {
         let mut told: Vec<(String, &str)> = Vec::new();
         for Word { node, error, .. } in &self.words {
@@ -128,7 +131,7 @@ impl Said {
                 told.push((node.to_string(), error.reason.as_str()));
             }
         }
-        // Errors of a connection begin with the member and its address.
+        // Connection errors already start with the member's name and address.
         let line = |(names, reason): (String, &str)| match reason.starts_with(&format!("{names} at ")) {
             true => reason.to_string(),
             false => format!("{names}: {reason}"),
@@ -147,7 +150,7 @@ impl Said {
     }
 }
 
-/// Whether a member that says this has not carried the request out, and will not.
+/// Returns whether this error code guarantees that the member has not executed the request and never will.
 fn did_nothing(code: ErrorCode) -> bool {
     matches!(code, ErrorCode::NotLeader | ErrorCode::Busy | ErrorCode::Denied)
 }
@@ -160,7 +163,7 @@ fn is_silence(code: ErrorCode) -> bool {
 mod tests {
     use super::*;
 
-    /// The words of metadata-1, metadata-2 and so on.
+    /// Records the given errors for metadata-1, metadata-2 and so on.
     fn said(words: &[(ErrorCode, &str, &str)]) -> Said {
         let mut said = Said::default();
         for (member, (code, reason, hint)) in words.iter().enumerate() {
@@ -186,23 +189,23 @@ mod tests {
     #[test]
     fn the_word_that_counts_most_wins_and_all_are_named() {
         use ErrorCode as E;
-        // All refuse.
+        // All members reject the request.
         let all = "metadata-1, metadata-2, metadata-3: not valid yet";
         assert_eq!(said(&[DENIED; 3]).error(), error(E::Denied, all, "the clocks"));
-        // A member's own word beats silence, wherever it stands.
+        // An error that a member returned outranks a missing response, in any position.
         let first = "metadata-1: not valid yet; metadata-2, metadata-3: no answer within 1.5 s";
         assert_eq!(said(&[DENIED, SILENT, SILENT]).error(), error(E::Denied, first, "the clocks"));
         let last = "metadata-1: no answer within 1.5 s; metadata-2: did not answer in time; \
                     metadata-3: not valid yet";
         assert_eq!(said(&[SILENT, LATE, DENIED]).error(), error(E::Denied, last, "the clocks"));
-        // One member's refusal does not hide that the others have no leader.
+        // One member's rejection does not hide that the others have no leader.
         let astray =
             "metadata-1: not valid yet; metadata-2: does not lead; metadata-3: no answer within 1.5 s";
         assert_eq!(said(&[DENIED, ASTRAY, SILENT]).error(), error(E::NotLeader, astray, ""));
-        // That of the leader is what counts.
+        // The leader's error has the highest priority.
         let leads = "metadata-1: not valid yet; metadata-2, metadata-3: does not lead";
         assert_eq!(said(&[DENIED, FOLLOWS, FOLLOWS]).error(), error(E::Denied, leads, "the clocks"));
-        // Of two that count the same, the later.
+        // On a tie, the later error wins.
         let late = "metadata-1: no answer within 1.5 s; metadata-2: did not answer in time";
         assert_eq!(said(&[SILENT, LATE]).error(), error(E::Timeout, late, ""));
     }

@@ -1,9 +1,10 @@
-//! Answering calls.
+//! The server side of calls.
 //!
-//! Tasks: one per handshake, one per connection and one per call. The share of each holder of a certificate
-//! in them, and in the bytes of headers and answers, is in `holders.rs`. A handler that outlives
-//! [`HANDLER_TIMEOUT`] is cut off, and a reader that takes nothing for [`TAKING_NOTHING`] is let go. Each
-//! connection's windows are measured once its holder is known, and again as others come and go (`tuning.rs`).
+//! There is one task per handshake, per connection and per call. `holders.rs` limits each principal's share
+//! of these tasks and of the memory for headers and responses. A handler is cancelled after
+//! [`HANDLER_TIMEOUT`], and a response is aborted if the caller reads nothing for [`TAKING_NOTHING`]. A
+//! connection's flow control windows are sized once its principal is known, and resized as other connections
+//! open and close (`tuning.rs`).
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -30,54 +31,54 @@ use crate::pool::{CLOSED_EXPIRED, CLOSED_OTHER_CLUSTER, CLOSED_REVOKED, CLOSED_T
 use crate::room::{Reservation, Room};
 use crate::tuning::{FIRST_WINDOW, first_window_of, window_of};
 
-/// Bytes of a header that room is taken for at once, before they are read.
+/// Bytes of a request header that are reserved at a time, before they are read.
 const HEADER_STEP: usize = 256 << 10;
-/// How long a handshake may take: who has no certificate holds a place no longer.
+/// Timeout for a handshake. Limits how long an unauthenticated peer can occupy a handshake slot.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(3);
-/// How long a connection waits for a place among the handshakes: many clients behind one address may begin at
-/// once. Quinn bounds how many wait.
+/// How long a connection waits for a handshake slot, since many clients behind one address may connect
+/// together. quinn limits the number of waiting connections.
 const HANDSHAKE_TURN: Duration = Duration::from_secs(1);
-/// How long a caller may take to send its request's header.
+/// Timeout for receiving a request header.
 const HEADER_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How long a call that finds no place may take to hear of it.
+/// Timeout for sending `Busy` to a call that exceeds a limit.
 const REFUSING: Duration = Duration::from_secs(1);
-/// How a stream ends whose reader took nothing.
+/// Stream error code for a response that the caller did not read, or a request that the server will not read.
 const NOT_READ: u32 = 2;
-/// How long a peer may take to read its last answers once its certificate has ended.
+/// Time that a peer gets to read its last responses after its certificate has expired.
 const LAST_ANSWERS: Duration = Duration::from_secs(5);
-/// Between looks at how many connections share the windows.
+/// Interval at which a connection's windows are recomputed from the number of connections.
 const MEASURE_EVERY: Duration = Duration::from_secs(2);
-/// Timers reach no further than this.
+/// Maximum duration of one timer. Longer waits are split.
 const LONGEST_SLEEP: Duration = Duration::from_secs(86_400);
-/// How long any call may take.
+/// Maximum duration of any call.
 const HANDLER_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// Answers calls.
+/// Handles incoming calls.
 pub trait Handler: Send + Sync + 'static {
-    /// Answers one call. The role of the caller has been checked.
+    /// Handles one call. The caller's role has already been checked.
     fn handle(&self, call: Incoming) -> impl Future<Output = ()> + Send;
 
-    /// Hears of a call that the table of roles refuses, and returns the answer.
+    /// Called when the caller's role does not permit a call. Returns the error to send.
     fn refuse(&self, peer: &Peer, kind: CallKind, error: RpcError) -> RpcError {
         tracing::warn!(by = %peer.actor(), call = kind.as_str(), "call denied: the caller's role does not permit it");
         error
     }
 }
 
-/// A call to answer.
+/// An incoming call.
 pub struct Incoming {
-    /// The caller.
+    /// Identity of the caller.
     pub peer: Peer,
-    /// The request.
+    /// The decoded request header.
     pub request: Request,
-    /// The bytes behind the request.
+    /// The bulk bytes that follow the request header.
     pub body: Body,
-    /// The way back.
+    /// Handle for sending the response.
     pub replier: Replier,
 }
 
-/// The way back to a caller.
+/// Sends the response to one call.
 pub struct Replier {
     send: SendStream,
     answers: Answers,
@@ -85,7 +86,7 @@ pub struct Replier {
 }
 
 impl Replier {
-    /// Answers. A caller that is gone is no concern of the handler's.
+    /// Sends a response without a body. Ignores a caller that has disconnected.
     pub async fn send(mut self, answer: Result<Response, RpcError>) {
         match &answer {
             Err(error) if error.code == ErrorCode::Internal => {
@@ -100,31 +101,31 @@ impl Replier {
         if frame.len() > FREE_ANSWER {
             match self.answers.take(frame.len()) {
                 Ok(room) => place = Some(room),
-                // The answer goes; that there is one is all that is said.
+                // There is no memory budget for the response, so discard it and send `Busy` instead.
                 Err(busy) => frame = Bytes::from(codec::encode_frame(&Err::<Response, _>(busy))),
             }
         }
         if self.write(frame).await.is_err() || self.send.finish().is_err() {
             return;
         }
-        // Bytes that were accepted wait in memory until the peer has it.
+        // Keep the reservation until the peer acknowledges the data, which stays in memory until then.
         if place.is_some() && tokio::time::timeout(TAKING_NOTHING, self.send.stopped()).await.is_err() {
             let _ = self.send.reset(NOT_READ.into());
         }
     }
 
-    /// Room for the bytes of this answer, to be taken before they are made.
+    /// Returns the caller's memory budget for responses. Reserve from it before producing the bytes.
     pub fn answers(&self) -> Answers {
         self.answers.clone()
     }
 
-    /// Answers with a header only; the bytes follow by [`Replier::write`], then [`Replier::finish`].
+    /// Sends the response header. Send the body with [`Replier::write`], then call [`Replier::finish`].
     pub async fn start(&mut self, response: Response) -> Result<(), RpcError> {
         self.started = true;
         self.write(Bytes::from(codec::encode_frame(&Ok::<_, RpcError>(response)))).await
     }
 
-    /// Sends bulk bytes. A reader that takes none of them for `TAKING_NOTHING` gets no more.
+    /// Sends part of the response body. Resets the stream if the caller reads nothing for `TAKING_NOTHING`.
     pub async fn write(&mut self, mut part: Bytes) -> Result<(), RpcError> {
         while !part.is_empty() {
             let writing = self.send.write_chunks(std::slice::from_mut(&mut part));
@@ -144,13 +145,13 @@ impl Replier {
         Ok(())
     }
 
-    /// Ends the bulk bytes.
+    /// Ends the response body.
     pub fn finish(mut self) {
         let _ = self.send.finish();
     }
 
-    /// Answers with an error if nothing has been said yet; else breaks the answer off, so that the caller
-    /// knows it is not whole.
+    /// Sends `error` if no header has been sent yet. Otherwise resets the stream, so that the caller knows
+    /// the response is incomplete.
     pub async fn refuse(mut self, error: RpcError) {
         if self.started {
             let _ = self.send.reset(1u32.into());
@@ -159,7 +160,8 @@ impl Replier {
         }
     }
 
-    /// Ends the bulk bytes, whole or broken off. True if whole.
+    /// Finishes the response if `outcome` is `Ok`, and fails it otherwise. Returns whether `outcome` was
+    /// `Ok`.
     pub async fn conclude(self, outcome: Result<(), RpcError>) -> bool {
         let ok = outcome.is_ok();
         match outcome {
@@ -171,7 +173,7 @@ impl Replier {
 }
 
 impl Endpoint {
-    /// Answers calls until the endpoint is closed.
+    /// Serves calls until the endpoint is closed.
     pub async fn serve<H: Handler>(&self, handler: Arc<H>) {
         while let Some(incoming) = self.sockets.main.accept().await {
             let Some(incoming) = validated(incoming) else { continue };
@@ -208,8 +210,8 @@ impl Endpoint {
     }
 }
 
-/// Judges if a connection is worth a handshake: its address is its own, and has a place among `handshakes`,
-/// which it holds from then on.
+/// Admits a connection to the handshake if its source address is validated and has a free slot in
+/// `handshakes`. Returns the connection with the reservation for that slot.
 pub fn admit(
     incoming: quinn::Incoming,
     handshakes: &Room<IpAddr>,
@@ -224,7 +226,8 @@ pub fn admit(
     }
 }
 
-/// An address that may be forged gets a token first, and no state of ours.
+/// Sends a QUIC Retry to an unvalidated source address, so that spoofed packets create no state on the
+/// server.
 fn validated(incoming: quinn::Incoming) -> Option<quinn::Incoming> {
     if !incoming.remote_address_validated() && incoming.may_retry() {
         let _ = incoming.retry();
@@ -233,7 +236,7 @@ fn validated(incoming: quinn::Incoming) -> Option<quinn::Incoming> {
     Some(incoming)
 }
 
-/// The parts that serving a connection takes.
+/// The state needed to serve one connection.
 struct Serving<H> {
     cluster: ClusterId,
     revoked: watch::Receiver<Arc<[Revocation]>>,
@@ -242,7 +245,7 @@ struct Serving<H> {
 }
 
 impl<H: Handler> Serving<H> {
-    /// Answers calls until the peer goes, or its certificate ends or is revoked.
+    /// Serves calls until the peer disconnects or its certificate expires or is revoked.
     async fn connection(mut self, connection: quinn::Connection) {
         let Some(peer) = peer_of(&connection).filter(|p| p.cluster == self.cluster) else {
             return connection.close(CLOSED_OTHER_CLUSTER.into(), b"another cluster");
@@ -292,34 +295,35 @@ impl<H: Handler> Serving<H> {
                         ends.as_mut().reset(Instant::now() + peer.remaining(now_ms()).min(LONGEST_SLEEP));
                         continue;
                     }
-                    // A peer that renews in time has made another connection long ago; calls under way here
-                    // end well.
+                    // A peer that renewed in time has long since moved to a new connection. Let the calls in
+                    // flight finish.
                     while calls.join_next().await.is_some() {}
-                    // The peer reads the last answers and lets go; who does not is made to.
+                    // Give the peer time to read the last responses and disconnect, then close the
+                    // connection.
                     let _ = tokio::time::timeout(LAST_ANSWERS, connection.closed()).await;
                     return connection.close(CLOSED_EXPIRED.into(), b"expired");
                 }
             }
         }
-        // The peer is gone; what it began is still brought to its end.
+        // The peer has disconnected, but its calls still run to completion.
         calls.detach_all();
     }
 }
 
-/// Bytes on the way on a connection, in either direction.
+/// Sets the connection's send and receive windows to `window` bytes.
 fn set_windows(connection: &quinn::Connection, window: u64) {
     connection.set_send_window(window);
     connection.set_receive_window(VarInt::from_u32(u32::try_from(window).unwrap_or(u32::MAX)));
 }
 
-/// The peer that makes a call, with its place.
+/// The peer that makes a call, with the call's reservation.
 struct Caller {
     peer: Peer,
     client: Client,
     _place: Reservation<Holder>,
 }
 
-/// Reports that there is no place for a call.
+/// Rejects a call that exceeds a limit, without reading its request.
 async fn refuse_call(replier: Replier, mut receive: RecvStream, busy: RpcError) {
     let _ = receive.stop(NOT_READ.into());
     let _ = tokio::time::timeout(REFUSING, replier.send(Err(busy))).await;
@@ -353,14 +357,16 @@ async fn serve_call<H: Handler>(replier: Replier, mut receive: RecvStream, calle
     }
     let _frame = Frame::with_peer(kind.as_str(), peer.node.as_str());
     let (about, span) = wmall_traces::answer(kind.as_str(), &peer.actor(), trace);
-    // A handler's future has kilobytes. Boxed, it is not copied with each future that wraps it.
+    // A handler's future is kilobytes large. Boxing it avoids a copy for each future that wraps it.
     let handling = Box::pin(handler.handle(Incoming { peer, request, body: Body::new(receive), replier }));
     handling.instrument(span).instrument(about).await;
 }
 
-/// The request, with the room that its header has until the call has ended. A claimed length takes none: room
-/// is taken a step at a time, before the bytes of the step are read. With it the trace that it belongs to, if
-/// the caller collects one.
+/// Reads a request header. Returns the request, the reservation for its memory, which is held until the call
+/// ends, and the caller's trace context, if any.
+///
+/// The declared length alone reserves nothing: memory is reserved one step at a time, just before that step
+/// is read.
 async fn read_request(
     receive: &mut RecvStream,
     client: &Client,

@@ -1,8 +1,8 @@
-//! The UDP socket as quinn sees it, with receive buffers of a sane size.
+//! A wrapper around quinn's UDP socket that keeps the receive buffer small.
 //!
-//! quinn sizes its buffer as the largest datagram × the segments that GRO may merge × 32 datagrams at once,
-//! which with datagrams of 64 KiB is 128 MiB, touched in strides that defeat every cache. The kernel never
-//! merges more than 64 KiB, so one largest datagram is room enough for a merged one too.
+//! quinn sizes its buffer as the maximum datagram size × the number of GRO segments × a batch of 32
+//! datagrams. With 64 KiB datagrams that is 128 MiB, accessed in strides that defeat the CPU caches. The
+//! kernel never coalesces more than 64 KiB, so space for one maximum-size datagram also fits a coalesced one.
 
 use std::fmt;
 use std::io;

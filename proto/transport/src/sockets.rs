@@ -1,5 +1,6 @@
-//! The UDP sockets of one endpoint: the one that was asked for, and one more to dial the address family that
-//! it does not reach. The second is bound when it is first needed, and answers no calls.
+//! The UDP sockets of one endpoint: the main socket, and a second one for dialling peers in the address
+//! family that the main socket cannot reach. The second socket is bound on first use and accepts no
+//! connections.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -12,18 +13,18 @@ use crate::reset::ResetSecret;
 use crate::socket::Compact;
 use crate::tuning;
 
-/// The sockets of one endpoint.
+/// The main UDP socket of an endpoint, and an optional second one for the other address family.
 pub struct Sockets {
-    /// Calls are answered here.
+    /// The main socket, on which connections are accepted.
     pub main: quinn::Endpoint,
-    /// Bytes of the smaller of its two buffers.
+    /// The smaller of the main socket's send and receive buffer sizes, in bytes.
     pub buffer_bytes: usize,
     other: Mutex<Option<quinn::Endpoint>>,
-    /// None for a process without an identity.
+    /// Secret for stateless resets. `None` for a process without an identity.
     resets: Option<ResetSecret>,
 }
 
-/// Binds an endpoint. Needs a tokio runtime around it.
+/// Binds an endpoint and returns it with its socket buffer size. Must be called within a tokio runtime.
 fn open(address: SocketAddr, resets: Option<ResetSecret>) -> io::Result<(quinn::Endpoint, usize)> {
     let socket = tuning::bind(address)?;
     let port = socket.socket.local_addr()?.port();
@@ -35,14 +36,15 @@ fn open(address: SocketAddr, resets: Option<ResetSecret>) -> io::Result<(quinn::
     Ok((quinn, socket.buffer_bytes))
 }
 
-/// True if a socket that is bound here reaches this peer. A wildcard of IPv6 has both families.
+/// Returns whether a socket bound to `bound` can reach `peer`. The IPv6 wildcard address reaches both
+/// families.
 fn reaches(bound: IpAddr, peer: IpAddr) -> bool {
     bound.is_ipv4() == peer.is_ipv4() || bound == IpAddr::V6(Ipv6Addr::UNSPECIFIED)
 }
 
 impl Sockets {
-    /// Binds an address for connections that are not of this crate, with the buffers and datagrams of its own
-    /// ones. Needs a tokio runtime around it.
+    /// Binds an address for another crate's QUIC connections, with the same buffer and datagram sizes as this
+    /// crate's. Must be called within a tokio runtime.
     pub fn open(address: SocketAddr) -> io::Result<Self> {
         Self::bind(address, None)
     }
@@ -52,17 +54,17 @@ impl Sockets {
         Ok(Self { main, buffer_bytes, other: Mutex::default(), resets })
     }
 
-    /// Whether the system grants less than is needed under load.
+    /// Returns whether the kernel granted smaller socket buffers than are needed under load.
     pub(crate) fn small_buffers(&self) -> bool {
         self.buffer_bytes < tuning::SMALL_BUFFER
     }
 
-    /// Answers calls from now on.
+    /// Starts accepting connections on the main socket.
     pub fn serve(&self, config: ServerConfig) {
         self.main.set_server_config(Some(config));
     }
 
-    /// The endpoint that reaches this peer.
+    /// Returns an endpoint that can reach `peer`, binding the second socket if necessary.
     pub fn for_peer(&self, peer: IpAddr) -> io::Result<quinn::Endpoint> {
         if reaches(self.main.local_addr()?.ip(), peer) {
             return Ok(self.main.clone());
@@ -76,7 +78,7 @@ impl Sockets {
         Ok(other.insert(open(SocketAddr::new(any, 0), self.resets)?.0).clone())
     }
 
-    /// Closes all connections and waits until the peers have heard.
+    /// Closes all connections and waits for the peers to be notified.
     pub async fn close(&self) {
         let other = self.other.lock().unwrap_or_else(PoisonError::into_inner).clone();
         for endpoint in std::iter::once(&self.main).chain(&other) {

@@ -1,25 +1,25 @@
-//! Whom a call goes to.
+//! The destination of a call.
 
 use wmall_proto::{Address, NodeName, Role};
 
-/// A node and where it is reached; its certificate must carry the name.
+/// A node to call. The peer's certificate must match the name and the role.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Target {
     /// The expected role; the peer's certificate must have it.
     pub role: Role,
-    /// Its name.
+    /// Name of the node.
     pub node: NodeName,
-    /// Where it is reached.
+    /// Address of the node.
     pub address: Address,
 }
 
 impl Target {
-    /// A data node.
+    /// Returns the target for a data node.
     pub fn data(name: &NodeName, address: &Address) -> Self {
         Self { role: Role::Data, node: name.clone(), address: address.clone() }
     }
 
-    /// A metadata node.
+    /// Returns the target for a metadata node.
     pub fn metadata(name: &NodeName, address: &Address) -> Self {
         Self { role: Role::Metadata, node: name.clone(), address: address.clone() }
     }

@@ -1,5 +1,5 @@
-//! A cluster of a test: an authority in a folder, identities by clocks that are right or wrong, and members
-//! that answer as they are told.
+//! Test fixtures: a CA in a temporary directory, identities issued at arbitrary times, and members that
+//! return a fixed response.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -20,10 +20,10 @@ use crate::serve::{Handler, Incoming};
 
 pub(crate) const HOUR: Duration = Duration::from_secs(3600);
 pub(crate) const DAY: Duration = Duration::from_secs(86_400);
-/// How long its certificates are valid.
+/// Validity period of test certificates.
 pub(crate) const LIFE: Duration = Duration::from_secs(30 * 86_400);
 
-/// A call with nothing in it.
+/// A request without parameters.
 pub(crate) const STATUS: Request = Request::Metadata(MetadataRequest::Status);
 
 pub(crate) struct TestCluster {
@@ -41,19 +41,19 @@ impl TestCluster {
         Issuer::load(&self.root.path().join("ca")).unwrap()
     }
 
-    /// A folder that nothing is in yet.
+    /// Returns the path of a subdirectory, without creating it.
     pub(crate) fn folder(&self, name: &str) -> PathBuf {
         self.root.path().join(name)
     }
 
-    /// The folder of an identity that is issued at this time.
+    /// Issues an identity at time `now` and returns its directory.
     pub(crate) fn issue(&self, role: Role, name: &str, now: SystemTime) -> PathBuf {
         let folder = self.folder(name);
         self.issuer().issue_at(&folder, &subject(role, name), now).unwrap();
         folder
     }
 
-    /// An identity of this moment.
+    /// Issues an identity at the current time and loads it.
     pub(crate) fn identity(&self, role: Role, name: &str) -> Identity {
         Identity::load(&self.issue(role, name, SystemTime::now())).unwrap()
     }
@@ -67,7 +67,7 @@ pub(crate) fn loopback() -> SocketAddr {
     SocketAddr::from(([127, 0, 0, 1], 0))
 }
 
-/// Answers every call alike, and counts them.
+/// A handler that returns the same response to every call and counts the calls.
 pub(crate) struct Says {
     answer: Result<Response, RpcError>,
     asked: AtomicUsize,
@@ -90,7 +90,7 @@ impl Handler for Says {
     }
 }
 
-/// Serves until the test's runtime ends.
+/// Serves calls until the test's runtime shuts down.
 pub(crate) fn serve<H: Handler>(identity: &Identity, handler: Arc<H>) -> MetadataAddress {
     let endpoint = Endpoint::server(loopback(), identity).unwrap();
     let address = endpoint.address().unwrap().into();

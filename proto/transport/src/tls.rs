@@ -1,5 +1,5 @@
-//! TLS 1.3 with certificates on both sides, no resumption and no early data. The join port is the exception:
-//! there the caller has no certificate yet, and knows the cluster by the fingerprint of its CA.
+//! TLS 1.3 with mutual authentication, without session resumption or early data. The join port is the
+//! exception: its client has no certificate yet, and identifies the cluster by the fingerprint of the CA.
 
 use std::sync::Arc;
 
@@ -25,7 +25,7 @@ fn roots(ca: &CertificateDer<'static>) -> Result<Arc<RootCertStore>, rustls::Err
     Ok(Arc::new(roots))
 }
 
-/// The protocols of this release, the newest first.
+/// Returns the ALPN protocols that this release supports, newest first.
 fn protocols() -> Vec<Vec<u8>> {
     vec![TRACED_ALPN.to_vec(), ALPN.to_vec()]
 }
@@ -68,8 +68,8 @@ pub(crate) fn client(
     Ok(Arc::new(QuicClientConfig::try_from(config)?))
 }
 
-/// For the join port: no certificate is asked for, and the CA's own is shown behind the chain, so that a
-/// caller who knows its fingerprint can verify the rest.
+/// Builds the TLS configuration of the join port. It requests no client certificate, and appends the CA
+/// certificate to the chain, so that a client that knows the CA fingerprint can verify the chain.
 pub(crate) fn join_server(identity: &Identity) -> Result<Arc<QuicServerConfig>, TlsError> {
     let mut chain = identity.chain.clone();
     chain.push(identity.ca.clone());
@@ -95,8 +95,8 @@ pub(crate) fn join_client(ca_fingerprint: [u8; 32]) -> Result<Arc<QuicClientConf
     Ok(Arc::new(QuicClientConfig::try_from(config)?))
 }
 
-/// Trusts the one certificate with this fingerprint as a CA, when the server shows it, and then verifies as
-/// ever: the signatures up to it, the name, the time.
+/// A verifier that finds the CA in the server's chain by its fingerprint, and then checks the signatures,
+/// name and validity period as usual.
 #[derive(Debug)]
 struct PinnedCa {
     fingerprint: [u8; 32],
@@ -112,7 +112,7 @@ impl ServerCertVerifier for PinnedCa {
         ocsp_response: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, rustls::Error> {
-        // Tokens are for metadata nodes to see; another node of the cluster has no business at a join port.
+        // Only metadata nodes may see join tokens, so reject any other role.
         let peer =
             Peer::of_certificate(end_entity).map_err(|_| CertificateError::ApplicationVerificationFailure)?;
         if peer.role != Role::Metadata {

@@ -1,7 +1,8 @@
-//! How quinn is set up. Loopback gets datagrams as large as UDP allows; networks discover their MTU.
+//! QUIC settings. Loopback connections use nearly the largest possible UDP datagrams; other paths use MTU
+//! discovery.
 //!
-//! Bounds: a peer may have [`MAX_STREAMS`] calls open and [`FULL_WINDOW`] bytes on the way, or less
-//! ([`window_of`]).
+//! Each connection is limited to [`MAX_STREAMS`] open calls and at most [`FULL_WINDOW`] bytes in flight (see
+//! [`window_of`]).
 
 use std::net::{IpAddr, SocketAddr, UdpSocket};
 use std::sync::Arc;
@@ -12,58 +13,60 @@ use quinn::{EndpointConfig, IdleTimeout, MtuDiscoveryConfig, TransportConfig, Va
 use rustix::io::Errno;
 use rustix::net::{AddressFamily, SocketFlags, SocketType, sockopt};
 
-/// Calls that one peer may have open at once.
+/// Maximum number of concurrent calls on one connection.
 const MAX_STREAMS: u32 = 512;
-/// Bytes on the way on one connection, as measured to be enough.
+/// Maximum bytes in flight on one connection. Measurements showed this to be enough.
 pub(crate) const FULL_WINDOW: u64 = 64 << 20;
-/// Bytes on the way until it is known whose connection it is.
+/// Bytes allowed in flight on a connection until its principal is known. Also the minimum window.
 pub(crate) const FIRST_WINDOW: u64 = 256 << 10;
-/// Bytes that windows of all peers are measured by. A connection gets its share when it is made, and again
-/// every few seconds by how many there are then.
+/// Total bytes to divide among the windows of all connections. A connection's share is computed when it
+/// opens, and again every few seconds.
 const WINDOW_BUDGET: u64 = 512 << 20;
-/// Connections that are counted as there at least, so that the first gets no more than the tuned window.
+/// Minimum divisor of `WINDOW_BUDGET`, so that the first connection gets no more than `FULL_WINDOW`.
 const FEW_CONNECTIONS: u64 = 8;
-/// Bytes on the way on one call.
+/// Maximum bytes in flight for one call.
 const STREAM_WINDOW: u64 = 16 << 20;
-/// The buffer size asked of the kernel.
+/// Socket buffer size in bytes to request from the kernel.
 const SOCKET_BUFFER: usize = 8 << 20;
-/// With less than this, large datagrams are dropped faster than they help.
+/// Socket buffer size in bytes below which large datagrams are dropped too often to be worthwhile.
 pub(crate) const SMALL_BUFFER: usize = 1 << 20;
-/// Payload of a datagram over loopback.
+/// UDP payload size in bytes on loopback.
 const LOOPBACK_MTU: u16 = 65_000;
-/// The largest there is; a datagram that the kernel has merged from several fits too.
+/// The largest possible UDP payload in bytes. A datagram that the kernel has coalesced also fits.
 const MAX_DATAGRAM: u16 = 65_527;
-/// GSO sends ten datagrams at once and the kernel takes at most 64 KiB: beyond this it answers
-/// EMSGSIZE, which quinn-udp swallows.
+/// Upper bound for MTU discovery. GSO sends ten datagrams per call and the kernel accepts at most 64 KiB, so
+/// a larger MTU causes `EMSGSIZE`, which quinn-udp ignores.
 const NETWORK_MTU_BOUND: u16 = 6_500;
 const INITIAL_WINDOW: u64 = 1 << 20;
-/// A peer that says nothing for so long is gone.
+/// Time without any packet from the peer after which a connection is closed.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(4);
 const KEEP_ALIVE: Duration = Duration::from_secs(1);
 
-/// Bytes on the way on a holder's connection, in either direction, when it is made: all of it for the first,
-/// a quarter for the second, a ninth for the third. So a holder has less than twice [`FULL_WINDOW`] together
-/// with [`FIRST_WINDOW`] for each, however many it makes before the others are measured again.
+/// Returns the initial window in bytes for a principal's connection number `own`: the full window for the
+/// first, a quarter for the second, a ninth for the third, and so on. However many connections it opens
+/// before the windows are recomputed, a principal gets less than twice [`FULL_WINDOW`] in total, plus
+/// [`FIRST_WINDOW`] per connection.
 pub(crate) fn first_window_of(own: u64, all: u64) -> u64 {
     window_of(own.max(1).saturating_mul(own.max(1)), all)
 }
 
-/// Bytes on the way on a connection that stands, by how many there are now: an equal share for each of the
-/// holder's.
+/// Returns the window in bytes for an established connection, given that its principal has `own` connections
+/// and the server has `all`. A principal's connections get equal shares.
 pub(crate) fn window_of(own: u64, all: u64) -> u64 {
     (FULL_WINDOW / own.max(1)).min(WINDOW_BUDGET / all.max(FEW_CONNECTIONS)).max(FIRST_WINDOW)
 }
 
-/// A socket with the buffers that were granted.
+/// A UDP socket with the buffer size that the kernel granted.
 pub(crate) struct Socket {
     pub(crate) socket: UdpSocket,
-    /// Bytes of the smaller one.
+    /// The smaller of the send and receive buffer sizes, in bytes.
     pub(crate) buffer_bytes: usize,
 }
 
 pub(crate) fn bind(address: SocketAddr) -> std::io::Result<Socket> {
     let socket = open(address)?;
-    // The forced variants ignore the sysctl bound but need a capability; the others take what they get.
+    // The forced variants ignore the sysctl limit but need `CAP_NET_ADMIN`. The normal ones are silently
+    // capped.
     if sockopt::set_socket_recv_buffer_size_force(&socket, SOCKET_BUFFER).is_err() {
         sockopt::set_socket_recv_buffer_size(&socket, SOCKET_BUFFER)?;
     }
@@ -81,8 +84,8 @@ pub(crate) fn bind(address: SocketAddr) -> std::io::Result<Socket> {
     Ok(Socket { socket, buffer_bytes: granted })
 }
 
-/// Binds an address. A wildcard of IPv6 has IPv4 as well, whatever the machine's default is, and is one of
-/// IPv4 on a machine without IPv6.
+/// Binds a UDP socket. The IPv6 wildcard address is bound dual-stack regardless of the host's default, and
+/// falls back to the IPv4 wildcard on a host without IPv6.
 pub(crate) fn open(address: SocketAddr) -> std::io::Result<UdpSocket> {
     let SocketAddr::V6(v6) = address else { return UdpSocket::bind(address) };
     if !v6.ip().is_unspecified() {
@@ -103,13 +106,13 @@ pub(crate) fn open(address: SocketAddr) -> std::io::Result<UdpSocket> {
     }
 }
 
-/// Lets datagrams be as large as there are.
+/// Allows the endpoint to receive datagrams of the maximum UDP size.
 pub(crate) fn take_large_datagrams(config: &mut EndpointConfig) {
-    // Within the bounds that the setter checks.
+    // Cannot fail: the value is within the range that the setter accepts.
     let _ = config.max_udp_payload_size(MAX_DATAGRAM);
 }
 
-/// The settings for a peer at this address, with at most `window` bytes on the way from it.
+/// Returns the transport settings for a peer, with at most `window` bytes in flight in each direction.
 pub(crate) fn transport(peer: IpAddr, small_buffers: bool, window: u64) -> Arc<TransportConfig> {
     let window = window.min(FULL_WINDOW);
     let bytes = |n: u64| VarInt::from_u32(u32::try_from(n).unwrap_or(u32::MAX));
@@ -129,8 +132,8 @@ pub(crate) fn transport(peer: IpAddr, small_buffers: bool, window: u64) -> Arc<T
     Arc::new(config)
 }
 
-/// Sets a connection up for the way to a peer, from a socket whose smaller buffer has so many bytes: how
-/// large datagrams are, and how fast it begins.
+/// Sets the MTU and the initial congestion window for the path to `peer`. `buffer_bytes` is the smaller of
+/// the socket's send and receive buffer sizes.
 pub fn tune_path(config: &mut TransportConfig, peer: IpAddr, buffer_bytes: usize) {
     set_path(config, peer, buffer_bytes < SMALL_BUFFER);
 }

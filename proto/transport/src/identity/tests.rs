@@ -11,7 +11,7 @@ fn ms(time: SystemTime) -> u64 {
     time.duration_since(UNIX_EPOCH).unwrap().as_millis() as u64
 }
 
-/// A certificate that was issued at 100 hours and lives for 30.
+/// Returns a certificate that was issued at hour 100 and is valid for 30 hours.
 fn peer() -> Peer {
     let hours = |n: u64| n * SKEW_MS;
     Peer {
@@ -32,11 +32,11 @@ fn a_certificate_is_due_after_two_thirds_and_when_it_lies_ahead() {
     assert_eq!(peer.due_in(hours(100)), 20 * HOUR);
     assert_eq!(peer.due_in(hours(120) - 1), Duration::from_millis(1));
     assert!(peer.is_due(hours(120)) && peer.is_due(hours(131)));
-    // Before it begins by this clock.
+    // Not valid yet by the local clock.
     assert!(peer.is_due(hours(99) - 1) && peer.is_due(0));
     let valid = [hours(99) - 1, hours(99), hours(130) - 1, hours(130)].map(|now| peer.is_valid(now));
     assert_eq!(valid, [false, true, true, false]);
-    // A serial number that was set behind a revocation puts nothing off.
+    // A late time of issue in the serial number does not postpone the renewal.
     let late = Peer { issued_ms: hours(1000), ..peer };
     assert_eq!(late.due_in(hours(100)), 20 * HOUR);
 }
@@ -56,7 +56,8 @@ fn certificates_begin_before_they_are_issued() {
     assert!(identity.peer().is_ahead(ms(now - HOUR) - 1000));
 }
 
-/// A folder with a certificate of `newest`, and one of `former` beside it with the same key.
+/// Creates an identity directory whose current and previous certificates share a key and were issued at
+/// `newest` and `former`.
 fn two(place: &TestCluster, newest: SystemTime, former: SystemTime) -> std::path::PathBuf {
     let folder = place.issue(Role::Data, "data-1", newest);
     let key = Identity::load(&folder).unwrap().key_pair().unwrap();
@@ -73,7 +74,7 @@ fn the_former_certificate_stands_in_while_the_newest_is_not_valid() {
     let now = SystemTime::now();
     let folder = two(&place, now, now - 20 * DAY);
     let issued = |at: SystemTime| Identity::load_at(&folder, ms(at)).unwrap().peer().issued_ms;
-    // The newest one ahead, both good, the former ended, both ended, both ahead.
+    // In order: newest not valid yet, both valid, previous expired, both expired, neither valid yet.
     assert_eq!(issued(now - 2 * HOUR), ms(now - 20 * DAY));
     assert_eq!(issued(now), ms(now));
     assert_eq!(issued(now + 11 * DAY), ms(now));
@@ -91,7 +92,7 @@ fn a_former_certificate_of_another_key_does_not_count() {
     std::fs::copy(other.join(FORMER_FILE), folder.join(FORMER_FILE)).unwrap();
     let early = ms(now - 2 * HOUR);
     assert_eq!(Identity::load_at(&folder, early).unwrap().peer().issued_ms, ms(now));
-    // A new identity in the folder leaves none of the old one.
+    // Issuing a new identity into the directory removes the previous certificate.
     place.issue(Role::Data, "data-1", now);
     assert!(!folder.join(FORMER_FILE).exists());
 }

@@ -6,7 +6,7 @@ use wmall_proto::join::JoinAddress;
 use super::*;
 use crate::testing::{HOUR, TestCluster, loopback, subject};
 
-/// A doorkeeper that answers as it is told.
+/// A join handler that delegates to a closure.
 struct Enrollment(Box<dyn Fn(JoinRequest) -> JoinReply + Send + Sync>);
 
 impl JoinHandler for Enrollment {
@@ -15,7 +15,7 @@ impl JoinHandler for Enrollment {
     }
 }
 
-/// Serves strangers until the test's runtime ends.
+/// Serves join requests until the test's runtime shuts down.
 fn open(identity: &Identity, door: impl Fn(JoinRequest) -> JoinReply + Send + Sync + 'static) -> JoinAddress {
     let port = JoinServer::bind(loopback(), identity).unwrap();
     let join = port.0.local_addr().unwrap();

@@ -14,12 +14,12 @@ fn no(code: ErrorCode, reason: &str) -> Result<Response, RpcError> {
     Err(RpcError::new(code, reason))
 }
 
-/// A member that does not lead, and names the one that does.
+/// Returns a handler that responds with `NotLeader` and a hint that names `leader`.
 fn follower(leader: &str) -> Arc<Says> {
     Says::new(Err(RpcError::new(ErrorCode::NotLeader, "does not lead").hint(leader)))
 }
 
-/// Members that are well as to their connections, and say these things.
+/// Starts one reachable member for each handler and returns a client for them.
 fn members(place: &TestCluster, says: &[&Arc<Says>]) -> Members {
     let mut addresses = Vec::new();
     for (at, says) in says.iter().enumerate() {
@@ -33,20 +33,20 @@ fn asker(place: &TestCluster, addresses: &[MetadataAddress]) -> Members {
     Members::new(Endpoint::client(&place.identity(Role::Admin, "admin")).unwrap(), addresses)
 }
 
-/// A member with a certificate of the future: every caller refuses it.
+/// Starts a member whose certificate is not valid yet, so every caller rejects it.
 fn ahead(place: &TestCluster, name: &str) -> MetadataAddress {
     let folder = place.issue(Role::Metadata, name, SystemTime::now() + 3 * HOUR);
     serve(&Identity::load(&folder).unwrap(), Says::new(Ok(Response::Done)))
 }
 
-/// A member that refuses every caller's certificate.
+/// Starts a member that rejects every caller's certificate.
 fn distrustful(place: &TestCluster, name: &str) -> MetadataAddress {
     let mut identity = place.identity(Role::Metadata, name);
     identity.ca = TestCluster::new().identity(Role::Metadata, name).ca;
     serve(&identity, Says::new(Ok(Response::Done)))
 }
 
-/// An address where a socket is bound and nothing answers.
+/// Returns a member address at which a socket is bound but nothing responds.
 fn silent(socket: &std::net::UdpSocket, name: &str) -> MetadataAddress {
     MetadataAddress { name: NodeName::new(name).unwrap(), address: socket.local_addr().unwrap().into() }
 }
@@ -57,7 +57,7 @@ async fn members_that_refuse_everybody_are_passed_over() {
     let well = Says::new(Ok(Response::Done));
     let third = serve(&place.identity(Role::Metadata, "metadata-3"), well.clone());
     let addresses = [ahead(&place, "metadata-1"), distrustful(&place, "metadata-2"), third];
-    // Each way of asking, with a list that begins with those who refuse.
+    // Try every call method, with the failing members first in the list.
     assert_eq!(asker(&place, &addresses).call(&STATUS).await, Ok(Response::Done));
     let until = asker(&place, &addresses).call_until(&STATUS, Instant::now() + LONG).await;
     assert_eq!(until, Ok(Response::Done));
@@ -75,7 +75,7 @@ async fn what_all_members_refuse_is_denied_and_names_them() {
     let place = TestCluster::new();
     let addresses = [ahead(&place, "metadata-1"), distrustful(&place, "metadata-2")];
     let members = asker(&place, &addresses);
-    // All have refused, so the deadline is not waited for.
+    // All members have rejected the call, so it returns before the deadline.
     let until = members.call_until(&STATUS, Instant::now() + LONG).await.unwrap_err();
     let around = members.call_around(&STATUS, LONG).await.unwrap_err();
     let each = members.call_each(&STATUS).await.unwrap_err();
@@ -126,7 +126,7 @@ async fn one_members_own_trouble_leads_on_to_the_next() {
         let (first, second) = (Says::new(no(code, "mine")), Says::new(Ok(Response::Done)));
         let members = members(&place, &[&first, &second]);
         assert_eq!(members.call(&STATUS).await, Ok(Response::Done));
-        // The next call begins where there was an answer.
+        // The next call starts at the member that responded.
         assert_eq!(members.call(&STATUS).await, Ok(Response::Done));
         assert_eq!((first.asked(), second.asked()), (1, 2));
     }
@@ -158,7 +158,7 @@ async fn a_busy_leader_is_not_passed_over() {
     assert_eq!((other.asked(), leader.asked(), third.asked()), (1, 1, 0));
 }
 
-/// A member that was cut off while it led takes calls in until it has no room, and never answers them.
+/// A partitioned former leader accepts calls until its queue is full, and never completes them.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_busy_leader_of_before_is_passed_over() {
     let place = TestCluster::new();
@@ -195,7 +195,7 @@ async fn a_leader_at_an_address_that_no_configuration_has_is_found_by_a_member_s
     let leader = serve(&place.identity(Role::Metadata, "metadata-2"), leads.clone());
     let first = serve(&place.identity(Role::Metadata, "metadata-1"), follower(&leader.to_string()));
     let socket = std::net::UdpSocket::bind("127.0.0.1:0").unwrap();
-    // One that moved, and one that the configuration has never heard of.
+    // First a leader whose address has changed, then one that is missing from the configuration.
     for seeds in [vec![first.clone(), silent(&socket, "metadata-2")], vec![first.clone()]] {
         assert_eq!(asker(&place, &seeds).call(&STATUS).await, Ok(Response::Done));
     }
@@ -237,7 +237,7 @@ async fn a_name_is_an_address_and_so_is_one_of_the_other_family() {
     let place = TestCluster::new();
     let identity = place.identity(Role::Metadata, "metadata-1");
     let says = Says::new(Ok(Response::Done));
-    // Both families at once; the caller's socket is bound for IPv4.
+    // The server is dual-stack; the caller's socket is bound to IPv4.
     let endpoint = Endpoint::server("[::]:0".parse().unwrap(), &identity).unwrap();
     let port = endpoint.address().unwrap().port();
     let (serving, handler) = (endpoint.clone(), says.clone());

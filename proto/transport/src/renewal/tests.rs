@@ -9,7 +9,7 @@ use super::*;
 use crate::serve::{Handler, Incoming};
 use crate::testing::{DAY, HOUR, LIFE, Says, TestCluster, loopback, serve};
 
-/// Issues by a clock of its own.
+/// A renewal handler that issues certificates using an adjustable clock.
 struct Renews {
     issuer: Issuer,
     clock: Mutex<SystemTime>,
@@ -25,7 +25,7 @@ impl Handler for Renews {
     }
 }
 
-/// A data node that asks one member for its certificates.
+/// A data node that renews its certificate through one metadata node.
 struct Setting {
     member: Arc<Renews>,
     renewal: Renewal,
@@ -43,13 +43,13 @@ impl Setting {
         Self { member, renewal: Renewal { folder, by: RenewBy::Members(members) } }
     }
 
-    /// Sets the member's clock and asks it.
+    /// Sets the metadata node's clock, then renews.
     async fn renew_at(&self, clock: SystemTime) -> Result<Identity, RpcError> {
         *self.member.clock.lock().unwrap() = clock;
         self.renewal.renew().await
     }
 
-    /// When the certificate was issued that the folder has for this time.
+    /// Returns the time of issue of the certificate that would be loaded at time `now`.
     fn shown_at(&self, now: SystemTime) -> u64 {
         Identity::load_at(&self.renewal.folder, ms(now)).unwrap().peer().issued_ms
     }
@@ -82,10 +82,10 @@ async fn a_certificate_of_an_issuer_that_is_ahead_waits() {
     let ahead = now + 40 * DAY;
     let error = setting.renew_at(ahead).await.unwrap_err();
     assert!(error.reason.starts_with("the new certificate begins "), "{error}");
-    // The one that is good now is shown until the other has begun.
+    // The current certificate stays in use until the new one becomes valid.
     assert_eq!(setting.shown_at(now), before);
     assert_eq!(setting.shown_at(ahead), ms(ahead));
-    // The issuer's clock is set right.
+    // The issuer's clock is corrected.
     assert_eq!(setting.renew_at(now).await.unwrap().peer().issued_ms, ms(now));
     assert_eq!(setting.shown_at(now), ms(now));
 }
@@ -96,7 +96,7 @@ async fn a_slow_clock_reaches_the_first_certificate_that_waits() {
     let setting = Setting::new(&place, &[]);
     let now = SystemTime::now();
     let before = setting.shown_at(now);
-    // As a holder sees it whose clock is three hours slow: issuers are ahead, and go on.
+    // To a node whose clock is three hours slow, the issuer appears ahead at every attempt.
     let first = now + 3 * HOUR;
     setting.renew_at(first).await.unwrap_err();
     setting.renew_at(first + HOUR).await.unwrap_err();
@@ -116,9 +116,9 @@ async fn a_certificate_that_has_ended_is_not_kept() {
     assert_eq!(setting.shown_at(now - 21 * DAY), before);
 }
 
-/// Runs the renewal of a metadata node, whose folder has this identity, until it shows another certificate.
+/// Runs the renewal for a metadata node's identity in `folder` until it switches to another certificate.
 async fn next_shown(place: &TestCluster, folder: PathBuf) -> Peer {
-    // The endpoint shows the newest certificate, as one that has run since before the clock was set.
+    // Start with the newest certificate, like a process that was already running when the clock changed.
     let endpoint = Endpoint::server(loopback(), &Identity::with(&folder, CERT_FILE).unwrap()).unwrap();
     let (told, mut news) = tokio::sync::mpsc::unbounded_channel();
     let renewal = Renewal { folder, by: RenewBy::Issuer(Arc::new(place.issuer()), LIFE) };
@@ -140,7 +140,7 @@ async fn a_certificate_of_the_future_is_renewed_at_once() {
     let shown = next_shown(&place, folder.clone()).await;
     assert!(shown.is_valid(now_ms()) && !shown.is_due(now_ms()), "{shown:?}");
     assert_eq!(Identity::load(&folder).unwrap().peer(), &shown);
-    // It is no use as the one that stands in.
+    // A certificate that is not valid yet is not kept as the fallback.
     assert!(!folder.join(FORMER_FILE).exists());
 }
 
@@ -150,7 +150,7 @@ async fn a_clock_that_was_set_back_brings_the_former_certificate_back() {
     let now = SystemTime::now();
     let folder = place.issue(Role::Metadata, "metadata-1", now - DAY);
     let former = Identity::load(&folder).unwrap();
-    // The renewal that took place while the clock was ahead.
+    // Simulate a renewal that took place while the clock was ahead.
     let csr = certificate_request(&former.key_pair().unwrap()).unwrap();
     let subject = crate::testing::subject(Role::Metadata, "metadata-1");
     let issued = place.issuer().answer_at(&csr, &subject, now + 40 * DAY).unwrap();

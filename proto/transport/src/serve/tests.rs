@@ -1,4 +1,4 @@
-//! A server of which one holder takes all it can get, and the others find what is kept for them.
+//! Tests that one principal cannot exhaust a server's resources for the others.
 
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ fn target(member: MetadataAddress) -> Target {
     Target { role: Role::Metadata, node: member.name, address: member.address }
 }
 
-/// A server that says yes to everything.
+/// Starts a server that responds `Done` to every call.
 fn server(place: &TestCluster) -> Target {
     target(serve(&place.identity(Role::Metadata, "metadata-1"), Says::new(Ok(Response::Done))))
 }
@@ -39,7 +39,7 @@ async fn one_holder_s_connections_leave_room_for_others() {
         endpoint.call(&server, &STATUS, TIMEOUT).await.unwrap();
     }
     held.pop().unwrap().close().await;
-    // The server hears of the end a little later.
+    // The server notices the closed connection after a short delay.
     let deadline = std::time::Instant::now() + TIMEOUT;
     loop {
         let again = Endpoint::client(&hoarder).unwrap().call(&server, &STATUS, TIMEOUT).await;
@@ -65,7 +65,7 @@ async fn a_header_that_is_claimed_takes_no_room_and_one_that_comes_is_read() {
         send.write_all(&(8u32 << 20).to_le_bytes()).await.unwrap();
         held.push((send, receive));
     }
-    // More than a step, of the liar itself as well.
+    // Headers larger than `HEADER_STEP` are still accepted, even from the misbehaving client.
     let large = MetadataRequest::Renew { csr: vec![7; 2 << 20] }.into();
     for endpoint in [&other, &byzantine] {
         endpoint.call(&server, &large, TIMEOUT).await.unwrap();
