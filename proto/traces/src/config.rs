@@ -27,7 +27,8 @@ fn checked_collector<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Strin
         return Ok(text);
     }
     Err(D::Error::custom(format!(
-        "{text:?} is no collector: it has to be http://HOST:PORT, or empty for none"
+        "invalid collector address {text:?}: expected http://HOST:PORT, or an empty string to disable \
+         traces"
     )))
 }
 
@@ -36,5 +37,5 @@ fn checked_share<'de, D: Deserializer<'de>>(deserializer: D) -> Result<f64, D::E
     if (0.0..=1.0).contains(&share) {
         return Ok(share);
     }
-    Err(D::Error::custom(format!("{share} is no share: it has to be from 0 to 1")))
+    Err(D::Error::custom(format!("invalid share {share}: expected a number from 0 to 1")))
 }

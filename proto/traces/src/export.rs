@@ -116,7 +116,7 @@ where
     let _ = FIRST_COLLECTOR.set(config.collector.clone());
     if let Err(error) = collect(&config) {
         // There is no log yet.
-        eprintln!("no traces are collected: {error}");
+        eprintln!("traces are disabled: {error}");
     }
     let layer = tracing_opentelemetry::layer().with_tracer(tracer).with_location(false).with_threads(false);
     Some(layer.with_filter(Targets::new().with_target(TARGET, tracing::Level::DEBUG)))
@@ -128,7 +128,7 @@ fn reason(error: impl std::fmt::Display) -> String {
 
 /// Has spans go to this collector from now on, or to none.
 fn take(to: Option<SpanExporter>, share: f64) -> Result<(), String> {
-    PROVIDER.get().ok_or("this process collects no traces")?;
+    PROVIDER.get().ok_or("tracing was disabled when this process started")?;
     SHARE.store(share.to_bits(), Ordering::Relaxed);
     COLLECTED.store(to.is_some(), Ordering::Relaxed);
     send_to(to);

@@ -66,7 +66,7 @@ pub fn stacks() -> String {
     let open: BTreeMap<u64, Step> = (0..SHARDS as u64).flat_map(|number| shard(number).clone()).collect();
     let mut listed: Vec<&Step> = open.values().take(MOST_LISTED).collect();
     listed.sort_by_key(|step| step.task);
-    let mut lines = format!("--- tasks: {} of {} steps under way\n", listed.len(), open.len());
+    let mut lines = format!("--- tasks: {} of {} steps in progress\n", listed.len(), open.len());
     for steps in listed.chunk_by(|one, next| one.task == next.task) {
         lines += &steps[0].task.map_or_else(|| "main\n".into(), |task| format!("task {task}\n"));
         for Step { name, peer, place, since, .. } in steps {
