@@ -1,4 +1,4 @@
-//! A request on its way from one process to another, with its trace if that is collected.
+//! Propagates the request id and trace context between processes.
 
 use opentelemetry::Context;
 use opentelemetry::trace::{SpanContext, SpanId, TraceContextExt, TraceFlags, TraceId, TraceState};
@@ -8,8 +8,8 @@ use tracing_opentelemetry::OpenTelemetrySpanExt;
 use crate::request::RequestTag;
 use crate::{TARGET, export};
 
-/// The request that a call belongs to, and the span of its trace that the call is made in: zeros where the
-/// trace is not sampled.
+/// The trace context that is sent with a call: the request id and the id of the calling span. The span id is
+/// zero if the trace is not sampled.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Carried {
     trace: [u8; 16],
@@ -17,11 +17,10 @@ pub struct Carried {
 }
 
 impl Carried {
-    /// Bytes of its encoding: those of the trace's id, then those of the span's.
+    /// Encoded size in bytes: the trace id followed by the span id.
     pub const BYTES: usize = 24;
 
-    /// The request that a call is made for, in this span of its trace; none for what a process does by
-    /// itself.
+    /// Returns the context to send with a call made in `span`, or `None` if the call belongs to no request.
     pub fn by(span: &Span) -> Option<Self> {
         RequestTag::mark_sent();
         let found = sampled(span);
@@ -37,7 +36,7 @@ impl Carried {
         self.span != [0; 8]
     }
 
-    /// Reads it.
+    /// Decodes a trace context.
     pub fn from_bytes(bytes: [u8; Self::BYTES]) -> Self {
         let (mut trace, mut span) = ([0; 16], [0; 8]);
         let (first, second) = bytes.split_at(trace.len());
@@ -46,7 +45,7 @@ impl Carried {
         Self { trace, span }
     }
 
-    /// Writes it.
+    /// Encodes the trace context.
     pub fn to_bytes(self) -> [u8; Self::BYTES] {
         let mut bytes = [0; Self::BYTES];
         let (first, second) = bytes.split_at_mut(self.trace.len());
@@ -58,12 +57,12 @@ impl Carried {
     pub(crate) fn continue_in(self, span: &Span) {
         let (trace, parent) = (TraceId::from_bytes(self.trace), SpanId::from_bytes(self.span));
         let remote = SpanContext::new(trace, parent, TraceFlags::SAMPLED, true, TraceState::default());
-        // It fails where this process collects no spans.
+        // Fails only if this process does not collect spans.
         let _ = span.set_parent(Context::new().with_remote_span_context(remote));
     }
 }
 
-/// The place of a span in its trace, if that is sampled.
+/// Returns the span's OpenTelemetry context if its trace is sampled.
 fn sampled(span: &Span) -> Option<SpanContext> {
     if !export::is_collected() || span.metadata().is_none_or(|of| of.target() != TARGET) {
         return None;
@@ -73,7 +72,7 @@ fn sampled(span: &Span) -> Option<SpanContext> {
     (found.is_valid() && found.is_sampled()).then_some(found)
 }
 
-/// The trace that a span is part of, if it is sampled.
+/// Returns the id of the span's trace if the trace is sampled.
 pub(crate) fn trace_of(span: &Span) -> Option<RequestTag> {
     sampled(span).map(|found| RequestTag(found.trace_id().to_bytes()))
 }

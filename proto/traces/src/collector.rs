@@ -1,4 +1,4 @@
-//! The collector that spans are sent to, which may be another one while the process runs.
+//! The client for the trace collector. The collector can be changed at run time.
 
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
@@ -10,17 +10,17 @@ use opentelemetry_sdk::Resource;
 use opentelemetry_sdk::error::OTelSdkResult;
 use opentelemetry_sdk::trace::{SpanData, SpanExporter as Exporter};
 
-/// How long the collector has for an answer.
+/// Timeout for a request to the collector.
 const TIMEOUT: Duration = Duration::from_secs(5);
-/// Where it takes spans: see <https://opentelemetry.io/docs/specs/otlp/#otlphttp-request>.
+/// URL path for exporting spans. See <https://opentelemetry.io/docs/specs/otlp/#otlphttp-request>.
 const PATH: &str = "/v1/traces";
 
-/// That of this process; none while spans are not collected.
+/// The exporter for the current collector. `None` while spans are not collected.
 static PRESENT: Mutex<Option<Arc<SpanExporter>>> = Mutex::new(None);
-/// The words by which collectors know this process.
+/// The OpenTelemetry resource attributes that identify this process.
 pub(crate) static PROCESS: OnceLock<Resource> = OnceLock::new();
 
-/// Requests to the collector, from the exporter's own thread.
+/// A blocking HTTP client, used only on the exporter's own thread.
 #[derive(Debug)]
 struct Http(ureq::Agent);
 
@@ -33,10 +33,11 @@ impl HttpClient for Http {
     }
 }
 
-/// The collector at an address, `http://HOST:PORT`, or at that of the environment.
+/// Builds an exporter for the collector at `address` (`http://HOST:PORT`), or for the one in the environment
+/// if `address` is `None`.
 pub(crate) fn collector(address: Option<&str>) -> Result<SpanExporter, ExporterBuildError> {
     let config = ureq::Agent::config_builder().timeout_global(Some(TIMEOUT)).http_status_as_error(false);
-    // A collector that is named is meant, and no proxy for other things.
+    // Connect to the collector directly, ignoring any proxy in the environment.
     let http = Http(config.proxy(None).build().new_agent());
     let mut builder =
         SpanExporter::builder().with_http().with_http_client(http).with_retry_policy(RetryPolicy::disabled());
@@ -46,7 +47,7 @@ pub(crate) fn collector(address: Option<&str>) -> Result<SpanExporter, ExporterB
     builder.build()
 }
 
-/// Has spans go to this one from now on, or to none.
+/// Replaces the current exporter. With `None`, spans are discarded.
 pub(crate) fn send_to(collector: Option<SpanExporter>) {
     let collector = collector.map(|mut collector| {
         if let Some(process) = PROCESS.get() {
@@ -57,7 +58,7 @@ pub(crate) fn send_to(collector: Option<SpanExporter>) {
     *PRESENT.lock().unwrap_or_else(PoisonError::into_inner) = collector;
 }
 
-/// Sends spans to the present collector.
+/// An exporter that forwards spans to the current collector.
 #[derive(Debug)]
 pub(crate) struct ToPresent;
 

@@ -1,16 +1,16 @@
-//! The settings of traces.
+//! Tracing settings.
 
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize};
 
-/// The `[traces]` section.
+/// The `[traces]` section of the configuration.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct TracesConfig {
-    /// The collector, `http://HOST:PORT`. Without one there are no traces.
+    /// Address of the collector, as `http://HOST:PORT`. If empty, no traces are collected.
     #[serde(deserialize_with = "checked_collector")]
     pub collector: String,
-    /// The share that is collected of the traces that begin in this process, from 0 to 1.
+    /// Fraction of the traces starting in this process that are sampled, from 0 to 1.
     #[serde(deserialize_with = "checked_share")]
     pub share: f64,
 }

@@ -1,4 +1,4 @@
-//! The way of spans to a collector: which are collected, and how many traces begin here.
+//! Sets up the export of spans to a collector, and decides which traces are sampled.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{LazyLock, OnceLock};
@@ -18,31 +18,32 @@ use crate::collector::{PROCESS, ToPresent, collector, send_to};
 use crate::request::RequestTag;
 use crate::{TARGET, TracesConfig};
 
-/// Any of these names a collector. What the environment says lies over the settings.
+/// Environment variables that specify the collector. They override the settings.
 const ENDPOINTS: [&str; 2] = ["OTEL_EXPORTER_OTLP_TRACES_ENDPOINT", "OTEL_EXPORTER_OTLP_ENDPOINT"];
-/// Says how traces are sampled.
+/// Environment variable that selects the sampler.
 const SAMPLER: &str = "OTEL_TRACES_SAMPLER";
-/// With `true`, a process runs without the layer of traces, and can be given no collector later.
+/// If this variable is `true`, the tracing layer is not installed, and no collector can be set later.
 const DISABLED: &str = "OTEL_SDK_DISABLED";
 /// The value `none` turns traces off, like [`DISABLED`].
 const EXPORTER: &str = "OTEL_TRACES_EXPORTER";
 /// Replaces the service name `wmall`.
 const SERVICE_NAME: &str = "OTEL_SERVICE_NAME";
-/// How long a process waits for the collector when it ends.
+/// Maximum time that an exiting process waits for the collector.
 const LAST: Duration = Duration::from_secs(1);
 
 static PROVIDER: OnceLock<SdkTracerProvider> = OnceLock::new();
-/// The sampler that the environment names. It lies over the share of the settings.
+/// The sampler selected in the environment, if any. It overrides `share` in the settings.
 static NAMED_SAMPLER: LazyLock<Option<Box<dyn ShouldSample>>> =
     LazyLock::new(|| is_set(SAMPLER).then(|| Config::default().sampler));
-/// The collector of the settings at the start. That of the environment lies over it.
+/// The collector in the settings at start-up. The environment overrides this value, but not one that is set
+/// later.
 static FIRST_COLLECTOR: OnceLock<String> = OnceLock::new();
 static COLLECTED: AtomicBool = AtomicBool::new(false);
-/// The bits of the share of traces that are collected.
+/// The sampling fraction, stored as the bits of an `f64`.
 static SHARE: AtomicU64 = AtomicU64::new(0);
 
-/// Draws whether a request that begins here is traced. The draw comes before its first span, so the others
-/// cost no span at all.
+/// Decides whether a request that starts in this process is sampled. This happens before the first span is
+/// created, so unsampled requests create no trace spans.
 pub(crate) fn is_drawn(name: &str, request: RequestTag) -> bool {
     if !is_collected() {
         return false;
@@ -67,23 +68,24 @@ fn endpoint() -> Option<(&'static str, String)> {
     ENDPOINTS.iter().find_map(|name| Some((*name, std::env::var(name).ok().filter(|url| !url.is_empty())?)))
 }
 
-/// The exporter is built without TLS.
+/// Returns whether the URL requires TLS, which the exporter does not support.
 fn needs_tls(url: &str) -> bool {
     url.trim().to_ascii_lowercase().starts_with("https://")
 }
 
-/// Whether the environment names a collector that spans can be sent to.
+/// Returns whether the environment specifies a usable collector.
 fn is_set_by_environment() -> bool {
     endpoint().is_some_and(|(_, url)| !needs_tls(&url))
 }
 
-/// Whether spans of this process are collected.
+/// Returns whether this process currently exports spans.
 pub(crate) fn is_collected() -> bool {
     COLLECTED.load(Ordering::Relaxed)
 }
 
-/// Collects the spans of this process, which goes by this name, where its settings or its environment name a
-/// collector. A process without settings of its own, as a command, has none but the latter.
+/// Builds the layer that exports this process's spans, with `name` as the service instance id. The collector
+/// comes from `config` or the environment. A process without settings, such as a CLI command, uses only the
+/// environment.
 pub fn layer<S>(name: &str, config: Option<&TracesConfig>) -> Option<impl Layer<S> + use<S>>
 where
     S: Subscriber + for<'span> LookupSpan<'span>,
@@ -106,16 +108,16 @@ where
         .with_service_name(service.unwrap_or_else(|| "wmall".into()))
         .with_attribute(instance)
         .build();
-    // A process has one name.
+    // The resource is set only once per process.
     let _ = PROCESS.set(resource.clone());
     let provider = SdkTracerProvider::builder().with_batch_exporter(ToPresent).with_resource(resource);
-    // Only requests that were drawn have spans.
+    // Sampling has already happened: only sampled requests have spans.
     let provider = provider.with_sampler(Sampler::AlwaysOn);
     let tracer = PROVIDER.get_or_init(|| provider.build()).tracer("wmall");
     let config = config.cloned().unwrap_or_default();
     let _ = FIRST_COLLECTOR.set(config.collector.clone());
     if let Err(error) = collect(&config) {
-        // There is no log yet.
+        // Logging is not set up yet.
         eprintln!("traces are disabled: {error}");
     }
     let layer = tracing_opentelemetry::layer().with_tracer(tracer).with_location(false).with_threads(false);
@@ -126,7 +128,7 @@ fn reason(error: impl std::fmt::Display) -> String {
     error.to_string()
 }
 
-/// Has spans go to this collector from now on, or to none.
+/// Switches to the given collector, or to none, and sets the sampling fraction.
 fn take(to: Option<SpanExporter>, share: f64) -> Result<(), String> {
     PROVIDER.get().ok_or("tracing was disabled when this process started")?;
     SHARE.store(share.to_bits(), Ordering::Relaxed);
@@ -135,8 +137,8 @@ fn take(to: Option<SpanExporter>, share: f64) -> Result<(), String> {
     Ok(())
 }
 
-/// Has these settings count from now on. The environment's collector stays, unless they name a new one. The
-/// error says why they can't count.
+/// Applies new settings at run time. A collector from the environment stays in use unless `config` names a
+/// different one than at start-up. Returns the reason if the settings cannot be applied.
 pub fn collect(config: &TracesConfig) -> Result<(), String> {
     let is_new = !config.collector.is_empty() && FIRST_COLLECTOR.get() != Some(&config.collector);
     let to = match config.collector.as_str() {
@@ -147,10 +149,10 @@ pub fn collect(config: &TracesConfig) -> Result<(), String> {
     take(to, config.share)
 }
 
-/// Sends what is left. A collector that does not answer is waited for no longer than a second.
+/// Flushes the remaining spans, waiting at most one second for the collector.
 pub fn finish() {
     if let Some(provider) = PROVIDER.get() {
-        // Spans are no reason for a command to fail.
+        // A failed export must not fail the command.
         let _ = provider.shutdown_with_timeout(LAST);
     }
 }

@@ -1,9 +1,11 @@
-//! Stacks of tasks, for support bundles: the steps that each task of this process is in, and for how long.
+//! Async task stacks for support bundles: which steps each task of this process is in, and for how long.
 //!
-//! A task that waits is on no thread, so the stacks of threads do not show it. Calls, loops and the steps in
-//! which they wait each hold a [`Frame`] instead. The table of frames belongs to the process, and is bounded
-//! as calls and tasks are. Deliberately absent: tokio's own dumps. They need its unstable interface, and hang
-//! where a worker is blocked, which is when a bundle is wanted.
+//! A waiting task is not on any thread, so it does not appear in thread stacks. Instead, calls, loops and the
+//! steps in which they wait each hold a [`Frame`]. The table of frames is global to the process and is
+//! bounded by the limits on calls and tasks.
+//!
+//! tokio's own task dumps are not used. They need its unstable API, and they hang if a worker is blocked,
+//! which is exactly when a bundle is needed.
 
 use std::collections::BTreeMap;
 use std::panic::Location;
@@ -11,9 +13,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
-/// Parts of the table, so that threads seldom wait for each other.
+/// Number of shards of the frame table, to reduce lock contention.
 const SHARDS: usize = 16;
-/// Frames that are listed.
+/// Maximum number of frames that `stacks` lists.
 const MOST_LISTED: usize = 1000;
 
 static NEXT: AtomicU64 = AtomicU64::new(0);
@@ -21,7 +23,7 @@ static OPEN: [Mutex<BTreeMap<u64, Step>>; SHARDS] = [const { Mutex::new(BTreeMap
 
 #[derive(Clone)]
 struct Step {
-    /// None for the main future of a process.
+    /// The tokio task, or `None` for the main future of the process.
     task: Option<tokio::task::Id>,
     name: &'static str,
     peer: String,
@@ -33,18 +35,18 @@ fn shard(number: u64) -> MutexGuard<'static, BTreeMap<u64, Step>> {
     OPEN[number as usize % SHARDS].lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// A step of the present task, from now until this is dropped.
+/// Marks a step of the current task as in progress until the frame is dropped.
 #[must_use]
 pub struct Frame(u64);
 
 impl Frame {
-    /// Begins a step.
+    /// Starts a step called `name`.
     #[track_caller]
     pub fn enter(name: &'static str) -> Self {
         Self::with_peer(name, "")
     }
 
-    /// Begins a call to a peer, or the answer to one.
+    /// Starts a step for a call to or from `peer`.
     #[track_caller]
     pub fn with_peer(name: &'static str, peer: &str) -> Self {
         let (task, place) = (tokio::task::try_id(), Location::caller());
@@ -61,7 +63,7 @@ impl Drop for Frame {
     }
 }
 
-/// Lists the oldest steps under way by their tasks, the outermost step of each first.
+/// Formats the oldest steps in progress, grouped by task, with each task's outermost step first.
 pub fn stacks() -> String {
     let open: BTreeMap<u64, Step> = (0..SHARDS as u64).flat_map(|number| shard(number).clone()).collect();
     let mut listed: Vec<&Step> = open.values().take(MOST_LISTED).collect();

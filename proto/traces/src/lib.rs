@@ -1,14 +1,15 @@
-//! Traces: where a request spends its time, in all processes that it passes through; and the id by which
-//! errors and log lines name it, whether it is traced or not ([`RequestTag`]).
+//! Distributed tracing, which shows where a request spends its time across processes. Also provides the id
+//! that identifies a request in errors and log lines, whether or not it is traced ([`RequestTag`]).
 //!
-//! A trace begins with a command of the CLI. Its calls carry it to the nodes ([`Carried`]), which continue it
-//! in their own calls and down to their disks. What a node does by itself begins a trace too ([`task`]). Each
-//! process sends its spans to the collector that its settings name ([`TracesConfig`]), or the variables of
-//! OpenTelemetry (<https://opentelemetry.io/docs/specs/otel/protocol/exporter/>), over HTTP and as JSON.
-//! Without one there are no spans, and they cost nothing.
+//! A trace starts with a CLI command. Calls propagate it to the nodes ([`Carried`]), which continue it
+//! through their own calls and disk operations. A node's background work starts traces too ([`task`]). Each
+//! process exports its spans as JSON over HTTP to the collector named in its settings ([`TracesConfig`]) or
+//! in the OpenTelemetry environment variables
+//! (<https://opentelemetry.io/docs/specs/otel/protocol/exporter/>). Without a collector, no trace spans are
+//! created and they cost nothing.
 //!
-//! A queue of bounded length stands between requests and the collector, and what does not fit in is dropped:
-//! no request waits for a collector.
+//! Spans pass through a bounded queue and are dropped when it is full, so a request never waits for the
+//! collector.
 
 #![warn(missing_docs)]
 
@@ -31,12 +32,12 @@ pub use frame::{Frame, stacks};
 pub use request::RequestTag;
 pub use task::Task;
 
-/// The target of all spans here.
+/// The `tracing` target of the spans that are exported.
 const TARGET: &str = "wmall::traces";
-/// The target of those that are no part of a trace, and tell the log whose request it speaks of.
+/// The `tracing` target of the spans that are not exported and only attach a request id to log lines.
 const REQUESTS: &str = "wmall::requests";
 
-/// The beginning of the one request that this process makes, and of its trace.
+/// Starts the single request of a CLI process, and its trace if it is sampled.
 pub fn begin(name: &str) -> Span {
     let request = tracing::error_span!(target: REQUESTS, "command", name);
     let traced = || tracing::debug_span!(target: TARGET, parent: &request, "request", otel.name = name);
@@ -46,7 +47,7 @@ pub fn begin(name: &str) -> Span {
     span.unwrap_or(request)
 }
 
-/// The id of a new request, and the first span of its trace if it is drawn for one.
+/// Generates a request id, and creates the root span of its trace if the request is sampled.
 fn draw(name: &str, traced: impl FnOnce() -> Span) -> (RequestTag, Option<Span>) {
     let id = RequestTag::new();
     let span = export::is_drawn(name, id).then(traced);
@@ -57,8 +58,8 @@ fn is_in_trace() -> bool {
     export::is_collected() && carried::trace_of(&Span::current()).is_some()
 }
 
-/// Something that a process does by itself, as `backfill`, at a disk or for a group. What the log says
-/// meanwhile names it ([`Task`]), and it begins a trace.
+/// Starts a background task such as `backfill`, optionally for a disk or a placement group. Log lines within
+/// the span name the task ([`Task`]), and the span starts a new trace if it is sampled.
 pub fn task(name: &'static str, disk: Option<&dyn Display>, group: Option<&dyn Display>) -> Span {
     let task = Task::new(name, disk, group);
     let request = tracing::error_span!(target: REQUESTS, parent: None, "task", %task);
@@ -69,7 +70,7 @@ pub fn task(name: &'static str, disk: Option<&dyn Display>, group: Option<&dyn D
     span.unwrap_or(request)
 }
 
-/// A step of the present trace; none outside of one.
+/// Returns a span for one step of the current trace, or a disabled span outside a trace.
 pub fn step(name: &str) -> Span {
     if !is_in_trace() {
         return Span::none();
@@ -77,7 +78,7 @@ pub fn step(name: &str) -> Span {
     tracing::debug_span!(target: TARGET, "step", otel.name = name)
 }
 
-/// A call to another process, as a step of the present trace; none outside of one.
+/// Returns a span for an outgoing call in the current trace, or a disabled span outside a trace.
 pub fn call(name: &str, peer: &dyn Display) -> Span {
     if !is_in_trace() {
         return Span::none();
@@ -85,8 +86,9 @@ pub fn call(name: &str, peer: &dyn Display) -> Span {
     tracing::debug_span!(target: TARGET, "call", otel.name = name, otel.kind = "client", %peer)
 }
 
-/// The answer to a call: what the log says meanwhile is about its request, and the second span is its part of
-/// the trace, within the first. None where there is no request, or no trace.
+/// Returns two spans for serving a call. The first attaches the request id to log lines. The second is nested
+/// in the first and continues the caller's trace. Each is disabled if there is no request id or no trace,
+/// respectively.
 pub fn answer(name: &str, peer: &dyn Display, carried: Option<Carried>) -> (Span, Span) {
     let Some(carried) = carried else { return (Span::none(), Span::none()) };
     let id = carried.request();

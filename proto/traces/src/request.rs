@@ -1,8 +1,8 @@
-//! Requests: a command with all calls that it leads to, in all processes, under one id.
+//! Request ids. One id covers a command and all the calls that it causes, in every process.
 //!
-//! Errors of commands name it, and so do the log lines of nodes about its calls. Where a trace is
-//! collected, its id is the request's. The id stands beside the span of a call, from which all that is done
-//! for it descends.
+//! The id appears in the command's errors and in the nodes' log lines about its calls. If the request is
+//! traced, the trace id is the request id. The id is stored in the call's span, which is the ancestor of all
+//! work done for the call.
 
 use std::fmt;
 use std::sync::OnceLock;
@@ -13,11 +13,11 @@ use tracing::{Span, Subscriber};
 use tracing_subscriber::Registry;
 use tracing_subscriber::registry::{LookupSpan, Scope};
 
-/// The id of a request, or of its trace.
+/// The id of a request, which is also the id of its trace.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct RequestTag(pub(crate) [u8; 16]);
 
-/// The one request of a process that is a command.
+/// The request id of this process, if it is a CLI command.
 static OWN: OnceLock<RequestTag> = OnceLock::new();
 
 /// Whether a call to a node has carried a request id.
@@ -40,7 +40,7 @@ impl RequestTag {
         Self(RandomIdGenerator::default().new_trace_id().to_bytes())
     }
 
-    /// That of this process, if it is a command.
+    /// Returns the request id of this process, if it is a CLI command.
     pub fn own() -> Option<Self> {
         OWN.get().copied()
     }
@@ -58,11 +58,11 @@ impl RequestTag {
     }
 
     pub(crate) fn set_own(self) {
-        // A process is one command.
+        // A process runs only one command, so the id is set only once.
         let _ = OWN.set(self);
     }
 
-    /// That of the request which this is done for.
+    /// Returns the id of the request that the current span belongs to, or else the process's own id.
     pub(crate) fn current() -> Option<Self> {
         let find = |(id, dispatch): (&tracing::Id, &tracing::Dispatch)| {
             let registry = dispatch.downcast_ref::<Registry>()?;
@@ -71,7 +71,7 @@ impl RequestTag {
         Span::current().with_subscriber(find).flatten().or_else(Self::own)
     }
 
-    /// That of the innermost span which has one.
+    /// Returns the request id of the innermost span in `scope` that has one.
     pub fn in_scope<S>(scope: Scope<'_, S>) -> Option<Self>
     where
         S: Subscriber + for<'span> LookupSpan<'span>,
@@ -79,13 +79,13 @@ impl RequestTag {
         scope.into_iter().find_map(|span| span.extensions().get::<Self>().copied())
     }
 
-    /// Has everything within a span belong to this request.
+    /// Attaches this id to `span`, so that all work within the span belongs to the request.
     pub(crate) fn mark(self, span: &Span) {
         mark(span, self);
     }
 }
 
-/// Has everything within a span find this value.
+/// Stores `value` in the span's extensions, where nested spans can find it.
 pub(crate) fn mark<T: Send + Sync + 'static>(span: &Span, value: T) {
     span.with_subscriber(|(id, dispatch)| {
         let registry = dispatch.downcast_ref::<Registry>();

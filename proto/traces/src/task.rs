@@ -1,11 +1,11 @@
-//! Work that a process does by itself.
+//! Labels for the background work of a process.
 
 use std::fmt::{self, Display};
 
 use tracing::Subscriber;
 use tracing_subscriber::registry::{LookupSpan, Scope};
 
-/// Its name, and the disk and the group that it is about.
+/// The name of a background task, with the disk and placement group that it works on, if any.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Task(Vec<(&'static str, String)>);
 
@@ -15,12 +15,12 @@ impl Task {
         Self(known.into_iter().filter_map(|(key, value)| Some((key, value?.to_string()))).collect())
     }
 
-    /// Names and values, for lines of the log.
+    /// Returns the labels as key-value pairs for log lines.
     pub fn values(&self) -> &[(&'static str, String)] {
         &self.0
     }
 
-    /// That of the innermost span which has one.
+    /// Returns the task of the innermost span in `scope` that has one.
     pub fn in_scope<S>(scope: Scope<'_, S>) -> Option<Self>
     where
         S: Subscriber + for<'span> LookupSpan<'span>,
