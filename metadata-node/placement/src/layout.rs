@@ -123,11 +123,11 @@ fn compare(before: &Snapshot, after: &Snapshot, stuck: u64) -> LayoutPreview {
         let fact = &after.disks[disk];
         change.why_nothing = Some(match fact.state {
             _ if before.groups.is_empty() => "there are no pools",
-            DiskState::Down | DiskState::Suspect => "it does not answer",
-            DiskState::Up if fact.draining => "it is to be emptied",
-            DiskState::Up if fact.candidate.weight == 0 => "it has no weight",
-            DiskState::Up if fact.free_bytes == 0 => "it is full, or takes no writes",
-            DiskState::Up => "its share is less than a group, or the zone rule leaves it nothing",
+            DiskState::Down | DiskState::Suspect => "it is not responding",
+            DiskState::Up if fact.draining => "it is being drained",
+            DiskState::Up if fact.candidate.weight == 0 => "its weight is 0",
+            DiskState::Up if fact.free_bytes == 0 => "it is full or does not accept writes",
+            DiskState::Up => "its share is less than a placement group, or the zone rule excludes it",
         });
     }
     preview

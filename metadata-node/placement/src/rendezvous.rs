@@ -16,8 +16,8 @@ use crate::zone_rule::{Candidate, ZoneRule};
 pub enum PlacementError {
     /// Fewer places than pieces under the zone rule.
     #[error(
-        "{width} pieces a chunk need {width} nodes with at most {per_zone} in one zone; the {nodes} nodes in \
-         {zones} zones have room for {places}"
+        "{width} pieces per chunk need {width} nodes, with at most {per_zone} per zone, but the {nodes} \
+         nodes in {zones} zones can hold only {places}"
     )]
     TooFewNodes {
         /// Pieces a chunk.
