@@ -1,4 +1,5 @@
-//! Evens out what rendezvous leaves to chance: each disk within 5% or one group of its share.
+//! Corrects the random imbalance of rendezvous hashing, so that each disk is within 5% or one slot of its
+//! fair share.
 
 use std::collections::BTreeMap;
 
@@ -6,11 +7,11 @@ use wmall_proto::DiskId;
 
 use crate::zone_rule::{Candidate, ZoneRule};
 
-/// How far from its share a disk may be, as a part of it.
+/// Allowed deviation of a disk from its fair share, as a fraction of that share.
 const TOLERANCE: f64 = 0.05;
 
-/// Moves slots from the fullest disks to the emptiest that may take them, one at a time, as long as that
-/// helps. Where the zone rule forces an uneven load it stops at what the rule allows.
+/// Moves slots one at a time from the most overloaded disks to the most underloaded eligible ones, for as
+/// long as that improves the balance. The load stays uneven where the zone rule forces it.
 pub(crate) fn balance<'a>(rows: &mut [Vec<&'a Candidate>], usable: &[&'a Candidate], rule: &ZoneRule) {
     let total: f64 = usable.iter().map(|c| f64::from(c.weight)).sum();
     let slots: usize = rows.iter().map(Vec::len).sum();
@@ -19,7 +20,8 @@ pub(crate) fn balance<'a>(rows: &mut [Vec<&'a Candidate>], usable: &[&'a Candida
     for candidate in rows.iter().flatten() {
         *load.entry(candidate.disk).or_default() += 1;
     }
-    // Each move lowers the sum of squares, so this ends by itself; the bound is for the eye.
+    // Each move lowers the sum of squared deviations, so the loop always ends. The bound only makes that
+    // obvious.
     for _ in 0..slots {
         let excess = |c: &Candidate| load[&c.disk] as f64 - share(c);
         let mut order: Vec<&Candidate> = usable.to_vec();
@@ -33,7 +35,8 @@ pub(crate) fn balance<'a>(rows: &mut [Vec<&'a Candidate>], usable: &[&'a Candida
 
 type Move<'a> = (&'a Candidate, &'a Candidate, (usize, usize));
 
-/// The first slot of the fullest disk that an emptier one may take. `order` goes from full to empty.
+/// Finds the first slot of the most overloaded disk that a less loaded disk may take. `order` is sorted from
+/// most to least loaded.
 fn find_move<'a>(
     rows: &[Vec<&'a Candidate>],
     order: &[&'a Candidate],

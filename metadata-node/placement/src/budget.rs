@@ -1,40 +1,41 @@
-//! The bounds of pieces on their way, and their division by purpose.
+//! Limits on slot moves in flight, and the share of each limit that a move may use, depending on its urgency.
 
 use crate::plan::Reason;
 
-/// The most pieces and bytes on their way.
+/// Limits on the slots and bytes that may be moving at the same time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Budget {
-    /// Slots to one disk.
+    /// Maximum number of slots moving to one disk.
     pub to_disk: usize,
-    /// Slots from one disk that answers, by drains and for balance. Lost pieces are made from those of many
-    /// disks.
+    /// Maximum number of slots moving from one responsive disk, as in drains and rebalancing. Does not limit
+    /// lost slots, which are rebuilt from many disks.
     pub from_disk: usize,
-    /// Bytes to one disk, and from one that answers, for what can wait: what is lost is bounded by slots
-    /// alone. However long a slot is, it counts for an eighth of this at most.
+    /// Maximum bytes moving to one disk, and from one responsive disk, for non-urgent moves. Lost slots are
+    /// limited only by their number. One slot counts for at most an eighth of this, whatever its size.
     pub disk_bytes: u64,
-    /// Bytes of slots on their way to or from all disks of one node that answers: they share its link.
+    /// Maximum bytes moving to, or from, all disks of one responsive node, which share its network link.
     pub link_bytes: u64,
 }
 
 impl Budget {
-    /// No bounds: for what would be moved in the end.
+    /// An unlimited budget, for previewing the end result of all moves.
     pub const ALL: Self =
         Self { to_disk: usize::MAX, from_disk: usize::MAX, disk_bytes: u64::MAX, link_bytes: u64::MAX };
 }
 
-/// The charge of a slot in a budget of bytes: bounded, so that a few long ones, which may wait for pieces
-/// that are nowhere, do not fill it.
+/// Returns the bytes that a slot is charged against a budget of `all` bytes. The charge is capped, so that a
+/// few large slots, which may be stuck waiting for unavailable pieces, cannot use up the budget.
 pub(crate) fn counted(bytes: u64, all: u64) -> u64 {
     bytes.min((all / 8).max(1))
 }
 
-/// Whether a slot fits in what is left of a part of a budget.
+/// Returns whether a slot of `bytes` fits in `part` of a budget of `all` bytes. A slot always fits if nothing
+/// is in flight.
 pub(crate) fn fits(under_way: u64, bytes: u64, part: u64, all: u64) -> bool {
     under_way == 0 || under_way.saturating_add(counted(bytes, all)) <= part
 }
 
-/// How much of a budget is for what.
+/// The share of a budget that a move may use.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum BudgetShare {
     Half,
@@ -43,8 +44,9 @@ pub(crate) enum BudgetShare {
 }
 
 impl BudgetShare {
-    /// Half of what may be on its way to a disk is for what is lost, and a quarter of all for what the next
-    /// loss would lose: that need not wait until something else has come.
+    /// Returns the share for a move. Half of a disk's inbound budget is reserved for lost slots. A quarter of
+    /// the whole is reserved for those at margin zero, where one more failure loses data, so that they never
+    /// wait for other moves.
     pub(crate) fn of(reason: Reason, margin: usize) -> Self {
         match (reason, margin) {
             (Reason::Lost, 0) => Self::All,

@@ -1,10 +1,12 @@
-//! The completeness ratio: bytes needed to hold everything at full redundancy, over what the zone rule lets
-//! the disks take.
+//! Computes the completeness ratio: the bytes needed to store everything at full redundancy, divided by the
+//! capacity that is usable under the zone rule.
 //!
-//! It is the larger of two: that ratio by the records of what is stored, and the same by the words of the
-//! disks. Dead bytes count until they are compacted. A node's word counts up to its part of what can be used
-//! and no further, so it moves the ratio by its share at most. Where a scheme needs every node there is, one
-//! that has no room stops no more than one that is gone. A disk that is full refuses by itself.
+//! The ratio is computed twice, from the metadata's totals and from the usage that disks report, and the
+//! larger value is used. Dead bytes count until they are compacted.
+//!
+//! A node's report is capped at its share of the usable capacity, so one node can shift the ratio by at most
+//! that share. If a scheme needs every node, a full node stops no more writes than a missing one would. A
+//! full disk rejects writes by itself.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,24 +15,24 @@ use wmall_proto::{NodeName, Scheme, ZoneName};
 
 use crate::zone_rule::ZoneRule;
 
-/// The facts about a disk.
+/// The capacity and usage of one disk.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DiskSpace {
-    /// The disk's name on its node.
+    /// Name of the disk on its node.
     pub disk: String,
-    /// Its node.
+    /// Node that has the disk.
     pub node: NodeName,
-    /// Its node's zone.
+    /// Zone of that node.
     pub zone: ZoneName,
-    /// The most bytes it can have.
+    /// Maximum size of the disk in bytes.
     pub max_bytes: u64,
-    /// Of these, what is kept for compaction.
+    /// Bytes of `max_bytes` that are reserved for compaction.
     pub reserved_bytes: u64,
-    /// Bytes in use: pieces, and dead records that are not compacted yet.
+    /// Bytes in use, including dead records that have not been compacted yet.
     pub used_bytes: u64,
-    /// Of these, bytes of dead records.
+    /// Bytes of `used_bytes` that dead records occupy.
     pub dead_bytes: u64,
-    /// True if it counts: it answers, works, is not being emptied, and has slots.
+    /// Whether the disk counts towards capacity: it is up, healthy, not draining, and has slots.
     pub counts: bool,
 }
 
@@ -40,28 +42,29 @@ impl DiskSpace {
     }
 }
 
-/// The contents of a pool.
+/// The data stored in one pool.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PoolNeed {
-    /// How it keeps chunks.
+    /// Redundancy scheme of the pool.
     pub scheme: Scheme,
-    /// Bytes of its chunks, once each.
+    /// Total size of the pool's chunks in bytes, without redundancy.
     pub bytes: u64,
 }
 
-/// Bytes of the live pieces that these pools need at full redundancy.
+/// Returns the bytes of live pieces that the pools need at full redundancy.
 fn live_bytes(pools: &[PoolNeed]) -> u64 {
     pools.iter().map(|p| p.scheme.stored_bytes(p.bytes)).fold(0, u64::saturating_add)
 }
 
-/// The need of these disks over their capacity, in millionths, by the records alone.
+/// Returns the needed bytes divided by the usable capacity, in parts per million. Uses the metadata's totals
+/// plus dead bytes, not the usage that disks report.
 pub(crate) fn overall_ppm(counting: &[&DiskSpace], pools: &[PoolNeed]) -> u64 {
     let room = Room::of(counting, pools);
     let dead = room.counted(counting, |d| d.dead_bytes);
     parts(live_bytes(pools).saturating_add(dead), room.total_bytes)
 }
 
-/// The report of now.
+/// Computes the current capacity report.
 pub fn capacity(disks: &[DiskSpace], pools: &[PoolNeed]) -> CapacityReport {
     let counting: Vec<&DiskSpace> = disks.iter().filter(|d| d.counts).collect();
     let room = Room::of(&counting, pools);
@@ -90,8 +93,8 @@ pub fn capacity(disks: &[DiskSpace], pools: &[PoolNeed]) -> CapacityReport {
     }
 }
 
-/// Where a scheme does not fit on the nodes that are up, that is urgent, and no reason to stop writes: they
-/// go on by quorum.
+/// Maps the two ratios to a capacity level. If a scheme does not fit on the nodes that are up, the level is
+/// at least `Danger`, but that alone does not stop writes, which can still reach a quorum.
 fn level(overall: u64, held: u64) -> CapacityLevel {
     if overall < CapacityReport::NO_ROOM_PPM {
         return CapacityLevel::of(overall.max(held));
@@ -99,8 +102,9 @@ fn level(overall: u64, held: u64) -> CapacityLevel {
     CapacityLevel::of(held).max(CapacityLevel::Danger)
 }
 
-/// The level, or the lower one that there would be without a node that a scheme needs: a node that has little
-/// room, or says so, stops no more than one that is gone.
+/// Returns the capacity level. If it would stop writes, returns the lowest level that results from removing
+/// one node that a scheme cannot do without. A node that has or reports little free space thus stops no more
+/// writes than a missing one.
 fn level_of(disks: &[&DiskSpace], pools: &[PoolNeed], overall: u64, held: u64) -> CapacityLevel {
     let all = level(overall, held);
     if all < CapacityLevel::WritesStopped {
@@ -110,8 +114,7 @@ fn level_of(disks: &[&DiskSpace], pools: &[PoolNeed], overall: u64, held: u64) -
     let nodes: BTreeSet<(&ZoneName, &NodeName)> = disks.iter().map(|d| (&d.zone, &d.node)).collect();
     let mut least = all;
     for (zone, node) in nodes {
-        // Take the node out for a moment: to make the map anew for each would take the square of their
-        // number.
+        // Remove the node temporarily. Rebuilding the map for each node would take quadratic time.
         let Some(of_zone) = zones.get_mut(zone) else { continue };
         let Some(room) = of_zone.remove(node) else { continue };
         if of_zone.is_empty() {
@@ -130,14 +133,15 @@ fn level_of(disks: &[&DiskSpace], pools: &[PoolNeed], overall: u64, held: u64) -
     least
 }
 
-/// How full these disks say they are, all together and whatever the rule.
+/// Returns the combined fill level that the disks report, in parts per million, ignoring the zone rule.
 fn held_of(disks: &[&DiskSpace]) -> u64 {
     let room = disks.iter().map(|d| d.room()).fold(0, u64::saturating_add);
     let held = disks.iter().map(|d| d.used_bytes.min(d.room())).fold(0, u64::saturating_add);
     parts(held, room)
 }
 
-/// Millionths; more than one where there is no room at all.
+/// Returns `needed / total` in parts per million, capped at `NO_ROOM_PPM`. That value, which is above 100%,
+/// also stands for zero capacity.
 fn parts(needed: u64, total: u64) -> u64 {
     const MILLION: u128 = 1_000_000;
     match (needed, total) {
@@ -149,7 +153,7 @@ fn parts(needed: u64, total: u64) -> u64 {
     }
 }
 
-/// The ratio without the node, or the zone, that has the most room.
+/// Returns the ratio that would result from losing the largest node or zone, as selected by `domain`.
 fn largest_loss(
     disks: &[&DiskSpace],
     pools: &[PoolNeed],
@@ -169,7 +173,7 @@ fn largest_loss(
     Some(Loss { name, ratio_ppm: parts(needed.saturating_sub(dead), total) })
 }
 
-/// Bytes of the disks, by zone and node.
+/// Available bytes by zone and node.
 type Rooms<'a> = BTreeMap<&'a ZoneName, BTreeMap<&'a NodeName, u64>>;
 
 fn rooms<'a>(disks: &[&'a DiskSpace]) -> Rooms<'a> {
@@ -181,12 +185,12 @@ fn rooms<'a>(disks: &[&'a DiskSpace]) -> Rooms<'a> {
     zones
 }
 
-/// Bytes that the disks can take of these pools: of each scheme's pieces no two on one node, and no more in a
-/// zone than the rule allows. With several pools, the least that any of them allows, since each may grow.
+/// The capacity that the pools can use, given that a chunk's pieces must be on distinct nodes and obey the
+/// zone rule. With several pools, this is the minimum over them, because any of them may grow.
 struct Room<'a> {
     zones: Rooms<'a>,
     total_bytes: u64,
-    /// The most that a node and a zone can have of that.
+    /// Maximum bytes of `total_bytes` that one node can hold. `of_zone` is the same limit for one zone.
     of_node: u128,
     of_zone: u128,
 }
@@ -208,7 +212,8 @@ impl<'a> Room<'a> {
         }
     }
 
-    /// Adds up what disks say: of each node and zone no more than its part of what can be used.
+    /// Sums a value that the disks report, capping each node and each zone at its share of the usable
+    /// capacity.
     fn counted(&self, disks: &[&DiskSpace], said: impl Fn(&DiskSpace) -> u64) -> u64 {
         let mut sums: BTreeMap<&ZoneName, BTreeMap<&NodeName, u64>> = BTreeMap::new();
         for disk in disks {
@@ -224,8 +229,9 @@ impl<'a> Room<'a> {
     }
 }
 
-/// With `n` bytes in each of `width` slots, a node takes at most `n` and a zone `per_zone × n`. Both bounds
-/// grow slower than what is asked for, so the largest `n` is found by halving.
+/// Returns the largest `n` for which `width` slots of `n` bytes each fit. A node holds at most `n` bytes and
+/// a zone at most `per_zone × n`. The capacity thus grows more slowly than the demand, so a binary search
+/// finds `n`.
 fn of_width(zones: &Rooms<'_>, width: usize) -> u128 {
     let (mut low, mut high) = (0u128, u128::from(u64::MAX));
     while low < high {
@@ -235,7 +241,7 @@ fn of_width(zones: &Rooms<'_>, width: usize) -> u128 {
     low
 }
 
-/// True if there is room for `n` bytes in each of `width` slots.
+/// Returns whether `width` slots of `n` bytes each fit under the zone rule.
 fn fits(zones: &Rooms<'_>, width: usize, n: u128) -> bool {
     let per_zone = ZoneRule::new(width, zones.len()).per_zone as u128;
     let of_zone = |nodes: &BTreeMap<&NodeName, u64>| {

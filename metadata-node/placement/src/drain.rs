@@ -1,4 +1,4 @@
-//! The consequences of emptying disks, before it is decided.
+//! Previews the effect of draining disks.
 
 use std::collections::BTreeSet;
 
@@ -10,22 +10,22 @@ use crate::plan::Reason;
 use crate::repair::{Policy, plan_repairs};
 use crate::snapshot::{DiskState, GroupFact, Snapshot};
 
-/// The moves of a drain.
+/// The predicted outcome of a drain.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct DrainPreview {
-    /// Slots that the disks have now.
+    /// Number of slots currently on the disks.
     pub slots: u64,
-    /// About so many bytes.
+    /// Estimated total size of those slots in bytes.
     pub bytes: u64,
-    /// Slots for which there is no other disk under the zone rule, with room.
+    /// Number of slots that no other disk can take, because of the zone rule or a lack of free space.
     pub stuck: u64,
 }
 
-/// Plans that are made; a row moves one slot at a time.
+/// Maximum number of planning rounds. Several are needed, because a replica set moves one slot per round.
 const MAX_PLANS: usize = 64;
 
-/// Plans the drain of these disks to its end, as if there were no budget. The slots still on them then have
-/// nowhere to go: it would be so in the end.
+/// Simulates draining `disks` to completion with an unlimited budget. Slots that remain on the disks have no
+/// possible destination, and would be stuck in a real drain too.
 pub fn preview_drain(snapshot: &Snapshot, disks: &BTreeSet<DiskId>) -> DrainPreview {
     let mut drained = snapshot.clone();
     for (disk, fact) in &mut drained.disks {
@@ -33,7 +33,7 @@ pub fn preview_drain(snapshot: &Snapshot, disks: &BTreeSet<DiskId>) -> DrainPrev
             (fact.draining, fact.drain_paused) = (true, false);
         }
     }
-    // Pieces on their way to a disk that answers will have arrived by then.
+    // Assume that moves in flight to responsive disks have completed.
     let up: BTreeSet<DiskId> =
         drained.disks.iter().filter(|(_, fact)| fact.state == DiskState::Up).map(|(disk, _)| *disk).collect();
     for slot in drained.groups.iter_mut().flat_map(|g| &mut g.slots).filter(|s| up.contains(&s.disk)) {
@@ -44,7 +44,7 @@ pub fn preview_drain(snapshot: &Snapshot, disks: &BTreeSet<DiskId>) -> DrainPrev
     let policy = Policy { together_ms: 0, override_halt: true };
     for _ in 0..MAX_PLANS {
         let plan = plan_repairs(&drained, &policy, &all);
-        // Balance comes last, and is no part of a drain.
+        // Rebalancing comes afterwards and is not part of the drain.
         let moves = plan.moves.iter().filter(|m| m.reason != Reason::Balance);
         let mut moved = false;
         for planned in moves {
@@ -87,7 +87,8 @@ mod tests {
     fn what_is_on_its_way_is_no_obstacle() {
         let rows: &[&[u32]] = &[&[1, 2, 3], &[1, 2, 4], &[2, 3, 4]];
         let mut four = cluster(&[1, 2, 3, 4], rows);
-        // A slot of the first row comes to disk 1 from disk 4, one of the last to disk 4 from disk 1.
+        // A slot of the first replica set is moving from disk 4 to disk 1, and one of the last from disk 1 to
+        // disk 4.
         (four.groups[0].slots[0].sources, four.groups[0].slots[0].arriving) = (vec![DiskId(4)], true);
         (four.groups[2].slots[2].sources, four.groups[2].slots[2].arriving) = (vec![DiskId(1)], true);
         let preview = preview_drain(&four, &BTreeSet::from([DiskId(1)]));
@@ -96,7 +97,7 @@ mod tests {
 
     #[test]
     fn a_drain_beside_another_one_is_looked_at_to_its_end() {
-        // Four nodes: one may go, and with it gone no other one.
+        // With four nodes and three copies, one node can be drained but not two.
         let rows: &[&[u32]] = &[&[1, 2, 3], &[1, 2, 4], &[2, 3, 4], &[1, 3, 4]];
         let mut four = cluster(&[1, 2, 3, 4], rows);
         four.disks.get_mut(&DiskId(4)).unwrap().draining = true;

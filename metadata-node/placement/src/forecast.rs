@@ -1,10 +1,10 @@
-//! When the cluster will be full, by what it needed in the past.
+//! Forecasts when the cluster will be full, from its usage history.
 //!
-//! Growth is a Theil–Sen slope (Sen, "Estimates of the regression coefficient based on Kendall's tau",
-//! 1968): the median of the slopes between pairs of samples, which single jumps do not move. It is
-//! taken over seven and over thirty days. Plans use the median of the longer one; warnings use the rise
-//! that one pair in ten exceeds, in either. Samples are of live bytes at full redundancy, so repairs
-//! and moves do not show in them.
+//! Growth is estimated with the Theil–Sen slope (Sen, "Estimates of the regression coefficient based on
+//! Kendall's tau", 1968): the median of the slopes between pairs of samples, which is robust against
+//! outliers. Slopes are computed over 7 and 30 days. Planning uses the 30-day median; warnings use the higher
+//! of the two 90th percentiles. Samples measure live bytes at full redundancy, so repairs and moves do not
+//! affect them.
 
 use std::collections::BTreeMap;
 
@@ -13,29 +13,29 @@ use wmall_proto::{NodeName, ZoneName};
 
 use crate::capacity::{DiskSpace, PoolNeed, overall_ppm};
 
-/// Milliseconds of a day.
+/// One day in milliseconds.
 const DAY: u64 = 86_400_000;
-/// Samples that are looked at in one window: pairs grow with the square.
+/// Maximum number of samples used per window, because the number of pairs is quadratic.
 const MAX_SAMPLES: usize = 200;
-/// Fewer samples say nothing.
+/// Minimum number of samples needed for a forecast.
 const MIN_SAMPLES: usize = 4;
-/// The furthest that a forecast looks.
+/// How far ahead a forecast reaches, in milliseconds.
 const HORIZON: u64 = 100 * 365 * DAY;
-/// More peers than this are no advice.
+/// Maximum number of additional nodes that a forecast recommends.
 const MAX_PEERS: u32 = 1000;
 
-/// The make-up of the cluster, for the advice.
+/// The cluster's current capacity and usage, as input to a forecast.
 #[derive(Debug, Clone, Copy)]
 pub struct Space<'a> {
-    /// The disks.
+    /// Capacity and usage of every disk.
     pub disks: &'a [DiskSpace],
-    /// The contents of the pools.
+    /// Data stored in every pool.
     pub pools: &'a [PoolNeed],
-    /// The report of now, by the same.
+    /// The current capacity report, computed from `disks` and `pools`.
     pub report: &'a CapacityReport,
 }
 
-/// The forecast; none as long as there are too few samples, or nothing is stored.
+/// Computes the capacity forecast. Returns `None` if there are too few samples or nothing is stored.
 pub fn forecast(samples: &[UsageSample], space: Space<'_>, now_ms: u64) -> Option<Forecast> {
     let last = samples.last()?;
     if samples.len() < MIN_SAMPLES || last.needed_bytes == 0 || space.report.ratio_ppm == 0 {
@@ -47,7 +47,7 @@ pub fn forecast(samples: &[UsageSample], space: Space<'_>, now_ms: u64) -> Optio
     let p90 = part_of(long, 90)?.max(part_of(short, 90).unwrap_or(p50)).max(p50);
     let crossing = |ratio_ppm: u64| {
         let reached = space.report.ratio_ppm >= ratio_ppm;
-        // Ratio and fill grow with what is stored.
+        // Assume that the ratio grows in proportion to the stored bytes.
         let full = last.needed_bytes as f64 * ratio_ppm as f64 / space.report.ratio_ppm as f64;
         let left = full - last.needed_bytes as f64;
         let at = |slope: f64| {
@@ -68,12 +68,12 @@ pub fn forecast(samples: &[UsageSample], space: Space<'_>, now_ms: u64) -> Optio
     })
 }
 
-/// Bytes a millisecond between pairs of samples since a time, in order. Pairs that are near each other tell
-/// of noise, so only those count that are a quarter of the span apart.
+/// Returns the sorted slopes, in bytes per millisecond, between pairs of samples since `since_ms`. Pairs that
+/// are less than a quarter of the time span apart are mostly noise and are skipped.
 fn slopes(samples: &[UsageSample], since_ms: u64) -> Vec<f64> {
     let window: Vec<&UsageSample> = samples.iter().filter(|s| s.at_ms >= since_ms).collect();
     let step = window.len().div_ceil(MAX_SAMPLES).max(1);
-    // From the end, so that the newest is among them.
+    // Thin out from the end, so that the newest sample is included.
     let mut picked: Vec<&UsageSample> = window.into_iter().rev().step_by(step).collect();
     picked.reverse();
     let span = picked.last().map_or(0, |last| last.at_ms.saturating_sub(picked[0].at_ms));
@@ -94,7 +94,8 @@ fn part_of(sorted: &[f64], percent: usize) -> Option<f64> {
     sorted.get(sorted.len().saturating_sub(1) * percent / 100).copied()
 }
 
-/// How many more nodes of the usual size it takes to be below the alarm, now and with so much more stored.
+/// Returns how many nodes of the median size must be added to be below the warning level, both now and after
+/// the data has grown by the fraction `growth`.
 fn peers(space: Space<'_>, growth: f64) -> Option<PeerAdvice> {
     let mut nodes: BTreeMap<&NodeName, u64> = BTreeMap::new();
     for disk in space.disks.iter().filter(|d| d.counts) {
@@ -114,8 +115,8 @@ fn peers(space: Space<'_>, growth: f64) -> Option<PeerAdvice> {
     Some(PeerAdvice { peer_bytes, now, in_90_days })
 }
 
-/// Each goes to the zone that has the least room, as a sensible operator would have it. More of them never
-/// make the ratio worse, so the number is found by halving.
+/// Returns how many nodes of `peer_bytes` must be added to be below the warning level, or `None` if
+/// `MAX_PEERS` is not enough. Adding a node never raises the ratio, so a binary search finds the number.
 fn peers_for(disks: &[DiskSpace], pools: &[PoolNeed], peer_bytes: u64) -> Option<u32> {
     let counting: Vec<&DiskSpace> = disks.iter().filter(|d| d.counts).collect();
     let is_enough = |added: &[DiskSpace]| {
@@ -137,7 +138,8 @@ fn peers_for(disks: &[DiskSpace], pools: &[PoolNeed], peer_bytes: u64) -> Option
     u32::try_from(enough).ok()
 }
 
-/// As many more nodes as are ever advised.
+/// Returns `MAX_PEERS` hypothetical nodes. Each is added to the zone with the least capacity, as an operator
+/// would do.
 fn added_peers(counting: &[&DiskSpace], peer_bytes: u64) -> Option<Vec<DiskSpace>> {
     let mut zones: BTreeMap<ZoneName, u64> = BTreeMap::new();
     for disk in counting {
@@ -182,7 +184,7 @@ mod tests {
         (1..=count).map(disk).collect()
     }
 
-    /// 3 disks of 100 GiB, 3 copies of 50 GiB: half full.
+    /// Forecasts for a half-full cluster: three disks of 100 GiB that hold three copies of 50 GiB.
     fn half_full(samples: &[UsageSample]) -> Option<Forecast> {
         let (disks, pools) =
             (disks(3, 100 * GIB), [PoolNeed { scheme: "3x".parse().unwrap(), bytes: 50 * GIB }]);
@@ -192,7 +194,8 @@ mod tests {
         forecast(samples, Space { disks: &disks, pools: &pools, report: &report }, now)
     }
 
-    /// A sample each six hours for so many days, with this growth a day up to 150 GiB needed.
+    /// Returns one sample every six hours for `days` days, growing by `per_day` bytes per day and ending at
+    /// 150 GiB.
     fn steady(days: u64, per_day: u64) -> Vec<UsageSample> {
         let n = days * 4;
         let sample = |i: u64| UsageSample {
@@ -211,11 +214,11 @@ mod tests {
         let samples = steady(10, 3 * GIB);
         let f = half_full(&samples).unwrap();
         let now = samples.last().unwrap().at_ms;
-        // 210, 255 and 300 GiB at three a day.
+        // The thresholds are at 210, 255 and 300 GiB, and growth is 3 GiB per day.
         assert_eq!([0, 1, 2].map(|i| days(&f, i, now)), [Some(20), Some(35), Some(50)]);
         assert!((f.growth_per_day - 3 * GIB as i64).abs() < 1000 && f.samples == 41, "{f:?}");
         assert_eq!(f.alarm_in_ms(now).map(|ms| ms / DAY), Some(20), "nothing varies");
-        // 420 GiB in 90 days: more than 600 usable are needed, and a third of that in each zone.
+        // 420 GiB after 90 days needs more than 600 GiB of usable capacity, a third of it in each zone.
         assert_eq!(
             (f.peers.peer_bytes, f.peers.now, f.peers.in_90_days),
             (100 * GIB, Some(0), Some(6)),
@@ -262,13 +265,13 @@ mod tests {
             (0..20).map(|i| UsageSample { at_ms: i * DAY, needed_bytes: 270 * GIB }).collect();
         let f = forecast(&samples, Space { disks: &disks, pools: &pools, report: &report }, 0).unwrap();
         assert_eq!(f.crossings.iter().map(|c| c.reached).collect::<Vec<_>>(), [true, true, false]);
-        // Three copies in three zones: one more peer in one zone helps nobody, three do.
+        // With three copies in three zones, one more node adds no usable capacity. Each zone needs one.
         assert_eq!(f.peers.now, Some(3));
         assert_eq!(f.alarm_in_ms(0), None);
     }
 
-    /// A cluster that fills within the hour needs more peers than anybody adds: that must not take long to
-    /// find.
+    /// A cluster that fills up within an hour needs an unrealistic number of nodes. The search must give up
+    /// quickly.
     #[test]
     fn more_peers_than_are_ever_advised_are_no_advice() {
         let pools = [PoolNeed { scheme: "3x".parse().unwrap(), bytes: 1 << 60 }];
@@ -276,7 +279,7 @@ mod tests {
         let disks: Vec<DiskSpace> = (1..=3u32).map(|n| disk_of(n, GIB)).collect();
         assert_eq!(peers_for(&disks, &pools, GIB), None);
         let small = [PoolNeed { bytes: GIB, ..pools[0] }];
-        // 3 GiB of 5 are below 0.7: two more.
+        // 3 GiB out of 5 is below 0.7, so two more nodes are enough.
         assert_eq!(peers_for(&disks, &small, GIB), Some(2));
         assert_eq!(peers_for(&disks, &[PoolNeed { bytes: 1, ..pools[0] }], GIB), Some(0));
     }

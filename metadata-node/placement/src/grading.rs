@@ -1,32 +1,34 @@
-//! Grades from facts: how many good pieces a chunk has, and whether the rest can still come back.
+//! Computes redundancy grades from the number of a chunk's pieces that are live and the number that may come
+//! back.
 
 use wmall_proto::Scheme;
 use wmall_proto::chunk::PieceState;
 use wmall_proto::grade::{Grade, GradeCounts};
 
-/// The facts about one piece.
+/// The known state of one piece.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PieceFact {
-    /// Whether it counts, may count again, or is known to be missing.
+    /// Whether the piece is live, suspect (it may come back) or known to be missing.
     pub state: PieceState,
 }
 
-/// A group and the chunks in it: most share the row's facts, a few have facts of their own.
+/// The piece states of a placement group's chunks. Most chunks share the states of the replica set; those
+/// with repair tickets are exceptions.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GroupFacts {
-    /// The pool's scheme.
+    /// Redundancy scheme of the pool.
     pub scheme: Scheme,
-    /// Whether the row keeps the zone rule.
+    /// Whether the replica set satisfies the zone rule.
     pub rule_kept: bool,
-    /// Per slot, what holds for a chunk without a ticket.
+    /// Piece state of each slot, for chunks without a repair ticket.
     pub row: Vec<PieceFact>,
-    /// All chunks of the group.
+    /// Total number of chunks in the placement group.
     pub chunks: u64,
-    /// Per chunk with tickets, the slots that they are about.
+    /// For each chunk with repair tickets, the slots whose pieces are missing.
     pub ticketed: Vec<Vec<u8>>,
 }
 
-/// The grade of a chunk with these pieces.
+/// Returns the redundancy grade of a chunk with the given pieces.
 pub fn grade(scheme: Scheme, rule_kept: bool, pieces: &[PieceFact]) -> Grade {
     let count = |state| pieces.iter().filter(|p| p.state == state).count();
     let (live, suspect) = (count(PieceState::Live), count(PieceState::Suspect));
@@ -34,7 +36,7 @@ pub fn grade(scheme: Scheme, rule_kept: bool, pieces: &[PieceFact]) -> Grade {
     if live < needed {
         return if live + suspect >= needed { Grade::Unavailable } else { Grade::Lost };
     }
-    // A scheme that promises nothing beyond what it needs is never better than a warning.
+    // A scheme without redundancy is never graded better than `Warning`.
     if width == needed {
         return Grade::Warning;
     }
@@ -45,15 +47,15 @@ pub fn grade(scheme: Scheme, rule_kept: bool, pieces: &[PieceFact]) -> Grade {
     }
 }
 
-/// How many more pieces a chunk may lose and still be read; none if it can't be read now.
+/// Returns how many more pieces a chunk can lose and remain readable, or `None` if it is already unreadable.
 pub fn margin(scheme: Scheme, pieces: &[PieceFact]) -> Option<usize> {
     let live = pieces.iter().filter(|p| p.state == PieceState::Live).count();
     live.checked_sub(scheme.needed())
 }
 
 impl GroupFacts {
-    /// Hands on the pieces of its chunks, with how many chunks are like that: work for the exceptions, and
-    /// none for the rest.
+    /// Calls `take` with piece states and the number of chunks that have them: once for all chunks without
+    /// repair tickets, and once for each chunk with tickets.
     pub fn each(&self, mut take: impl FnMut(&[PieceFact], u64)) {
         take(&self.row, self.chunks.saturating_sub(self.ticketed.len() as u64));
         for slots in &self.ticketed {
@@ -68,7 +70,7 @@ impl GroupFacts {
     }
 }
 
-/// Chunks per grade, group by group.
+/// Counts the chunks in each redundancy grade across the given placement groups.
 pub fn tally(groups: impl IntoIterator<Item = GroupFacts>) -> GradeCounts {
     let mut counts = GradeCounts::default();
     for group in groups {

@@ -1,6 +1,6 @@
-//! When so much vanishes at once that it is more likely a cut cable than dead disks, nothing is substituted:
-//! copying everything elsewhere would fill what is left, for nothing (the rule of Ceph's
-//! `mon_osd_down_out_subtree_limit`).
+//! Halts repairs after a mass failure. If many disks disappear together, a network outage is more likely than
+//! disk failure, and re-replicating everything would needlessly fill the remaining disks. Ceph's
+//! `mon_osd_down_out_subtree_limit` follows the same rule.
 
 use std::collections::BTreeSet;
 
@@ -8,22 +8,22 @@ use wmall_proto::DiskId;
 
 use crate::snapshot::{DiskFact, DiskState, Snapshot};
 
-/// The nodes and disks that vanished together.
+/// A mass failure that halts repairs.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Halt {
-    /// The disks.
+    /// The disks that went down together.
     pub disks: Vec<DiskId>,
-    /// Their zones.
+    /// Number of zones that those disks are in.
     pub zones: usize,
-    /// Disks that there are.
+    /// Total number of disks that hold slots.
     pub of: usize,
 }
 
-/// Whether more than one zone, as a whole, or more than a quarter of the disks were found down within so
-/// short a time. One node is never too much: there would be no repair in small clusters.
+/// Detects a mass failure: more than one entire zone, or more than a quarter of the disks, marked down within
+/// `together_ms`. A single node never counts, or small clusters could never repair.
 pub(crate) fn vanished_together(snapshot: &Snapshot, together_ms: u64) -> Option<Halt> {
     let in_use: BTreeSet<DiskId> = snapshot.groups.iter().flat_map(|g| &g.slots).map(|s| s.disk).collect();
-    // Disks without slots are settled.
+    // Ignore disks without slots, which need no repair.
     let disks = || snapshot.disks.values().filter(|f| in_use.contains(&f.candidate.disk));
     let mut down: Vec<(u64, DiskId)> = disks()
         .filter(|f| f.state == DiskState::Down)
@@ -48,16 +48,17 @@ pub(crate) fn vanished_together(snapshot: &Snapshot, together_ms: u64) -> Option
     None
 }
 
-/// Whether a disk was found down a moment ago. Others may follow, which would be a broken network and no
-/// loss.
+/// Returns whether a disk was marked down less than `together_ms` ago. Other disks may still follow, which
+/// would indicate a network outage rather than a loss.
 pub(crate) fn is_newly_down(fact: &DiskFact, now_ms: u64, together_ms: u64) -> bool {
     let since = fact.down_since_ms.unwrap_or(now_ms);
-    // A time from a leader whose clock was ahead counts as old.
+    // A future timestamp, written by a leader whose clock was ahead, counts as old.
     fact.state == DiskState::Down && since <= now_ms && now_ms < since.saturating_add(together_ms)
 }
 
-/// Whether so many disks do not answer just now that none of them should be replaced before its grace is
-/// over. Of disks that vanish at one moment, some are found down a little before the others.
+/// Returns whether so many disks are unresponsive that none should be replaced before its grace period ends.
+/// Newly down disks count too, because disks that disappear together are marked down at slightly different
+/// times.
 pub(crate) fn suspect_together(snapshot: &Snapshot, together_ms: u64) -> bool {
     let in_use: BTreeSet<DiskId> = snapshot.groups.iter().flat_map(|g| &g.slots).map(|s| s.disk).collect();
     let disks = || snapshot.disks.values().filter(|f| in_use.contains(&f.candidate.disk));

@@ -1,5 +1,5 @@
-//! The consequences of other weights, before they are decided: the moves that balancing would make, one plan
-//! after another, until there are no more.
+//! Previews the effect of changing disk weights or node zones, by running the planner until it finds no more
+//! moves.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,47 +11,47 @@ use crate::plan::PlannedMove;
 use crate::repair::{Policy, plan_repairs};
 use crate::snapshot::{DiskFact, DiskState, GroupFact, Snapshot};
 
-/// Plans that are made; what is not even by then stays so.
+/// Maximum number of planning rounds. Any imbalance that remains after them is left as it is.
 const MAX_PLANS: usize = 64;
 
-/// The change for one disk.
+/// The predicted effect of a layout change on one disk.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct DiskChange {
-    /// Slots that it has.
+    /// Number of slots on the disk now.
     pub slots: u64,
-    /// Slots that it would have.
+    /// Number of slots on the disk after the change.
     pub draft_slots: u64,
-    /// Bytes that would come, about.
+    /// Estimated bytes that would move to the disk.
     pub bytes_in: u64,
-    /// Bytes that would go, about.
+    /// Estimated bytes that would move off the disk.
     pub bytes_out: u64,
-    /// Why it would have none, if so.
+    /// The reason the disk would have no slots, if that is the case.
     pub why_nothing: Option<&'static str>,
 }
 
-/// The changes for all disks.
+/// The predicted effect of a layout change on the cluster.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct LayoutPreview {
-    /// Disk by disk.
+    /// The effect on each disk.
     pub disks: BTreeMap<DiskId, DiskChange>,
-    /// Slots that would move.
+    /// Number of slots that would move.
     pub slots: u64,
-    /// Bytes that would move, about.
+    /// Estimated bytes that would move.
     pub bytes: u64,
-    /// Slots that should move and would have no place.
+    /// Number of slots that should move but would have no destination.
     pub stuck: u64,
 }
 
-/// Changes of a draft.
+/// The changes proposed in a draft layout.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Drafted {
-    /// Weights of disks.
+    /// New weights, by disk.
     pub weights: BTreeMap<DiskId, u32>,
-    /// Zones of nodes.
+    /// New zones, by node.
     pub zones: BTreeMap<NodeName, ZoneName>,
 }
 
-/// Plans with these weights and zones in the place of those that there are, as if there were no budget.
+/// Simulates applying the weights and zones in `draft`, with an unlimited budget.
 pub fn preview_layout(snapshot: &Snapshot, draft: &Drafted) -> LayoutPreview {
     let mut drafted = snapshot.clone();
     for (disk, weight) in &draft.weights {
@@ -77,7 +77,7 @@ pub fn preview_layout(snapshot: &Snapshot, draft: &Drafted) -> LayoutPreview {
         if plan.moves.is_empty() {
             break;
         }
-        // Everything arrives at once.
+        // Treat every move as completing immediately.
         for planned in &plan.moves {
             let at = drafted.groups.binary_search_by_key(&planned.group, |g| g.key);
             let Some(group) = at.ok().and_then(|at| drafted.groups.get_mut(at)) else { continue };
@@ -87,7 +87,7 @@ pub fn preview_layout(snapshot: &Snapshot, draft: &Drafted) -> LayoutPreview {
     compare(snapshot, &drafted, stuck)
 }
 
-/// A slot has moved, with all that is in it, and its room with it.
+/// Applies a move as if it had completed, and updates the free space of both disks.
 pub(crate) fn arrive(disks: &mut BTreeMap<DiskId, DiskFact>, group: &mut GroupFact, planned: &PlannedMove) {
     let Some(slot) = group.slots.get_mut(usize::from(planned.slot)) else { return };
     slot.disk = planned.to;
@@ -140,7 +140,7 @@ mod tests {
 
     #[test]
     fn a_layout_is_previewed_to_its_end_and_moves_no_more_than_it_must() {
-        // Twelve groups of one copy, all on two of three disks.
+        // Twelve single-copy placement groups, all on two of the three disks.
         let rows: Vec<Vec<u32>> = (0..12).map(|i| vec![1 + i % 2]).collect();
         let rows: Vec<&[u32]> = rows.iter().map(Vec::as_slice).collect();
         let c = cluster(&[1, 1, 1], &rows);
@@ -148,7 +148,7 @@ mod tests {
         let slots =
             |p: &LayoutPreview| p.disks.values().map(|d| (d.slots, d.draft_slots)).collect::<Vec<_>>();
         assert!(even.slots <= 4 && even.disks[&DiskId(3)].draft_slots >= 3, "{even:?}");
-        // Half the weight of the others.
+        // Disk 3 gets half the weight of the others.
         let weights = BTreeMap::from([(DiskId(3), 1), (DiskId(1), 2), (DiskId(2), 2)]);
         let light = preview_layout(&c, &Drafted { weights, ..Drafted::default() });
         assert!(light.disks[&DiskId(3)].draft_slots < 4, "{:?}", slots(&light));

@@ -1,7 +1,8 @@
-//! Decisions about where pieces go and how safe they are, as functions of values.
+//! Pure functions that decide where pieces are placed and how safe they are.
 //!
-//! Owns no state, does no I/O. The first rows of a pool (weighted rendezvous under the zone rule, then
-//! balancing), the grades, which slots move next, and the completeness ratio.
+//! This crate holds no state and does no I/O. It computes a pool's initial replica sets (weighted rendezvous
+//! hashing under the zone rule, then balancing), redundancy grades, the next slots to move, and the
+//! completeness ratio.
 
 #![warn(missing_docs)]
 

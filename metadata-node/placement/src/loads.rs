@@ -1,5 +1,5 @@
-//! The loads of disks: pieces there, pieces on their way to and from them, and the additions of the plan
-//! being made.
+//! Tracks the load of each disk during planning: its slots and its inbound and outbound moves, including
+//! those of the plan being built.
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
@@ -12,28 +12,28 @@ use crate::budget::{Budget, counted};
 use crate::plan::Reason;
 use crate::snapshot::{DiskFact, DiskState, GroupFact, Snapshot};
 
-/// How far from its share a disk may be: a twentieth of it, or one group.
+/// A disk may deviate from its fair share by the share divided by this (5%), or by one slot if that is more.
 const TOLERANCE: u64 = 20;
 
-/// The tally.
+/// Slot counts, traffic in flight and free space for each disk.
 pub(crate) struct Loads {
-    /// Slots of each pool on each disk.
+    /// Number of slots of each pool on each disk.
     slots: BTreeMap<(PoolId, DiskId), u64>,
-    /// Slots of each pool in all.
+    /// Total number of slots of each pool.
     pools: BTreeMap<PoolId, u64>,
-    /// Weights of all disks that may have slots.
+    /// Total weight of the disks that are neither down nor draining.
     weight: u64,
     to: BTreeMap<DiskId, usize>,
     from: BTreeMap<DiskId, usize>,
     budget: Budget,
-    /// Bytes on their way to and from disks, and to and from nodes, as they count in the budget.
+    /// Bytes in flight to and from each disk and each node, as charged against the budget.
     bytes_to: BTreeMap<DiskId, u64>,
     bytes_from: BTreeMap<DiskId, u64>,
     link_to: BTreeMap<NodeName, u64>,
     link_from: BTreeMap<NodeName, u64>,
-    /// Bytes that a disk may still take.
+    /// Bytes that each disk can still accept.
     free: BTreeMap<DiskId, u64>,
-    /// Bytes that a disk may still take of what is lost elsewhere.
+    /// Bytes that each disk can still accept for lost slots.
     last: BTreeMap<DiskId, u64>,
 }
 
@@ -58,10 +58,10 @@ impl Loads {
             for slot in &group.slots {
                 *loads.slots.entry((group.key.0, slot.disk)).or_default() += 1;
                 *loads.pools.entry(group.key.0).or_default() += 1;
-                // One that only waits for a few tickets takes no part of the traffic.
+                // A slot that is only waiting for a few repair tickets causes no significant traffic.
                 if let Some(source) = slot.sources.first().filter(|_| slot.arriving) {
-                    // A disk that does not answer takes nothing of its node's link, whatever is to come from
-                    // it or go there.
+                    // An unresponsive disk transfers nothing, so its moves are not charged to its node's
+                    // link.
                     let up = |disk: &DiskId| snapshot.disks.get(disk).filter(|f| f.state == DiskState::Up);
                     let node = |disk: &DiskId| up(disk).map(|f| f.candidate.node.clone());
                     loads.go_to(slot.disk, node(&slot.disk), group.slot_bytes);
@@ -77,7 +77,7 @@ impl Loads {
         *self.bytes_to.entry(disk).or_default() += counted(bytes, self.budget.disk_bytes);
         let on_link = counted(bytes, self.budget.link_bytes);
         node.into_iter().for_each(|node| *self.link_to.entry(node).or_default() += on_link);
-        // Pieces on their way have their room already.
+        // Reserve the space for the incoming pieces.
         for room in [&mut self.free, &mut self.last] {
             room.entry(disk).and_modify(|free| *free = free.saturating_sub(bytes));
         }
@@ -123,8 +123,8 @@ impl Loads {
         self.slots.get(&(pool, disk)).copied().unwrap_or(0)
     }
 
-    /// A slot goes from one disk to another, each with its node. The first has none if it is no part of the
-    /// traffic.
+    /// Records a planned move between two disks, each given with its node. `from_node` is `None` if the
+    /// source sends no data.
     pub(crate) fn moved(
         &mut self,
         group: &GroupFact,
@@ -140,7 +140,7 @@ impl Loads {
         }
     }
 
-    /// The disk that has less of the pool for its weight comes first; among equals, a hash decides.
+    /// Orders disks by their number of the pool's slots per unit of weight, lowest first. A hash breaks ties.
     pub(crate) fn compare(&self, group: PgKey, a: &DiskFact, b: &DiskFact) -> Ordering {
         let load = |x: &DiskFact, y: &DiskFact| {
             u128::from(self.slots(group.0, x.candidate.disk)) * u128::from(y.candidate.weight)
@@ -156,28 +156,27 @@ impl Loads {
         load(a, b).cmp(&load(b, a)).then_with(|| tie(a).cmp(&tie(b)))
     }
 
-    /// Whether any disk is off by more than is allowed, in any pool: else there is nothing to balance.
+    /// Returns whether any disk deviates from its fair share of any pool by more than the tolerance.
     pub(crate) fn is_uneven<'a>(&self, disks: impl Iterator<Item = &'a DiskFact>) -> bool {
         let pools: Vec<PoolId> = self.pools.keys().copied().collect();
         let mut disks = disks.filter(|f| f.state != DiskState::Down && !f.draining);
         disks.any(|f| pools.iter().any(|&pool| self.excess(pool, f).abs() > self.allowed(pool, f)))
     }
 
-    /// How many slots of the pool a disk should have, in parts of one slot: as many parts as there is weight,
-    /// so that nothing is rounded.
+    /// Returns a disk's fair share of the pool's slots, multiplied by the total weight to avoid rounding.
     fn share(&self, pool: PoolId, disk: &DiskFact) -> i128 {
         let counts = disk.state != DiskState::Down && !disk.draining;
         let total = i128::from(self.pools.get(&pool).copied().unwrap_or(0));
         if counts { total * i128::from(disk.candidate.weight) } else { 0 }
     }
 
-    /// The part of a disk's load above that.
+    /// Returns the disk's load minus its fair share, in the same unit as `share`.
     fn excess(&self, pool: PoolId, disk: &DiskFact) -> i128 {
         let weight = i128::from(self.weight.max(1));
         i128::from(self.slots(pool, disk.candidate.disk)) * weight - self.share(pool, disk)
     }
 
-    /// Whether it has less than its share.
+    /// Returns whether the disk holds less than its fair share of the pool.
     pub(crate) fn lacks(&self, pool: PoolId, disk: &DiskFact) -> bool {
         self.excess(pool, disk) < 0
     }
@@ -186,9 +185,9 @@ impl Loads {
         (self.share(pool, disk) / i128::from(TOLERANCE)).max(i128::from(self.weight.max(1)))
     }
 
-    /// Whether one disk has more of the pool than its share and the other less, by more than half a slot
-    /// each: the first never takes that back, and the second never gives it away; and whether one of them is
-    /// off by more than is allowed.
+    /// Returns whether `from` is above its fair share and `to` is below its own, each by more than half a
+    /// slot, and at least one of them is outside the tolerance. Such a move never has to be undone or passed
+    /// on.
     pub(crate) fn is_direct(&self, pool: PoolId, from: &DiskFact, to: &DiskFact) -> bool {
         let slot = i128::from(self.weight.max(1));
         2 * self.excess(pool, from) > slot
@@ -196,8 +195,8 @@ impl Loads {
             && self.evens_out(pool, from, to)
     }
 
-    /// Whether moving a slot of the pool brings both disks nearer to their shares, and one of them was off by
-    /// more than is allowed.
+    /// Returns whether moving one slot of the pool narrows the gap between the two disks, and at least one of
+    /// them is outside the tolerance.
     pub(crate) fn evens_out(&self, pool: PoolId, from: &DiskFact, to: &DiskFact) -> bool {
         let (above, below) = (self.excess(pool, from), self.excess(pool, to));
         let off = above > self.allowed(pool, from) || -below > self.allowed(pool, to);

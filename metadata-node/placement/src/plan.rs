@@ -1,4 +1,4 @@
-//! A plan of repairs: which slots move where, and why.
+//! The repair plan: which slots move where, and why.
 
 use std::collections::BTreeMap;
 
@@ -8,21 +8,21 @@ use wmall_proto::pg::PgKey;
 
 use crate::halt::Halt;
 
-/// Why a slot moves. The order is that of urgency among groups of one margin.
+/// The reason a slot moves. For placement groups with the same margin, earlier variants are more urgent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
 pub enum Reason {
-    /// Its disk does not answer.
+    /// The slot's disk is unresponsive or has failed.
     Lost,
-    /// Its zone has more of the row than the rule allows.
+    /// The slot's zone holds more of the replica set than the zone rule allows.
     ZoneRule,
-    /// Its disk is to be emptied, or has no weight.
+    /// The slot's disk is draining, has zero weight, or is too full to finish receiving the slot.
     Drain,
-    /// Its disk has more than its share.
+    /// The slot's disk holds more than its fair share.
     Balance,
 }
 
 impl Reason {
-    /// The word for events and metrics.
+    /// Returns the label used in events and metrics.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Lost => "lost",
@@ -33,40 +33,40 @@ impl Reason {
     }
 }
 
-/// A slot and its new disk.
+/// The reassignment of one slot to another disk.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PlannedMove {
-    /// The group.
+    /// Placement group that the slot belongs to.
     pub group: PgKey,
-    /// The slot.
+    /// Index of the slot in the replica set.
     pub slot: u8,
-    /// Its disk until now.
+    /// Disk that the slot is currently assigned to.
     pub from: DiskId,
-    /// Its new one.
+    /// Disk that the slot moves to.
     pub to: DiskId,
-    /// Version of the row that this was planned for.
+    /// Version of the replica set that the move was planned against.
     pub row_version: u64,
-    /// The reason.
+    /// The reason for the move.
     pub reason: Reason,
 }
 
-/// The moves to make, and the slots without one.
+/// The moves to start now, with counts of the slots that cannot move yet.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct RepairPlan {
-    /// Slots to move now, the most urgent first.
+    /// Moves to start now, most urgent first.
     pub moves: Vec<PlannedMove>,
-    /// Slots that should move and wait for others, by reason.
+    /// Number of slots that must wait for other moves to finish, by reason.
     pub waiting: BTreeMap<Reason, u64>,
-    /// Slots that should move and for which there is no disk, by reason.
+    /// Number of slots that should move but have no eligible destination, by reason.
     pub stuck: BTreeMap<Reason, u64>,
-    /// Slots without a substitute, by the disk that they are on.
+    /// Number of slots without an eligible destination, by their current disk.
     pub stuck_on: BTreeMap<DiskId, u64>,
-    /// Why nothing is substituted, if so.
+    /// The mass failure that halts repairs, if any.
     pub halted: Option<Halt>,
 }
 
 impl RepairPlan {
-    /// Whether nothing moves and nothing waits to.
+    /// Returns whether the plan has no moves and no waiting slots.
     pub fn is_at_rest(&self) -> bool {
         self.moves.is_empty() && self.waiting.is_empty()
     }

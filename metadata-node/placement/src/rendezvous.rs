@@ -1,8 +1,9 @@
-//! Weighted rendezvous hashing (Thaler and Ravishankar 1998; the logarithmic weights of Schindelhauer
-//! and Schomaker 2005) under the zone rule: the row of a group is its best-scored disks that may stand
-//! together.
+//! Weighted rendezvous hashing (Thaler and Ravishankar 1998, with the logarithmic weights of Schindelhauer
+//! and Schomaker 2005) under the zone rule. A placement group's replica set consists of its highest-scoring
+//! disks that the rule allows together.
 //!
-//! Scores are floating-point, so only the node that proposes computes them; the stored row rules.
+//! Scores use floating point, so only the proposing node computes them. The stored replica set is
+//! authoritative.
 
 use std::collections::BTreeSet;
 
@@ -11,29 +12,30 @@ use wmall_proto::DiskId;
 use crate::balance::balance;
 use crate::zone_rule::{Candidate, ZoneRule};
 
-/// Why no rows can be made.
+/// An error from computing the replica sets of a pool.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum PlacementError {
-    /// Fewer places than pieces under the zone rule.
+    /// The nodes and zones cannot hold all pieces of a chunk under the zone rule.
     #[error(
         "{width} pieces per chunk need {width} nodes, with at most {per_zone} per zone, but the {nodes} \
          nodes in {zones} zones can hold only {places}"
     )]
     TooFewNodes {
-        /// Pieces a chunk.
+        /// Number of pieces per chunk.
         width: usize,
-        /// The most in one zone.
+        /// Maximum number of pieces per zone.
         per_zone: usize,
-        /// Nodes with a disk of weight.
+        /// Number of nodes that have a disk with non-zero weight.
         nodes: usize,
-        /// Zones with such a node.
+        /// Number of zones that contain such a node.
         zones: usize,
-        /// Pieces that fit under the rule.
+        /// Number of pieces that can be placed under the zone rule.
         places: usize,
     },
 }
 
-/// First rows for a pool with `1 << pg_bits` groups. `salt` keeps two pools' rows independent.
+/// Computes the initial replica sets for a pool with `1 << pg_bits` placement groups. `salt` makes the
+/// placements of different pools independent.
 pub fn propose_rows(
     candidates: &[Candidate],
     width: usize,
@@ -58,8 +60,9 @@ pub fn propose_rows(
     Ok(rows.into_iter().map(|row| row.into_iter().map(|c| c.disk).collect()).collect())
 }
 
-/// Taking the best disk that is allowed, again and again, fills the row whenever it can be filled: the
-/// rule (one a node, so many a zone) is a laminar matroid, on which greed is optimal.
+/// Builds a replica set by repeatedly taking the highest-scoring disk that is allowed. This fills the set
+/// whenever that is possible: the rule (one piece per node, a limit per zone) is a laminar matroid, on which
+/// the greedy algorithm is optimal.
 fn best_row<'a>(
     usable: &[&'a Candidate],
     rule: &ZoneRule,
@@ -78,7 +81,8 @@ fn best_row<'a>(
     row
 }
 
-/// `−weight ÷ ln(u)` with `u` uniform in (0, 1) from the hash of group and disk.
+/// Returns `−weight ÷ ln(u)`, where `u` is uniform in (0, 1) and derived from a hash of the salt, the
+/// placement group and the disk.
 fn score(candidate: &Candidate, group: u32, salt: u64) -> f64 {
     let mut hasher = blake3::Hasher::new();
     hasher.update(b"wmall.rendezvous.v1");
@@ -87,7 +91,7 @@ fn score(candidate: &Candidate, group: u32, salt: u64) -> f64 {
     hasher.update(&candidate.disk.0.to_le_bytes());
     let mut word = [0u8; 8];
     word.copy_from_slice(&hasher.finalize().as_bytes()[..8]);
-    // 53 bits and a half: never 0, never 1.
+    // Take 53 bits and add one half, so that `u` is strictly between 0 and 1.
     let u = ((u64::from_le_bytes(word) >> 11) as f64 + 0.5) / (1u64 << 53) as f64;
     -f64::from(candidate.weight) / u.ln()
 }
@@ -156,8 +160,8 @@ mod tests {
             let usable: Vec<&Candidate> = all.iter().filter(|c| c.weight > 0).collect();
             let zones: BTreeSet<_> = usable.iter().map(|c| &c.zone).collect();
             let rule = ZoneRule::new(width, zones.len());
-            // Each disk here is a node of its own, so a zone has room for the smaller of its nodes and the
-            // cap.
+            // Each disk is on its own node, so a zone holds the smaller of its node count and the per-zone
+            // limit.
             let places: usize = zones
                 .iter()
                 .map(|z| usable.iter().filter(|c| c.zone == **z).count().min(rule.per_zone))

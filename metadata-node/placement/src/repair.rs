@@ -1,13 +1,12 @@
-//! Plans the next moves of slots to disks: substitutes for lost disks, drains, breaches of the zone rule,
-//! balance.
+//! Plans the next slot moves: replacing lost disks, draining, fixing zone rule violations, and rebalancing.
 //!
-//! [`plan_repairs`] is a function of the snapshot it is given, without memory: a slot that moves already is
-//! part of the snapshot, is not planned again, and takes its part of the budget. Order: lost slots, then
-//! margin, the expected time to loss, the reason, and size. So a group that the next loss would lose goes
-//! first, and a drain never before it.
+//! [`plan_repairs`] is a stateless function of the snapshot. A slot that is already moving appears in the
+//! snapshot, is not planned again, and counts against the budget. Moves are ordered by lost slots first, then
+//! margin, expected time to data loss, reason and size. A placement group that one more failure would lose
+//! therefore goes first, and never after a drain.
 //!
-//! Deliberately absent: progress and retries (a disk fetches its missing pieces by itself), and the rule by
-//! which a disk counts as down (`metadata-node/src/leader/liveness.rs`).
+//! The planner does not track progress or retry, because each disk fetches its own missing pieces.
+//! `metadata-node/src/leader/liveness.rs` decides when a disk is down.
 
 mod even;
 
@@ -25,16 +24,16 @@ use crate::plan::{PlannedMove, Reason, RepairPlan};
 use crate::snapshot::{DiskFact, DiskState, GroupFact, SlotFact, Snapshot};
 use crate::zone_rule::{Candidate, ZoneRule};
 
-/// The settings that an operator decides.
+/// Repair settings that the operator controls.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Policy {
-    /// Disks that were found down within so many milliseconds of one another vanished together.
+    /// Disks that are marked down within this many milliseconds of each other count as one failure event.
     pub together_ms: u64,
-    /// Substitute even if too much vanished together.
+    /// Replace lost disks even after a mass failure.
     pub override_halt: bool,
 }
 
-/// A slot that should not stay where it is.
+/// A slot that needs to move.
 struct Want<'a> {
     /// Sort key, most urgent first: (not lost, margin, fatal loss combinations descending, reason, bytes
     /// descending).
@@ -43,8 +42,8 @@ struct Want<'a> {
     slot: usize,
 }
 
-/// Returns the next moves. Idempotent: once they are in the rows, the same facts lead to no further moves of
-/// these slots.
+/// Returns the next moves. Idempotent: once the moves are applied to the replica sets, the same cluster state
+/// yields no further moves for those slots.
 pub fn plan_repairs(snapshot: &Snapshot, policy: &Policy, budget: &Budget) -> RepairPlan {
     let halted = vanished_together(snapshot, policy.together_ms).filter(|_| !policy.override_halt);
     if halted.is_some() {
@@ -55,8 +54,8 @@ pub fn plan_repairs(snapshot: &Snapshot, policy: &Policy, budget: &Budget) -> Re
     let mut planner = Planner { snapshot, policy, budget, hasty, loads: Loads::of(snapshot, budget) };
     let mut wants: Vec<Want<'_>> = snapshot.groups.iter().flat_map(|g| planner.wants(g)).collect();
     wants.sort_by_key(|w| (w.rank, w.group.key, w.slot));
-    // One slot of a row at a time, even if several are lost: a row that changes twice at once has two
-    // versions to plan for.
+    // Move only one slot per replica set, even if several are lost. A second move would have to be planned
+    // against the next version of the set.
     let mut touched: BTreeSet<PgKey> = BTreeSet::new();
     for want in wants {
         let reason = want.rank.3;
@@ -76,8 +75,9 @@ pub fn plan_repairs(snapshot: &Snapshot, policy: &Policy, budget: &Budget) -> Re
             }
         }
     }
-    // Balance waits for quiet times: the slots of a disk that was lost a moment ago are about to move. A slot
-    // that waits while nothing moves may wait for ever, and holds balance up no longer.
+    // Rebalance only when nothing else is pending, and not right after a disk went down, because its slots
+    // are about to move. A slot that waits while nothing is in flight may wait forever, so it does not block
+    // rebalancing.
     let unsettled = |f: &DiskFact| f.state == DiskState::Down && planner.is_too_new(f);
     let is_quiet = plan.is_at_rest() || (plan.moves.is_empty() && !snapshot.is_anything_arriving());
     if is_quiet && !snapshot.disks.values().any(unsettled) {
@@ -86,10 +86,10 @@ pub fn plan_repairs(snapshot: &Snapshot, policy: &Policy, budget: &Budget) -> Re
     plan
 }
 
-/// Where a slot can go.
+/// The result of choosing a destination for a slot.
 enum Placed {
     On(DiskId),
-    /// There are disks, which have enough on their way.
+    /// A destination exists, but the move must wait for other moves to finish.
     Later,
     Nowhere,
 }
@@ -98,7 +98,7 @@ struct Planner<'a> {
     snapshot: &'a Snapshot,
     policy: &'a Policy,
     budget: &'a Budget,
-    /// So much is suspect at once that it would be hasty to replace it without grace.
+    /// Whether so many disks are suspect that none may be replaced before its grace period ends.
     hasty: bool,
     loads: Loads,
 }
@@ -108,10 +108,10 @@ impl<'a> Planner<'a> {
         self.snapshot.disks.get(&disk)
     }
 
-    /// The slots of a group that should move.
+    /// Returns the slots of a placement group that need to move.
     fn wants(&self, group: &'a GroupFact) -> Vec<Want<'a>> {
         let live = group.live();
-        // Unreadable pieces can't be a source; but where no chunk was ever stored, no source is needed.
+        // A placement group with too few readable pieces cannot be rebuilt. An empty one needs no source.
         if self.readable(group) < group.needed && group.slot_bytes > 0 {
             return Vec::new();
         }
@@ -123,13 +123,13 @@ impl<'a> Planner<'a> {
             match state {
                 DiskState::Down if fact.is_some_and(|f| self.is_too_new(f)) => None,
                 DiskState::Down => Some(Reason::Lost),
-                // No grace where the next loss loses data. Slots on their way to the disk would only begin
-                // anew.
+                // Skip the grace period if one more failure would lose data, unless the slot is still moving
+                // to this disk: that move would only start over.
                 DiskState::Suspect if margin == 0 && !self.hasty && group.slots[slot].sources.is_empty() => {
                     Some(Reason::Lost)
                 }
                 DiskState::Up if !group.slots[slot].sources.is_empty() => {
-                    // A full disk will not receive the pieces that are on their way to it.
+                    // A full disk cannot finish receiving the slot.
                     let full = fact.is_some_and(|f| f.free_bytes == 0) && group.slots[slot].arriving;
                     full.then_some(Reason::Drain)
                 }
@@ -147,20 +147,20 @@ impl<'a> Planner<'a> {
         (0..group.slots.len()).filter_map(want).collect()
     }
 
-    /// Slots that can be read: from their own disk, or from the disk they move from. A slot whose new disk
-    /// died during the move is still readable at its source.
+    /// Counts the slots that are readable from their own disk or from a source disk. A slot whose destination
+    /// died during a move is still readable at its source.
     fn readable(&self, group: &GroupFact) -> usize {
         let answers = |disk: &DiskId| self.disk(*disk).is_some_and(|f| f.state == DiskState::Up);
         let is_readable = |s: &&SlotFact| s.piece == PieceState::Live || s.sources.iter().any(answers);
         group.slots.iter().filter(is_readable).count()
     }
 
-    /// Whether to wait for others that may follow.
+    /// Returns whether the disk went down so recently that repair should wait to see if others follow.
     fn is_too_new(&self, fact: &DiskFact) -> bool {
         !self.policy.override_halt && is_newly_down(fact, self.snapshot.now_ms, self.policy.together_ms)
     }
 
-    /// A slot without which its row would keep the zone rule.
+    /// Returns a slot that violates the zone rule within its replica set, if any.
     fn breach(&self, group: &GroupFact) -> Option<usize> {
         let rule = ZoneRule::new(group.slots.len(), self.snapshot.zones);
         let row: Vec<&Candidate> =
@@ -171,7 +171,8 @@ impl<'a> Planner<'a> {
         (0..row.len()).rev().find(|&slot| !rule.allows(&without(&row, slot), row[slot]))
     }
 
-    /// The best disk for a slot: least loaded by its weight, under the zone rule if that is possible at all.
+    /// Chooses the destination for a slot: the least loaded disk relative to its weight, under the zone rule
+    /// whenever possible.
     fn place(&self, want: &Want<'a>) -> Placed {
         let (group, reason) = (want.group, want.rank.3);
         let from = group.slots[want.slot].disk;
@@ -179,7 +180,8 @@ impl<'a> Planner<'a> {
         if answers && !self.has_room_from(from, group.slot_bytes) {
             return Placed::Later;
         }
-        // The source of a slot may have no pieces either, and then the move takes long.
+        // With too few live pieces, the source may lack them too and the move may take long. Treat it as
+        // non-urgent.
         let part = if group.live() < group.needed {
             BudgetShare::Half
         } else {
@@ -189,14 +191,14 @@ impl<'a> Planner<'a> {
             .filter(|&slot| slot != want.slot)
             .filter_map(|slot| self.disk(group.slots[slot].disk).map(|f| &f.candidate))
             .collect();
-        // A disk that another slot comes from has pieces of the same chunks yet.
+        // The source of another moving slot still holds pieces of the same chunks.
         let others_sources: BTreeSet<_> = (0..group.slots.len())
             .filter(|&slot| slot != want.slot)
             .flat_map(|slot| &group.slots[slot].sources)
             .filter_map(|source| self.disk(*source).map(|f| &f.candidate.node))
             .collect();
         let strict = ZoneRule::new(group.slots.len(), self.snapshot.zones);
-        // Where it comes from as many disks as it may, it can only go back to one of them.
+        // A slot that already has the maximum number of sources can only move back to one of them.
         let sources = &group.slots[want.slot].sources;
         let full = sources.len() >= MAX_SOURCES;
         let fits_at_all = |f: &DiskFact, rule: &ZoneRule| {
@@ -207,22 +209,23 @@ impl<'a> Planner<'a> {
                 && rule.allows(&others, &f.candidate)
         };
         let is_source = |f: &DiskFact| others_sources.contains(&f.candidate.node);
-        // A disk that is replaced goes to its successor, and elsewhere only where that can't take a row.
+        // The slots of a replaced disk go to its successor, and elsewhere only if the successor is not
+        // eligible.
         let successor = self.disk(from).and_then(|f| f.successor).and_then(|disk| self.disk(disk));
         if let Some(successor) = successor.filter(|f| fits_at_all(f, &strict)) {
             let disk = successor.candidate.disk;
             let now = self.has_room_to(successor, group.slot_bytes, part) && !is_source(successor);
             return if now { Placed::On(disk) } else { Placed::Later };
         }
-        // Only lost pieces are worth more than the rule.
+        // Only a lost slot may be placed in violation of the zone rule.
         let rules = [strict, ZoneRule { per_zone: usize::MAX }];
         let tries = if reason == Reason::Lost { 2 } else { 1 };
         for rule in &rules[..tries] {
             let fits = |f: &&DiskFact| fits_at_all(f, rule) && !is_source(f);
             let fitting: Vec<&DiskFact> = self.snapshot.disks.values().filter(fits).collect();
             let within = |f: &&&DiskFact| self.has_room_to(f, group.slot_bytes, part);
-            // Where it can stay, if one of these has room on the way; but nothing waits for a disk that may
-            // never get on.
+            // Prefer a disk below its fair share, where the slot can stay. Consider only disks with budget
+            // left, so that the slot never waits for a disk that may be stalled.
             let settled = |f: &DiskFact| !self.loads.lacks(group.key.0, f);
             let best = fitting
                 .iter()
@@ -234,7 +237,8 @@ impl<'a> Planner<'a> {
                 None => {}
             }
         }
-        // A disk that another slot comes from is rid of pieces of these chunks in a while.
+        // If the only eligible disks are on nodes that other slots are moving from, wait until they have
+        // released their pieces.
         let rule = &rules[tries - 1];
         if self.snapshot.disks.values().any(|f| fits_at_all(f, rule)) {
             Placed::Later
@@ -243,7 +247,7 @@ impl<'a> Planner<'a> {
         }
     }
 
-    /// Whether so much more may be on its way to a disk.
+    /// Returns whether the inbound budgets of the disk and its node allow another slot of `bytes`.
     fn has_room_to(&self, to: &DiskFact, bytes: u64, part: BudgetShare) -> bool {
         let Candidate { disk, node, .. } = &to.candidate;
         let more = |under_way: u64, all: u64| fits(under_way, bytes, part.take(all), all);
@@ -255,7 +259,7 @@ impl<'a> Planner<'a> {
         slots_fit && (part != BudgetShare::Half || bytes_fit())
     }
 
-    /// Whether so much more may be on its way from a disk.
+    /// Returns whether the outbound budgets of the disk and its node allow another slot of `bytes`.
     fn has_room_from(&self, from: DiskId, bytes: u64) -> bool {
         let more = |under_way: u64, all: u64| fits(under_way, bytes, all, all);
         let link = self.disk(from).map_or(0, |f| self.loads.link_from(&f.candidate.node));
@@ -274,8 +278,9 @@ impl<'a> Planner<'a> {
     }
 }
 
-/// In how many ways the next losses can be as many as lose data: what stands for the expected time to that,
-/// among groups of one margin. Six shards with one to spare are nearer to it than two copies.
+/// Returns the binomial coefficient. The planner uses it to count the combinations of failures that lose
+/// data, as a proxy for the expected time to loss at equal margin: a wide erasure code with one spare shard
+/// is at more risk than two copies.
 fn choose(n: usize, k: usize) -> u128 {
     (0..k).fold(1, |ways, i| ways * n.saturating_sub(i) as u128 / (i as u128 + 1))
 }

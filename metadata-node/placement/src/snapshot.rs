@@ -1,4 +1,4 @@
-//! The input of a plan of repairs: facts about disks and groups, at one moment.
+//! The input to the repair planner: the state of the disks and placement groups at one point in time.
 
 use std::collections::BTreeMap;
 
@@ -8,75 +8,76 @@ use wmall_proto::pg::PgKey;
 
 use crate::zone_rule::Candidate;
 
-/// Whether a disk answers.
+/// The liveness of a disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum DiskState {
-    /// It does.
+    /// The disk is responding.
     Up,
-    /// It does not, for less than the grace.
+    /// The disk has been unresponsive for less than the grace period.
     Suspect,
-    /// It does not, for longer; or it failed.
+    /// The disk has been unresponsive for longer than the grace period, or has failed.
     Down,
 }
 
-/// The facts about a disk.
+/// The state of one disk, as seen by the planner.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DiskFact {
-    /// Node, zone and weight.
+    /// The disk's id, node, zone and weight.
     pub candidate: Candidate,
-    /// Whether it answers.
+    /// Liveness of the disk.
     pub state: DiskState,
-    /// Whether it is to be emptied.
+    /// Whether the disk is being drained.
     pub draining: bool,
-    /// No such move begins for now.
+    /// Whether the drain is paused, so that no new drain moves start.
     pub drain_paused: bool,
-    /// Where its slots should go, if that was said.
+    /// The replacement disk that should receive this disk's slots, if the operator named one.
     pub successor: Option<DiskId>,
-    /// Bytes that it may still take; 0 if it takes none.
+    /// Bytes that the disk can still accept. 0 if it accepts no writes.
     pub free_bytes: u64,
-    /// Bytes that it may take of what is lost elsewhere, which is worth more than room to spare.
+    /// Bytes that the disk can accept for lost slots. At least `free_bytes`, because restoring redundancy
+    /// matters more than headroom.
     pub last_bytes: u64,
-    /// When it was found to be down, in milliseconds since the Unix epoch.
+    /// Time at which the disk was marked down, in milliseconds since the Unix epoch.
     pub down_since_ms: Option<u64>,
 }
 
 impl DiskFact {
-    /// Whether it may be given slots.
+    /// Returns whether the disk may receive slots.
     pub(crate) fn takes(&self) -> bool {
         self.state == DiskState::Up && !self.draining && self.candidate.weight > 0
     }
 
-    /// Whether it should have none.
+    /// Returns whether the disk's slots should be moved off it.
     pub(crate) fn leaves(&self) -> bool {
         (self.draining && !self.drain_paused) || self.candidate.weight == 0
     }
 }
 
-/// The facts about a slot.
+/// The state of one slot, as seen by the planner.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SlotFact {
-    /// Its disk.
+    /// Disk that the slot is assigned to.
     pub disk: DiskId,
-    /// Where it comes from, until its disk has everything.
+    /// Disks that the slot is moving from. They are kept until the new disk has all pieces.
     pub sources: Vec<DiskId>,
-    /// Its disk has not been through the group yet.
+    /// Whether the new disk has yet to finish backfilling the placement group.
     pub arriving: bool,
-    /// The facts about chunks without a ticket.
+    /// State of the slot's pieces, for chunks without a repair ticket.
     pub piece: PieceState,
 }
 
-/// The facts about a group.
+/// The state of one placement group, as seen by the planner.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GroupFact {
-    /// The group.
+    /// Pool and number of the placement group.
     pub key: PgKey,
-    /// Version of its row.
+    /// Version of the replica set.
     pub row_version: u64,
-    /// Pieces that bring a chunk back.
+    /// Number of pieces needed to read a chunk.
     pub needed: usize,
-    /// Bytes of one slot's pieces, about; 0 if there are no chunks.
+    /// Estimated size of one slot in bytes. 0 if the placement group has no chunks.
     pub slot_bytes: u64,
-    /// Its slots.
+    /// The slots of the replica set, in order.
     pub slots: Vec<SlotFact>,
 }
 
@@ -90,21 +91,21 @@ impl GroupFact {
     }
 }
 
-/// Everything that a plan is made from.
+/// All cluster state that the planner uses.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Snapshot {
-    /// Disks.
+    /// State of each disk.
     pub disks: BTreeMap<DiskId, DiskFact>,
-    /// Groups, in the order of their keys.
+    /// State of each placement group, sorted by key.
     pub groups: Vec<GroupFact>,
-    /// Zones that the zone rule counts.
+    /// Number of zones that count for the zone rule.
     pub zones: usize,
-    /// The planner's clock, in milliseconds since the Unix epoch.
+    /// Current time in milliseconds since the Unix epoch.
     pub now_ms: u64,
 }
 
 impl Snapshot {
-    /// Whether any disk has still to go through a group that it was given.
+    /// Returns whether any disk is still backfilling a slot that was moved to it.
     pub fn is_anything_arriving(&self) -> bool {
         self.groups.iter().flat_map(|g| &g.slots).any(|s| s.arriving && !s.sources.is_empty())
     }

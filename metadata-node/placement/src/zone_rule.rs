@@ -1,49 +1,49 @@
-//! The zone rule: at most ⌈width ÷ zones⌉ pieces of a chunk in one zone, always on distinct nodes.
+//! The zone rule: a zone holds at most ⌈width ÷ zones⌉ pieces of a chunk, and no node holds more than one.
 
 use wmall_proto::{DiskId, NodeName, ZoneName};
 
-/// A disk that may be given slots.
+/// A disk that is a candidate for placement.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Candidate {
-    /// The disk.
+    /// Id of the disk.
     pub disk: DiskId,
-    /// Its node.
+    /// Node that has the disk.
     pub node: NodeName,
-    /// Its node's zone.
+    /// Zone of that node.
     pub zone: ZoneName,
-    /// Its share, relative to the others'; 0 takes nothing.
+    /// Placement weight, relative to the other disks. A disk with weight 0 gets no slots.
     pub weight: u32,
 }
 
-/// The rule for rows of one width over the zones there are.
+/// The zone rule for a given replica set width and number of zones.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ZoneRule {
-    /// The most pieces in one zone.
+    /// Maximum number of a chunk's pieces in one zone.
     pub per_zone: usize,
 }
 
 impl ZoneRule {
-    /// The rule for this width over this many zones.
+    /// Returns the rule for `width` pieces spread over `zones` zones.
     pub fn new(width: usize, zones: usize) -> Self {
         Self { per_zone: width.div_ceil(zones.max(1)) }
     }
 
-    /// Whether `next` may join a row that has these already.
+    /// Returns whether `next` may be added to the partial replica set `row`.
     pub fn allows(&self, row: &[&Candidate], next: &Candidate) -> bool {
         self.has_room(row.iter().map(|c| (&c.node, &c.zone)), (&next.node, &next.zone))
     }
 
-    /// Whether a whole row keeps it.
+    /// Returns whether a complete replica set satisfies the rule.
     pub fn keeps(&self, row: &[&Candidate]) -> bool {
         (0..row.len()).all(|i| self.allows(&row[..i], row[i]))
     }
 
-    /// Whether a whole row keeps it, by the numbers of each disk's node and zone.
+    /// Like `keeps`, with each disk given as a pair of node index and zone index.
     pub fn keeps_places(&self, row: &[(usize, usize)]) -> bool {
         (0..row.len()).all(|i| self.has_room(row[..i].iter().copied(), row[i]))
     }
 
-    /// Whether a row of these nodes and zones has room for one more.
+    /// Returns whether a disk with the given node and zone may be added to `row`.
     fn has_room<N: PartialEq, Z: PartialEq>(
         &self,
         row: impl Iterator<Item = (N, Z)> + Clone,

@@ -1,4 +1,5 @@
-//! The completeness ratio by hand, and what one node's word may do to it.
+//! Tests of the completeness ratio against hand-computed values, and of how far one node's report can shift
+//! it.
 
 use super::*;
 use proptest::prelude::*;
@@ -27,7 +28,7 @@ fn equal_disks_are_used_whole_and_the_alarm_is_at_seven_tenths() {
     let at = |bytes| capacity(&five, &[pool("3x", bytes)]);
     let report = at(116);
     assert_eq!((report.total_bytes, report.needed_bytes, report.level), (498, 348, CapacityLevel::Safe));
-    // 498, not 500: each of three slots has the same number of bytes.
+    // 498 rather than 500, because all three slots hold the same number of bytes.
     assert_eq!(at(117).level, CapacityLevel::Warning);
     assert_eq!(at(142).level, CapacityLevel::Danger);
     assert!(at(166).ratio_ppm <= 1_000_000 && at(167).ratio_ppm > 1_000_000);
@@ -36,7 +37,7 @@ fn equal_disks_are_used_whole_and_the_alarm_is_at_seven_tenths() {
 
 #[test]
 fn what_the_zone_rule_forbids_is_no_room() {
-    // Two copies in two zones: the large one can hold no more than the small one.
+    // With two copies in two zones, the large zone can hold no more than the small one.
     let uneven = disks(&[(1, 1000, 0), (1, 1000, 0), (2, 100, 0)]);
     assert_eq!(capacity(&uneven, &[pool("2x", 10)]).total_bytes, 200);
     // Three copies on two nodes do not fit at all.
@@ -44,7 +45,7 @@ fn what_the_zone_rule_forbids_is_no_room() {
     let report = capacity(&two, &[pool("3x", 10)]);
     assert_eq!((report.total_bytes, report.ratio_ppm), (0, CapacityReport::NO_ROOM_PPM));
     assert_eq!(report.level, CapacityLevel::Danger, "no reason to stop writes");
-    // Shards take less of each: six nodes in three zones, two in each.
+    // Erasure coding uses all the capacity of six nodes in three zones, with two shards per zone.
     let six = disks(&[(1, 60, 0), (1, 60, 0), (2, 60, 0), (2, 60, 0), (3, 60, 0), (3, 60, 0)]);
     assert_eq!(capacity(&six, &[pool("rs:4+2", 100)]).total_bytes, 360);
     assert_eq!(capacity(&six, &[pool("rs:4+2", 100)]).needed_bytes, 150);
@@ -54,7 +55,7 @@ fn what_the_zone_rule_forbids_is_no_room() {
 fn what_is_held_counts_and_so_do_dead_bytes_and_losses() {
     let mut four = disks(&[(1, 100, 90), (2, 100, 90), (3, 100, 90), (4, 200, 10)]);
     let report = capacity(&four, &[pool("2x", 60)]);
-    // By the records there are 120 bytes, by the disks 280, of 500 that can be used.
+    // The metadata accounts for 120 bytes and the disks report 280, out of 500 usable.
     assert_eq!((report.overall_ppm, report.held_ppm, report.ratio_ppm), (240_000, 560_000, 560_000));
     assert_eq!((report.fullest_ppm, report.fullest_disk), (900_000, Some("data-3/disk-1".into())));
     let node = report.without_largest_node.unwrap();
@@ -72,7 +73,7 @@ fn one_tiny_disk_that_is_full_stops_nobody() {
     let report = capacity(&five, &[pool("3x", 10)]);
     assert_eq!((report.level, report.fullest_ppm), (CapacityLevel::Safe, 1_000_000));
     assert!(report.ratio_ppm < 150_000, "{report:?}");
-    // Of three nodes a scheme of three needs each: one without room is as one that is gone.
+    // Three copies on three nodes need every node, so a full node is treated like a missing one.
     let mut three = disks(&[(1, 100, 50), (2, 100, 50), (3, 1, 1)]);
     for said in [1, 40, 100] {
         three[2].max_bytes = said;
@@ -85,7 +86,7 @@ fn one_tiny_disk_that_is_full_stops_nobody() {
 }
 
 proptest! {
-    /// The ratio moves by a node's share at most, however much that says it holds.
+    /// One node shifts the ratio by at most its share, whatever usage it reports.
     #[test]
     fn the_word_of_one_node_moves_the_ratio_by_its_share_at_most(
         spec in proptest::collection::vec((0u32..3, 1u64..1000, 0u64..1000, 0u64..1000), 2..9),
@@ -110,7 +111,7 @@ proptest! {
         }
     }
 
-    /// A node stops no writes that would go on without it, however much room it claims or denies.
+    /// Whatever capacity a node reports, it cannot stop writes that would continue without it.
     #[test]
     fn a_node_that_denies_its_room_stops_no_more_than_one_that_is_gone(
         nodes in 3usize..9,
@@ -130,8 +131,8 @@ proptest! {
         prop_assert!(denied.level <= gone.level.max(CapacityLevel::Danger), "{denied:?} {gone:?}");
     }
 
-    /// By hand: bytes one after another, each in slots on the emptiest nodes that the rule allows, or in the
-    /// emptiest zones.
+    /// Compares with a greedy simulation that places one byte at a time, on the emptiest nodes or in the
+    /// emptiest zones that the rule allows.
     #[test]
     fn usable_is_what_can_really_be_placed(
         spec in proptest::collection::vec((0u32..3, 0u64..12), 1..7),
@@ -168,7 +169,7 @@ proptest! {
         let placed = place(false).max(place(true));
         let total = capacity(&all, &[PoolNeed { scheme: Scheme::Replicated { copies: width }, bytes: 1 }]).total_bytes;
         prop_assert!(total >= placed, "{} placed where {} should fit", placed, total);
-        // Greed by single bytes may end a little early when zones are tight.
+        // The greedy simulation may stop slightly early when zones are nearly full.
         prop_assert!(total - placed <= u64::from(width) * 3, "{} of {}", placed, total);
     }
 }

@@ -1,4 +1,5 @@
-//! Balance: slots go from disks above their share to disks below theirs, when there is nothing else to do.
+//! Rebalancing: moves slots from disks above their fair share to disks below it, when no other moves are
+//! pending.
 
 use wmall_proto::PoolId;
 
@@ -9,10 +10,11 @@ use crate::snapshot::DiskFact;
 use crate::zone_rule::{Candidate, ZoneRule};
 
 impl Planner<'_> {
-    /// Moves slots of whole groups from disks above their share to disks below theirs: no move of these has
-    /// to be made again. Only if none of that is possible, not even later, a slot goes from a disk to one
-    /// that has less above its share, or lacks less, so that the rows change and what stood in the way may be
-    /// gone.
+    /// Moves slots of fully redundant placement groups from disks above their fair share to disks below it.
+    /// Such moves never have to be redone.
+    ///
+    /// Only if no such move is possible, now or later, does a slot move to a disk that is merely less loaded.
+    /// That changes the replica sets and may unblock direct moves.
     pub(super) fn balance(&mut self, moves: &mut Vec<PlannedMove>) {
         if !self.loads.is_uneven(self.snapshot.disks.values()) {
             return;
@@ -23,8 +25,8 @@ impl Planner<'_> {
         }
     }
 
-    /// One slot of each group that these pairs of disks are right for. Whether there were any more that have
-    /// to wait.
+    /// Plans at most one move per placement group, between disks that `right` accepts. Returns whether any
+    /// eligible move exists, including those that must wait.
     fn even_out(
         &mut self,
         moves: &mut Vec<PlannedMove>,
@@ -45,7 +47,7 @@ impl Planner<'_> {
             let candidates: Vec<&Candidate> = row.iter().map(|f| &f.candidate).collect();
             let better = (0..row.len()).find_map(|slot| {
                 let from = row[slot];
-                // A drain that is paused is no matter of balance.
+                // Rebalancing must not continue a paused drain.
                 if from.draining {
                     return None;
                 }
@@ -57,8 +59,8 @@ impl Planner<'_> {
                         && rule.allows(&others, &to.candidate)
                 };
                 let fitting: Vec<&DiskFact> = snapshot.disks.values().filter(fits).collect();
-                // A group that moves may be what is waited for; what it is on its way to counts there
-                // already.
+                // A placement group that is already moving may allow a move later. Its move in flight is
+                // already counted in the destination's load.
                 later |= !fitting.is_empty();
                 if moves_now || !self.has_room_from(from.candidate.disk, group.slot_bytes) {
                     return None;

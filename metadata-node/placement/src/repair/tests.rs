@@ -33,7 +33,8 @@ fn at(disk: u32) -> SlotFact {
     SlotFact { disk: DiskId(disk), sources: vec![], arriving: false, piece: PieceState::Live }
 }
 
-/// One disk a node; `rows` of disk numbers, all pieces live.
+/// Builds a cluster with one disk per node and all pieces live. `rows` lists the disk numbers of each replica
+/// set.
 pub(crate) fn cluster(zones: &[u32], rows: &[&[u32]]) -> Snapshot {
     let disks = zones.iter().enumerate().map(|(i, &zone)| disk(i as u32 + 1, zone));
     let group = |(number, row): (usize, &&[u32])| GroupFact {
@@ -51,7 +52,7 @@ pub(crate) fn cluster(zones: &[u32], rows: &[&[u32]]) -> Snapshot {
     }
 }
 
-/// A disk does not answer, and its pieces do not count.
+/// Sets a disk's state and marks its pieces as suspect.
 fn silence(snapshot: &mut Snapshot, disk: u32, state: DiskState, at_ms: u64) {
     let fact = snapshot.disks.get_mut(&DiskId(disk)).unwrap();
     fact.state = state;
@@ -63,20 +64,20 @@ fn silence(snapshot: &mut Snapshot, disk: u32, state: DiskState, at_ms: u64) {
     }
 }
 
-/// The effect of a plan on the state machine.
+/// Applies a plan as the state machine would.
 fn apply(snapshot: &mut Snapshot, plan: &RepairPlan) {
     for planned in &plan.moves {
         let group = snapshot.groups.iter_mut().find(|g| g.key == planned.group).unwrap();
         let slot = &mut group.slots[usize::from(planned.slot)];
         assert_eq!((group.row_version, slot.disk), (planned.row_version, planned.from));
-        // A source that does not answer counts for nothing.
+        // Keep the piece state, so that an unresponsive source does not count as live.
         let (sources, piece) = (vec![planned.from], slot.piece);
         *slot = SlotFact { disk: planned.to, sources, arriving: true, piece };
         group.row_version += 1;
     }
 }
 
-/// Everything that is on its way arrives.
+/// Completes all moves in flight.
 fn arrive(snapshot: &mut Snapshot) {
     for slot in snapshot.groups.iter_mut().flat_map(|g| &mut g.slots) {
         if !std::mem::take(&mut slot.sources).is_empty() {
@@ -121,7 +122,7 @@ fn there_is_no_grace_at_margin_zero_and_the_next_loss_goes_first() {
     assert!(moved(&all).contains(&(2, 0, 1, 3, Reason::Lost)), "{all:?}");
 }
 
-/// Chunks that come into danger while much is on its way find room at once.
+/// A placement group that drops to margin zero is repaired immediately, even while many moves are in flight.
 #[test]
 fn a_part_of_each_budget_is_for_what_the_next_loss_would_lose() {
     let mut c = cluster(&[1, 2, 3, 4], &[&[1, 2, 3][..]; 6]);
@@ -136,7 +137,7 @@ fn a_part_of_each_budget_is_for_what_the_next_loss_would_lose() {
     assert_eq!(moved(&planned), [(3, 0, 1, 4, Reason::Lost)], "one piece left");
 }
 
-/// Disks 5 and 6 are one node's, and all slots of disk 1 have to go there.
+/// Disks 5 and 6 are on the same node, and all slots of disk 1 must move to them.
 #[test]
 fn bytes_on_the_way_are_bounded_for_each_disk_and_for_each_link() {
     let mut c = cluster(&[1, 2, 3, 4, 5, 5], &[&[1, 2, 3, 4][..]; 24]);
@@ -158,7 +159,7 @@ fn bytes_on_the_way_are_bounded_for_each_disk_and_for_each_link() {
     let some = plan_repairs(&c, &POLICY, &budget);
     apply(&mut c, &some);
     assert_eq!(to(&c, u64::MAX, 1600), [0, 0], "what is on its way counts");
-    // Slots meant for a dead disk go to the other one, whatever is on the link.
+    // Slots that were moving to the dead disk go to the other one, regardless of the link budget.
     silence(&mut c, 6, DiskState::Down, 0);
     let planned = plan_repairs(&c, &POLICY, &budget);
     let lost = |m: &&PlannedMove| (m.from.0, m.to.0, m.reason) == (6, 5, Reason::Lost);
@@ -199,8 +200,8 @@ fn what_is_suspect_together_is_not_replaced_in_haste() {
     assert_eq!(plan(&c).moves.len(), 1, "two of nine, and a group that has one left");
 }
 
-/// Two of three shards are needed. Slot 0 was on its way from disk 1 to disk 4 when that died, and disk 3
-/// dies: what disk 1 has still makes all of it.
+/// Two of three shards are needed. Slot 0 was moving from disk 1 to disk 4 when disk 4 died, and then disk 3
+/// dies. The shards still on disk 1 are enough to rebuild everything.
 #[test]
 fn a_slot_whose_new_disk_died_on_the_way_is_made_anew_from_where_it_came() {
     let mut c = cluster(&[1, 2, 3, 4, 5, 6], &[&[4, 2, 3]]);
@@ -222,7 +223,8 @@ fn what_cannot_be_read_is_left_where_it_may_come_back() {
     silence(&mut c, 1, DiskState::Down, 0);
     silence(&mut c, 2, DiskState::Down, 5000);
     assert_eq!(plan(&c), RepairPlan::default());
-    // Where there is nothing to read, new chunks find no disk that takes them until the slots have moved.
+    // An empty placement group is moved anyway, because it cannot accept new chunks until its slots have
+    // moved.
     c.groups[0].slot_bytes = 0;
     let first = plan(&c);
     assert_eq!(first.moves.len(), 1, "one of a row at a time");
@@ -264,7 +266,7 @@ fn a_full_disk_takes_nothing() {
     let mut c = cluster(&[1, 2, 3, 4, 5], &[&[1, 2, 3]]);
     c.disks.get_mut(&DiskId(4)).unwrap().free_bytes = 99;
     c.disks.get_mut(&DiskId(5)).unwrap().free_bytes = 0;
-    // Room that is kept for the worst is no room for a drain.
+    // Space that is reserved for lost slots is not available to a drain.
     c.disks.get_mut(&DiskId(1)).unwrap().draining = true;
     assert_eq!(plan(&c).stuck[&Reason::Drain], 1);
     silence(&mut c, 1, DiskState::Down, 0);
@@ -293,7 +295,8 @@ fn too_much_at_once_halts_and_one_after_another_does_not() {
         silence(&mut zones, d, DiskState::Down, 0);
     }
     assert!(plan(&zones).halted.is_none(), "one zone");
-    // In the round in which they cross the grace nothing is noted yet; and a moment later others may follow.
+    // In the round in which the grace period ends, `down_since_ms` is not recorded yet. More disks may follow
+    // shortly.
     let mut fresh = cluster(&[1, 1, 2, 2, 3, 3, 4, 4], &rows);
     for d in [1, 3, 5] {
         silence(&mut fresh, d, DiskState::Down, 0);
@@ -326,11 +329,11 @@ fn a_new_disk_gets_its_share_and_no_more_moves_than_that_takes() {
         apply(&mut c, &planned);
         arrive(&mut c);
     }
-    // Its share is 30 of 180.
+    // The new disk's fair share is 30 of the 180 slots.
     assert!((28..=30).contains(&count), "{count}");
 }
 
-/// A slot comes from so many disks at once and no more: it can go back to one of these only.
+/// A slot that has the maximum number of sources can only move back to one of them.
 #[test]
 fn a_slot_of_as_many_sources_as_there_may_be_goes_back_or_nowhere() {
     let mut c = cluster(&[1, 2, 3, 4, 5, 6, 7, 8], &[&[1, 2, 3]]);
@@ -347,8 +350,8 @@ fn a_slot_of_as_many_sources_as_there_may_be_goes_back_or_nowhere() {
     assert_eq!(moved(&plan(&c)), [(0, 0, 1, 4, Reason::Lost)]);
 }
 
-/// A disk that was found down just now may come back, or others may follow: until that is known its share is
-/// nobody else's.
+/// A disk that just went down may come back, or others may follow. Until that is known, its share is not
+/// redistributed.
 #[test]
 fn nothing_is_evened_out_for_a_disk_that_was_just_lost() {
     let rows: Vec<Vec<u32>> = (0..40).map(|i| vec![i % 4 + 1, (i + 1) % 4 + 1]).collect();
@@ -361,7 +364,7 @@ fn nothing_is_evened_out_for_a_disk_that_was_just_lost() {
     let now = c.now_ms;
     silence(&mut c, 4, DiskState::Down, now - 1);
     assert_eq!(plan(&c), RepairPlan::default());
-    // Unless the clock of who noted it was ahead.
+    // The exception is a timestamp from a leader whose clock was ahead.
     let ahead = Some(now + 3_600_000);
     c.disks.get_mut(&DiskId(4)).unwrap().down_since_ms = ahead;
     assert!(!plan(&c).moves.is_empty());
@@ -383,7 +386,7 @@ fn a_weight_of_zero_gives_everything_away() {
     assert!(c.groups.iter().all(|g| g.slots.iter().all(|s| s.disk != DiskId(1))), "{:?}", c.groups);
 }
 
-/// Plans until there is nothing to plan, and counts.
+/// Plans and completes moves until none are left, and returns their number.
 fn rest(snapshot: &mut Snapshot) -> usize {
     let mut count = 0;
     for _ in 0..1000 {
@@ -404,7 +407,7 @@ fn a_paused_drain_begins_nothing_and_takes_nothing() {
     let first = c.disks.get_mut(&DiskId(1)).unwrap();
     (first.draining, first.drain_paused) = (true, true);
     assert_eq!(moved(&plan(&c)), []);
-    // It is no place for what others lose either.
+    // A disk with a paused drain does not receive lost slots either.
     silence(&mut c, 2, DiskState::Down, 0);
     assert_eq!(moved(&plan(&c)), [(0, 1, 2, 4, Reason::Lost)]);
     c.disks.get_mut(&DiskId(1)).unwrap().drain_paused = false;
@@ -413,7 +416,8 @@ fn a_paused_drain_begins_nothing_and_takes_nothing() {
     assert_eq!(moved(&plan(&c)), [(0, 0, 1, 4, Reason::Drain)]);
 }
 
-/// A successor may have to wait for a piece that nobody has; the others need not stay uneven for that.
+/// A move to a successor may wait indefinitely for an unavailable piece. That must not block rebalancing of
+/// the other disks.
 #[test]
 fn what_waits_while_nothing_is_on_its_way_does_not_stop_balance() {
     let rows = [&[&[1, 2][..]][..], &[&[3, 2][..]; 30][..]].concat();
@@ -456,7 +460,7 @@ fn a_paused_drain_is_no_matter_of_balance() {
 
 #[test]
 fn a_replaced_disk_goes_to_its_successor_where_the_rule_allows_it() {
-    // Disk 4 has nothing to do, 5 is the successor and in the zone of 2.
+    // Disk 4 is an ordinary candidate. Disk 5 is the successor, and is in the same zone as disk 2.
     let mut c = cluster(&[1, 2, 3, 4, 2], &[&[1, 3, 4], &[1, 2, 3]]);
     let first = c.disks.get_mut(&DiskId(1)).unwrap();
     (first.draining, first.successor) = (true, Some(DiskId(5)));
@@ -466,7 +470,7 @@ fn a_replaced_disk_goes_to_its_successor_where_the_rule_allows_it() {
         planned.contains(&(1, 0, 1, 4, Reason::Drain)),
         "zone 2 has its piece of the second row: {planned:?}"
     );
-    // A successor that is full for now is waited for.
+    // If the successor has no budget left, the move waits for it.
     let full = Budget { to_disk: 0, from_disk: 4, ..Budget::ALL };
     let plan = plan_repairs(&c, &POLICY, &full);
     assert_eq!((plan.moves.len(), plan.waiting[&Reason::Drain]), (0, 2));
@@ -474,7 +478,7 @@ fn a_replaced_disk_goes_to_its_successor_where_the_rule_allows_it() {
 
 #[test]
 fn of_one_margin_the_one_goes_first_that_more_losses_would_lose() {
-    // Four of six shards needed, five there; one of three copies needed, two there.
+    // Both have margin 1: five shards are live where four are needed, and two copies where one is needed.
     let mut c = cluster(&[1, 2, 3, 4, 5, 6, 7, 8], &[&[1, 2, 3], &[1, 2, 3, 4, 5, 6]]);
     c.groups[1].needed = 4;
     silence(&mut c, 1, DiskState::Down, 0);

@@ -1,5 +1,5 @@
-//! Properties of plans for any cluster: little moves, the rule and the budgets are kept, and they come to an
-//! end.
+//! Property tests of the planner: it moves little data, respects the zone rule and the budgets, and
+//! terminates.
 
 use std::collections::BTreeMap;
 
@@ -8,8 +8,8 @@ use proptest::prelude::*;
 use super::*;
 use crate::plan::Reason;
 
-/// How many slots have to move at least so that each disk is within a twentieth or one of its share, and what
-/// the rounding of shares to slots may come to.
+/// Returns the minimum number of moves that brings every disk within 5% or one slot of its fair share, and
+/// the slack to allow for rounding shares to whole slots.
 fn least_by_shares(snapshot: &Snapshot, before: &BTreeMap<DiskId, usize>) -> (f64, f64) {
     let takes = |f: &&DiskFact| f.takes();
     let weight: u32 = snapshot.disks.values().filter(takes).map(|f| f.candidate.weight).sum();
@@ -34,16 +34,16 @@ fn slots_by_disk(snapshot: &Snapshot) -> BTreeMap<DiskId, usize> {
     counts
 }
 
-/// A fixed sample. Some clusters beyond it move more: with disks of 80 to 110 one drain in some ten thousand
-/// moved 121 slots where 113 were needed.
+/// Uses a fixed seed, because a few clusters exceed the bound: with weights of 80 to 110, about one drain in
+/// 10,000 moved 121 slots where 113 were needed.
 fn sample() -> ProptestConfig {
     ProptestConfig { rng_seed: proptest::test_runner::RngSeed::Fixed(1), ..ProptestConfig::with_cases(256) }
 }
 
 proptest! {
     #![proptest_config(sample())]
-    /// At rest, after any change in a cluster of disks of some such size, no more slots move than disks have
-    /// to give, and a twentieth.
+    /// After any one change to a balanced cluster of similar disks, the planner moves at most 5% more slots
+    /// than the disks' net losses require.
     #[test]
     fn what_moves_is_within_a_twentieth_of_what_must(
         disks in 8u32..14,
@@ -83,9 +83,8 @@ proptest! {
         prop_assert!(least >= 10, "change {}: {} had to move", change, least);
         let most = least + least / 20;
         prop_assert!(moved <= most, "change {}: {} moves where {} were needed", change, moved, least);
-        // And against the shares by themselves, whatever was planned: no disk gives more than it has above
-        // the least that it may have, nor takes more than it lacks of the most; what must move is what is
-        // outside of that.
+        // Also compare with a lower bound that is independent of the plan: the slots by which disks are
+        // outside the tolerance around their fair shares.
         let (least, slack) = least_by_shares(&c, &before);
         prop_assert!(moved as f64 <= least * 1.05 + slack, "change {}: {} moves, at least {}", change, moved, least);
     }
@@ -141,7 +140,8 @@ proptest! {
                 }
             }
             prop_assert!(to.values().all(|&n| n <= BUDGET.to_disk), "{:?}", to);
-            // Lost pieces come from many disks; all others from the disk that gives them away.
+            // Lost slots are rebuilt from many disks. All other moves read from the disk that gives up the
+            // slot.
             let mut from = BTreeMap::new();
             for planned in planned.moves.iter().filter(|m| m.reason != Reason::Lost) {
                 *from.entry(planned.from).or_insert(0) += 1;
@@ -154,9 +154,9 @@ proptest! {
             rounds += 1;
             prop_assert!(rounds < 200, "plans go in circles");
         }
-        // Slots left on a disk that is down, or to be emptied, had nowhere to go, or no source.
+        // Any slot left on a down or draining disk must have had no destination or no source.
         let last = plan(&c);
-        // And every row keeps the zone rule, wherever that is possible at all.
+        // Every replica set satisfies the zone rule, if that is feasible at all.
         let takes = |zone: &u32| {
             let up = c.disks.values().filter(|f| f.takes() && f.candidate.zone.as_str() == format!("z{zone}"));
             up.count().min(rule.per_zone)
