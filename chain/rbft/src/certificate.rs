@@ -30,10 +30,10 @@ pub enum BadCertificate {
     #[error(transparent)]
     Vote(#[from] BadVote),
     /// The bitmap is not that of the set, or there are more or fewer signatures than it says.
-    #[error("the list of signers is malformed")]
+    #[error("the certificate's list of signers is malformed")]
     Malformed,
     /// Too few for a quorum.
-    #[error("{found} signatures where {wanted} make a quorum")]
+    #[error("the certificate has {found} signatures, but a quorum needs {wanted}")]
     TooFew {
         /// There are.
         found: usize,
@@ -41,7 +41,7 @@ pub enum BadCertificate {
         wanted: usize,
     },
     /// A signature is not that seat's of that vote.
-    #[error("the signature of seat {0} does not check out")]
+    #[error("the signature of validator {0} is invalid")]
     Signature(Seat),
 }
 

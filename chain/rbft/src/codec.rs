@@ -17,7 +17,7 @@ pub enum CodecError {
     #[error("malformed message: {0}")]
     Malformed(String),
     /// They decode, and some are left.
-    #[error("malformed message: {0} bytes after its end")]
+    #[error("malformed message: {0} trailing bytes")]
     Trailing(usize),
 }
 
@@ -41,8 +41,8 @@ pub(crate) fn encode_versioned<T: Encode>(version: u8, value: &T) -> Vec<u8> {
 pub(crate) fn decode_versioned<T: Decode<()>>(version: u8, bytes: &[u8]) -> Result<T, CodecError> {
     match bytes.split_first() {
         Some((found, rest)) if *found == version => decode(rest),
-        Some((found, _)) => Err(CodecError::Malformed(format!("version {found} is not known here"))),
-        None => Err(CodecError::Malformed("no bytes".into())),
+        Some((found, _)) => Err(CodecError::Malformed(format!("unsupported version {found}"))),
+        None => Err(CodecError::Malformed("the input is empty".into())),
     }
 }
 
@@ -59,7 +59,7 @@ pub(crate) fn decode<T: Decode<()>>(bytes: &[u8]) -> Result<T, CodecError> {
 /// Describes a decoding error in words. bincode's own `Display` prints its `Debug` form.
 pub fn describe_decode_error(error: DecodeError) -> String {
     match error {
-        DecodeError::UnexpectedEnd { .. } => "it ends early".into(),
+        DecodeError::UnexpectedEnd { .. } => "the input is truncated".into(),
         DecodeError::LimitExceeded | DecodeError::OutsideUsizeRange(_) => "a length exceeds the limit".into(),
         DecodeError::UnexpectedVariant { found, .. } => format!("tag {found} is unknown"),
         DecodeError::Utf8 { .. } => "a string is not UTF-8".into(),

@@ -12,7 +12,7 @@ pub enum ConfigError {
     #[error("{0} is 0; it must be at least 1")]
     Zero(&'static str),
     /// The longest wait is shorter than the first.
-    #[error("max_timeout_ms is {longest}, less than request_timeout_ms, which is {first}")]
+    #[error("max_timeout_ms ({longest}) must not be less than request_timeout_ms ({first})")]
     Timeouts {
         /// `request_timeout_ms`.
         first: u64,
@@ -21,8 +21,8 @@ pub enum ConfigError {
     },
     /// The chain would stop at its first view change with a full window.
     #[error(
-        "a view of {MAX_VALIDATORS} validators may begin with {bytes} bytes, and a message has {MAX_MESSAGE} at most: \
-         lower checkpoint_interval or max_batches"
+        "with {MAX_VALIDATORS} validators a new-view message could need {bytes} bytes, but the limit is \
+         {MAX_MESSAGE}: lower checkpoint_interval or max_batches"
     )]
     NewView {
         /// How many it may need.

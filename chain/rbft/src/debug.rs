@@ -34,13 +34,17 @@ impl Rbft {
         let Durable { accepted, prepared, committed, .. } = self.member.durable();
         let listed = [self.log.recount(), accepted.recount(), prepared.recount(), committed.recount()];
         if listed.contains(&false) {
-            return Err(format!("the log, accepted, prepared, committed list what they list: {listed:?}"));
+            return Err(format!(
+                "a batch index is inconsistent; checks of log, accepted, prepared, committed: {listed:?}"
+            ));
         }
         let (member, log, batches) = (&self.member, &self.log, &self.batches);
         let rules = VoteRules { member, log, batches, context: self.vote_context() };
         let forgotten = |sequence: &Sequence| !log.is_touched(*sequence) && rules.may_advance(*sequence);
         match self.log.iter().map(|(sequence, _)| sequence).find(forgotten) {
-            Some(sequence) => Err(format!("more is possible at {sequence}, and nothing is done")),
+            Some(sequence) => {
+                Err(format!("sequence {sequence} could advance, but is not queued for processing"))
+            }
             None => Ok(()),
         }
     }

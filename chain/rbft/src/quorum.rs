@@ -8,7 +8,7 @@ pub struct Quorum {
 
 /// Too few replicas to tolerate anything.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("{0} replicas tolerate no fault; at least 4 are needed")]
+#[error("{0} replicas cannot tolerate a fault; at least 4 are needed")]
 pub struct QuorumError(pub u32);
 
 impl Quorum {

@@ -18,10 +18,10 @@ pub enum ValidatorSetError {
     #[error(transparent)]
     Quorum(#[from] QuorumError),
     /// More than a certificate has room for.
-    #[error("{0} validators; {MAX_VALIDATORS} at most")]
+    #[error("{0} validators exceed the limit of {MAX_VALIDATORS}")]
     TooMany(usize),
     /// One key would have two votes.
-    #[error("seat {0} has the key of another")]
+    #[error("validator {0} has the same key as another validator")]
     Twice(Seat),
 }
 

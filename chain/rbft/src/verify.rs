@@ -55,16 +55,16 @@ pub enum Rejected {
     #[error(transparent)]
     Certificate(#[from] BadCertificate),
     /// The vote is not of this kind, or not about what it comes with.
-    #[error("a vote that is about something else than what it comes with")]
+    #[error("a vote does not match the type of its message or its proposal")]
     Mismatch,
     /// It is not the primary who says so.
-    #[error("only the primary of the view may say so")]
+    #[error("a proposal is not from the primary of its view")]
     NotPrimary,
     /// Too long, out of order, or twice the same.
-    #[error("malformed: {0}")]
+    #[error("malformed message: {0}")]
     Malformed(&'static str),
     /// The signature of a batch, a view change or a new view is not its sender's.
-    #[error("the signature of a {0} does not check out")]
+    #[error("the signature of a {0} is invalid")]
     Signature(&'static str),
 }
 
@@ -89,7 +89,7 @@ pub fn verify(rules: Rules<'_>, from: PublicKey, message: Message) -> Result<Ver
     match &message {
         Message::Batch(batch) => digest = Some(rules.batch(batch)?),
         Message::Stored(digests) | Message::FetchBatches(digests) if digests.len() > MAX_DIGESTS => {
-            return Err(Rejected::Malformed("a list that is too long"));
+            return Err(Rejected::Malformed("too many batch digests"));
         }
         Message::PrePrepare { proposal, vote } => {
             rules.proposed(proposal, vote)?;
@@ -105,7 +105,7 @@ pub fn verify(rules: Rules<'_>, from: PublicKey, message: Message) -> Result<Ver
             rules.certificate(stable, VoteKind::Checkpoint)?;
         }
         Message::Pqc(entries) if entries.len() > MAX_PQC => {
-            return Err(Rejected::Malformed("an answer that is too long"));
+            return Err(Rejected::Malformed("too many entries in a recovery response"));
         }
         Message::Pqc(entries) => entries.iter().try_for_each(|entry| rules.entry(entry))?,
         Message::Archived { epoch, .. } => {
@@ -129,7 +129,7 @@ impl Rules<'_> {
 
     fn batch(&self, batch: &Batch) -> Result<Digest, Rejected> {
         if batch.payload.len() > MAX_BATCH_BYTES {
-            return Err(Rejected::Malformed("a batch that is too long"));
+            return Err(Rejected::Malformed("a batch exceeds the size limit"));
         }
         let digest = batch.digest();
         let bytes = Batch::signing_bytes(self.chain, &digest);
@@ -161,7 +161,7 @@ impl Rules<'_> {
         let in_bounds = proposal.batches.len() <= self.max_batches;
         match (same, in_bounds) {
             (true, true) => Ok(()),
-            (true, false) => Err(Rejected::Malformed("a proposal of too many batches")),
+            (true, false) => Err(Rejected::Malformed("a proposal has too many batches")),
             (false, _) => Err(Rejected::Mismatch),
         }
     }
@@ -191,7 +191,7 @@ impl Rules<'_> {
         }
         let stable = change.stable.as_ref().map(|c| c.vote);
         if stable.is_some_and(|vote| vote.epoch > change.epoch) {
-            return Err(Rejected::Malformed("a checkpoint of a later epoch"));
+            return Err(Rejected::Malformed("a view change has a checkpoint from a later epoch"));
         }
         // Without a checkpoint of this epoch the base is not known here; the core holds it against its own.
         let from = stable.map(|vote| vote.sequence);
@@ -199,14 +199,16 @@ impl Rules<'_> {
         for prepared in &change.prepared {
             let vote = prepared.certificate.vote;
             if vote.epoch != change.epoch || vote.view >= change.view {
-                return Err(Rejected::Malformed("prepared in another epoch or a later view"));
+                return Err(Rejected::Malformed(
+                    "a view change has a proposal that was not prepared in an earlier view of its epoch",
+                ));
             }
             if last.is_some_and(|last| vote.sequence <= last) {
-                return Err(Rejected::Malformed("prepared proposals that are out of order"));
+                return Err(Rejected::Malformed("a view change has prepared proposals out of order"));
             }
             let low: Sequence = *first.get_or_insert(from.unwrap_or(vote.sequence));
             if vote.sequence > low.plus(self.window) {
-                return Err(Rejected::Malformed("prepared beyond the window"));
+                return Err(Rejected::Malformed("a view change has a prepared proposal beyond the window"));
             }
             last = Some(vote.sequence);
             self.prepared(prepared)?;
@@ -222,11 +224,15 @@ impl Rules<'_> {
             return Err(Rejected::Signature("new view"));
         }
         if new_view.changes.len() != set.quorum() || !new_view.changes.is_sorted_by(|a, b| a.seat < b.seat) {
-            return Err(Rejected::Malformed("no quorum of view changes, each once"));
+            return Err(Rejected::Malformed(
+                "a new view needs exactly a quorum of view changes, from distinct validators in order",
+            ));
         }
         for change in &new_view.changes {
             if (change.epoch, change.view) != (new_view.epoch, new_view.view) {
-                return Err(Rejected::Malformed("a view change for another view"));
+                return Err(Rejected::Malformed(
+                    "a new view contains a view change for another view or epoch",
+                ));
             }
             self.view_change(change)?;
         }
@@ -235,7 +241,7 @@ impl Rules<'_> {
 
     fn entry(&self, entry: &PqcEntry) -> Result<(), Rejected> {
         if entry.votes.len() > 2 {
-            return Err(Rejected::Malformed("more votes than a replica casts"));
+            return Err(Rejected::Malformed("a recovery entry has more than two votes"));
         }
         if let Some(committed) = &entry.committed {
             self.about(&committed.vote, &entry.proposal)?;

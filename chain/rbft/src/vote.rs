@@ -69,7 +69,7 @@ pub struct SignedVote {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum BadVote {
     /// Of another epoch than the set's.
-    #[error("a vote of epoch {found} where epoch {wanted} rules")]
+    #[error("the vote is for epoch {found}, expected epoch {wanted}")]
     Epoch {
         /// The vote's.
         found: Epoch,
@@ -77,13 +77,13 @@ pub enum BadVote {
         wanted: Epoch,
     },
     /// Of a seat that there is not.
-    #[error("there is no seat {0}")]
+    #[error("there is no validator with index {0}")]
     Seat(Seat),
     /// A checkpoint with a view.
-    #[error("a checkpoint has no view")]
+    #[error("a checkpoint vote must have view 0")]
     View,
     /// The signature is not that seat's of that vote.
-    #[error("the signature is not that of seat {0}")]
+    #[error("the signature of validator {0} is invalid")]
     Signature(Seat),
 }
 

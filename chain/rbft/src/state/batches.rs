@@ -341,6 +341,6 @@ impl Batches {
         if tables == self.tables {
             return self.reports.recount();
         }
-        Err(format!("of batches {:?} is kept, not {tables:?}", self.tables))
+        Err(format!("the batch indexes are {:?}, but should be {tables:?}", self.tables))
     }
 }

@@ -100,7 +100,7 @@ impl Reports {
         if by_batch.iter().copied().eq(by_seat) {
             Ok(())
         } else {
-            Err(format!("of reports {self:?} is kept"))
+            Err(format!("the indexes of batch reports disagree: {self:?}"))
         }
     }
 }
