@@ -1,10 +1,10 @@
-//! Bugs that can be planted, one at a time, so that the simulator can show that it finds each. In builds
-//! without the feature `testing` there are none, and asking for one costs nothing.
+//! Bugs that can be injected, one at a time, to show that the simulator detects each. Without the `testing`
+//! feature none can be injected, and the checks for them compile away.
 
-/// A bug.
+/// A protocol bug that the simulator can inject.
 #[cfg(feature = "testing")]
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-#[allow(missing_docs)] // The names say it.
+#[allow(missing_docs)] // The variant names are self-explanatory.
 pub enum Bug {
     SmallQuorum,
     PreparedWithoutData,
@@ -28,7 +28,7 @@ pub enum Bug {
 
 #[cfg(feature = "testing")]
 impl Bug {
-    /// All of them.
+    /// Every injectable bug.
     pub const ALL: [Self; 18] = [
         Self::SmallQuorum,
         Self::PreparedWithoutData,

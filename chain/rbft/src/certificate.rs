@@ -1,8 +1,8 @@
-//! Certificates: one vote and a quorum of signatures of it. It can be checked offline with the validators'
-//! keys.
+//! Quorum certificates: one vote with a quorum of signatures. A certificate can be verified offline with the
+//! validators' keys.
 //!
-//! A bitmap says whose signatures follow, in the order of the seats: so there is one form only, and no seat
-//! can be counted twice.
+//! A bitmap lists the signers, and the signatures follow in order of validator index. The encoding is
+//! therefore canonical, and no validator can be counted twice.
 
 use bincode::{Decode, Encode};
 
@@ -11,44 +11,46 @@ use crate::signature::{Checker, Signature};
 use crate::validators::{MAX_VALIDATORS, ValidatorSet};
 use crate::vote::{BadVote, SignedVote, Vote};
 
-/// The proof that a quorum cast a vote.
+/// Proof that a quorum cast the same vote.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct Certificate {
-    /// The vote.
+    /// The vote that every signer signed.
     pub vote: Vote,
-    /// Bit `i` of byte `i ÷ 8`, from the lowest on, for seat `i`. ⌈N ÷ 8⌉ bytes; bits beyond the last
-    /// seat are 0.
+    /// Bitmap of the signers: validator `i` is bit `i % 8` (least significant first) of byte `i / 8`. It has
+    /// ⌈N ÷ 8⌉ bytes, and bits beyond the last validator are 0.
     pub signers: Vec<u8>,
-    /// One for each bit, in the order of the seats.
+    /// One signature per set bit, in order of validator index.
     pub signatures: Vec<Signature>,
 }
 
-/// Why a certificate proves nothing.
+/// Why a certificate is invalid.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum BadCertificate {
-    /// No validator of this set could have cast the vote.
+    /// The vote is not valid for this validator set.
     #[error(transparent)]
     Vote(#[from] BadVote),
-    /// The bitmap is not that of the set, or there are more or fewer signatures than it says.
+    /// The bitmap does not fit the validator set, or does not match the number of signatures.
     #[error("the certificate's list of signers is malformed")]
     Malformed,
-    /// Too few for a quorum.
+    /// There are fewer signatures than a quorum.
     #[error("the certificate has {found} signatures, but a quorum needs {wanted}")]
     TooFew {
-        /// There are.
+        /// Number of signatures in the certificate.
         found: usize,
-        /// There should be.
+        /// Quorum size.
         wanted: usize,
     },
-    /// A signature is not that seat's of that vote.
+    /// The signature of the validator with this index is invalid.
     #[error("the signature of validator {0} is invalid")]
     Signature(Seat),
 }
 
 impl Certificate {
-    /// From votes that have been verified: a quorum of `wanted` in a set of this size. Other votes than
-    /// `vote`, and a seat's second one, are passed over. None if they are too few. A quorum's worth is taken,
-    /// of the lowest seats, so that equal votes make equal certificates.
+    /// Builds a certificate for `vote` with `wanted` signatures, for a set of `size` validators. `votes` must
+    /// already be verified.
+    ///
+    /// Ignores other votes and duplicates, and returns `None` if too few remain. Takes the signers with the
+    /// lowest indexes, so that the same votes always give the same certificate.
     pub fn gather(wanted: usize, size: usize, vote: Vote, votes: &[SignedVote]) -> Option<Self> {
         let mut cast: Vec<Option<&Signature>> = vec![None; size];
         for own in votes.iter().filter(|v| v.vote == vote) {
@@ -66,14 +68,14 @@ impl Certificate {
         (signatures.len() == wanted).then_some(Self { vote, signers, signatures })
     }
 
-    /// Whose signatures it has.
+    /// Returns the validator indexes of the signers.
     pub fn seats(&self) -> impl Iterator<Item = Seat> + '_ {
         let bits = self.signers.iter().flat_map(|byte| (0..8).map(move |bit| byte >> bit & 1 == 1));
         let set = bits.take(MAX_VALIDATORS).enumerate().filter(|(_, is_set)| *is_set);
         set.map(|(seat, _)| Seat(seat as u16))
     }
 
-    /// Whether a quorum of this set has cast the vote.
+    /// Verifies that a quorum of `set` signed the vote.
     pub fn verify(
         &self,
         chain: &ChainId,
@@ -81,7 +83,7 @@ impl Certificate {
         checker: &dyn Checker,
     ) -> Result<(), BadCertificate> {
         self.vote.check_form(set)?;
-        // Sizes first: nothing is worked on that a set of this size can't have.
+        // Check the sizes first, so that an oversized certificate costs no signature checks.
         if self.signers.len() != set.size().div_ceil(8) || self.seats().count() != self.signatures.len() {
             return Err(BadCertificate::Malformed);
         }
@@ -132,7 +134,7 @@ mod tests {
             );
             let few = &cast[..quorum - 1];
             assert_eq!(Certificate::gather(set.quorum(), set.size(), vote(VoteKind::Commit), few), None);
-            // One seat many times is one vote.
+            // Repeated votes from one validator count once.
             let same = vec![cast[0]; usize::from(size)];
             assert_eq!(Certificate::gather(set.quorum(), set.size(), vote(VoteKind::Commit), &same), None);
             assert_eq!(
@@ -176,7 +178,7 @@ mod tests {
     }
 
     proptest! {
-        /// Any bytes in the place of a certificate are judged, and nothing panics.
+        /// An arbitrary bitmap and signature count are rejected without a panic.
         #[test]
         fn any_bitmap_and_any_number_of_signatures_are_judged(
             signers in proptest::collection::vec(any::<u8>(), 0..200),

@@ -1,22 +1,22 @@
-//! Messages as bytes: bincode with fixed-width integers, as everywhere in this project. Bytes that are
-//! *signed* never pass through here: they are laid out by hand.
+//! Wire encoding of messages: bincode with fixed-width integers, as everywhere in this project. Bytes that
+//! are *signed* do not use this module; they are laid out by hand.
 
 use bincode::config::{Configuration, Fixint, Limit, LittleEndian};
 use bincode::error::DecodeError;
 use bincode::{Decode, Encode};
 
-/// The most bytes that a message may have. The longest that is meant is the new view of
-/// [`crate::MAX_VALIDATORS`] with a full window of proposals of 64 batches, by the default checkpoint
-/// interval: 27 MB.
+/// Maximum size of a message in bytes. The largest legitimate message is a `NewView` from
+/// [`crate::MAX_VALIDATORS`] validators with a full window of 64-batch proposals: 27 MB at the default
+/// checkpoint interval.
 pub const MAX_MESSAGE: usize = 32 << 20;
 
-/// Why bytes are no message.
+/// Why bytes could not be decoded.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum CodecError {
-    /// They do not decode, are more than a message may have, or claim to be.
+    /// The bytes are invalid, or they exceed or claim to exceed the size limit.
     #[error("malformed message: {0}")]
     Malformed(String),
-    /// They decode, and some are left.
+    /// A value was decoded, but this many bytes were left over.
     #[error("malformed message: {0} trailing bytes")]
     Trailing(usize),
 }
@@ -25,19 +25,19 @@ fn config() -> Configuration<LittleEndian, Fixint, Limit<MAX_MESSAGE>> {
     bincode::config::standard().with_fixed_int_encoding().with_limit::<MAX_MESSAGE>()
 }
 
-/// A value's bytes.
+/// Encodes a value.
 pub(crate) fn encode<T: Encode>(value: &T) -> Vec<u8> {
-    // The writer is a vector and no value here refuses to be written, so there is no error to report; no
-    // bytes at all are refused by every decoder.
+    // Cannot fail: the writer is a vector, and no type here returns an encoding error. Every decoder rejects
+    // the empty fallback.
     bincode::encode_to_vec(value, bincode::config::standard().with_fixed_int_encoding()).unwrap_or_default()
 }
 
-/// A value's bytes behind a version.
+/// Encodes a value with a leading version byte.
 pub(crate) fn encode_versioned<T: Encode>(version: u8, value: &T) -> Vec<u8> {
     encode(&(version, value))
 }
 
-/// The value behind a version, and nothing behind it.
+/// Decodes a value with a leading version byte. Rejects other versions and trailing bytes.
 pub(crate) fn decode_versioned<T: Decode<()>>(version: u8, bytes: &[u8]) -> Result<T, CodecError> {
     match bytes.split_first() {
         Some((found, rest)) if *found == version => decode(rest),
@@ -46,7 +46,8 @@ pub(crate) fn decode_versioned<T: Decode<()>>(version: u8, bytes: &[u8]) -> Resu
     }
 }
 
-/// The value that these bytes are, all of them. Lengths beyond [`MAX_MESSAGE`] allocate nothing.
+/// Decodes a value and rejects trailing bytes. A claimed length above [`MAX_MESSAGE`] fails without
+/// allocating.
 pub(crate) fn decode<T: Decode<()>>(bytes: &[u8]) -> Result<T, CodecError> {
     let (value, used) = bincode::decode_from_slice(bytes, config())
         .map_err(|e| CodecError::Malformed(describe_decode_error(e)))?;
@@ -76,7 +77,7 @@ mod tests {
     use crate::message::Message;
     use proptest::prelude::*;
 
-    /// Pinned: peers of other versions must read it.
+    /// The encoding must not change: peers that run other versions have to read it.
     #[test]
     fn the_layout_is_pinned() {
         let asked = Message::FetchPqc { from: Sequence(3), to: Sequence(258) };

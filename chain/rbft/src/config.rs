@@ -1,71 +1,74 @@
-//! Parameters of a chain, and times that a replica waits. The former must be the same everywhere.
+//! Chain parameters, which must be the same on every replica, and each replica's local timeouts and limits.
 
 use crate::codec::MAX_MESSAGE;
 use crate::ids::{Digest, Sequence};
 use crate::quorum::Quorum;
 use crate::validators::MAX_VALIDATORS;
 
-/// Why nothing can run by these parameters.
+/// Why a configuration is invalid.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum ConfigError {
-    /// One that is 0 and must not be.
+    /// The named setting is 0 but must be positive.
     #[error("{0} is 0; it must be at least 1")]
     Zero(&'static str),
-    /// The longest wait is shorter than the first.
+    /// The maximum timeout is shorter than the initial timeout.
     #[error("max_timeout_ms ({longest}) must not be less than request_timeout_ms ({first})")]
     Timeouts {
-        /// `request_timeout_ms`.
+        /// Value of `request_timeout_ms`.
         first: u64,
-        /// `max_timeout_ms`.
+        /// Value of `max_timeout_ms`.
         longest: u64,
     },
-    /// The chain would stop at its first view change with a full window.
+    /// A `NewView` could exceed the message size limit, so a view change with a full window would halt the
+    /// chain.
     #[error(
         "with {MAX_VALIDATORS} validators a new-view message could need {bytes} bytes, but the limit is \
          {MAX_MESSAGE}: lower checkpoint_interval or max_batches"
     )]
     NewView {
-        /// How many it may need.
+        /// Worst-case size of a `NewView` in bytes.
         bytes: u64,
     },
 }
 
-/// Parameters of a replica.
+/// Configuration of a replica.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Config {
-    /// K: a checkpoint every so many sequences. A chain parameter.
+    /// Number of blocks between checkpoints (K in PBFT). A chain parameter.
     pub checkpoint_interval: u64,
-    /// Sequences beyond the agreed archived height up to which there may be proposals. A chain parameter.
+    /// Maximum number of blocks that may be proposed beyond the agreed archived height. A chain parameter.
     pub archive_bound: u64,
-    /// Batches that a proposal may list. A chain parameter.
+    /// Maximum number of batches in a proposal. A chain parameter.
     pub max_batches: usize,
-    /// How far a fresh proposal's time may be ahead of a replica's clock, in milliseconds.
+    /// How far a new proposal's timestamp may be ahead of the local clock, in milliseconds.
     pub drift_ms: u64,
-    /// How long a stored batch may go without being committed before it is forwarded, and then before the
-    /// primary is complained about. Doubles with every view that brings nothing, up to the next value.
+    /// How long a stored batch may stay uncommitted before it is forwarded, and again before the replica asks
+    /// for a view change, in milliseconds. Doubles with each view that makes no progress, up to
+    /// `max_timeout_ms`.
     pub request_timeout_ms: u64,
-    /// The longest that is waited for a view.
+    /// Upper limit of the doubling timeout, in milliseconds.
     pub max_timeout_ms: u64,
-    /// Between repetitions of what may have been lost.
+    /// Interval between retransmissions of messages that may have been lost, in milliseconds.
     pub resend_ms: u64,
-    /// Batches that a replica holds uncommitted from one peer: so many that the peer has made, and so many
-    /// that it forwards.
+    /// Maximum number of uncommitted batches held per peer. The limit applies separately to the batches that
+    /// the peer created and to those it forwards.
     pub batches_per_seat: usize,
-    /// How long an idle primary waits before it proposes nothing, where something waits for the next
-    /// boundary.
+    /// Minimum delay before an idle primary proposes an empty block, for example to reach the next
+    /// checkpoint, in milliseconds.
     pub idle_ms: u64,
-    /// Proposals that a primary has under way before they are committed. Behind these it proposes full ones
-    /// alone, so that batches share the votes for a block.
+    /// Number of uncommitted proposals that a primary may have in flight. Beyond that it proposes only full
+    /// blocks, so that more batches share each round of votes.
     pub pipeline: u64,
 }
 
 impl Config {
-    /// Batches of which it is remembered that a peer has them, not committed: more than a peer usually holds.
+    /// Returns how many reports of stored, uncommitted batches are kept per peer. This is more than a peer
+    /// usually holds.
     pub fn reports_per_seat(&self) -> usize {
         self.batches_per_seat.saturating_mul(16)
     }
 
-    /// Whether a chain can run by these, also once it has all the validators that it may have.
+    /// Validates the configuration, also for the largest validator set that the chain could grow to.
     pub fn check(&self) -> Result<(), ConfigError> {
         let least = [
             ("checkpoint_interval", self.checkpoint_interval),
@@ -87,11 +90,11 @@ impl Config {
         if bytes > MAX_MESSAGE as u64 { Err(ConfigError::NewView { bytes }) } else { Ok(()) }
     }
 
-    /// Bytes of a new view of all validators that there may be, with a full window: a quorum of view changes,
-    /// each with a certificate for its checkpoint and one for each proposal of the window.
+    /// Returns the worst-case size of a `NewView` in bytes, for the largest validator set and a full window:
+    /// a quorum of `ViewChange` messages, each with one certificate for its checkpoint and one per proposal.
     fn longest_new_view(&self) -> u64 {
         let quorum = Quorum::new(MAX_VALIDATORS as u32).map_or(0, |quorum| u64::from(quorum.quorum()));
-        // Lengths are eight bytes, kinds are four, an option is one.
+        // A length takes eight bytes, an enum tag four and an `Option` tag one.
         let numbers = |n: u64| n * size_of::<Sequence>() as u64;
         let digest = size_of::<Digest>() as u64;
         let certificate = numbers(3) + 4 + digest + 8 + (MAX_VALIDATORS as u64).div_ceil(8) + 8 + 64 * quorum;
@@ -101,24 +104,26 @@ impl Config {
         (4 + numbers(4) + 1 + 8 + 64).saturating_add(quorum.saturating_mul(change))
     }
 
-    /// The last sequence of an epoch whose end a block of this sequence has asked for: the first boundary
-    /// that is a window behind it. So no replica can have voted beyond it without knowing.
+    /// Returns the last sequence of the epoch if block `asked` requested a validator set change.
+    ///
+    /// This is the first checkpoint boundary at least one window after `asked`, so no replica can vote beyond
+    /// it before learning of the change.
     pub fn epoch_end(&self, asked: Sequence) -> Sequence {
         self.boundary_from(asked.plus(self.window()))
     }
 
-    /// Whether there is a checkpoint at a sequence.
+    /// Whether `sequence` is a checkpoint boundary.
     pub(crate) fn is_boundary(&self, sequence: Sequence) -> bool {
         sequence.0.is_multiple_of(self.checkpoint_interval)
     }
 
-    /// The first checkpoint boundary at or behind a sequence.
+    /// Returns the first checkpoint boundary at or after `sequence`.
     pub(crate) fn boundary_from(&self, sequence: Sequence) -> Sequence {
         let interval = self.checkpoint_interval;
         Sequence(sequence.0.div_ceil(interval).saturating_mul(interval))
     }
 
-    /// L = 4K: the sequences that may be under way above the stable checkpoint (PBFT section 4.3).
+    /// Returns the window size L = 4K: the distance between the low and high water marks (PBFT section 4.3).
     pub fn window(&self) -> u64 {
         self.checkpoint_interval.saturating_mul(4)
     }
@@ -170,7 +175,7 @@ mod tests {
         assert!(too_long(checked(|c| (c.checkpoint_interval, c.max_batches) = (u64::MAX, usize::MAX))));
     }
 
-    /// The bound that is checked is that of the message which is really sent.
+    /// The size that `Config::check` tests equals that of a real worst-case message.
     #[test]
     fn the_longest_new_view_is_as_long_as_it_is_said_to_be() {
         let config = Config { checkpoint_interval: 2, max_batches: 3, ..Config::default() };

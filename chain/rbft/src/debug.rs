@@ -1,4 +1,5 @@
-//! For simulations: what a replica is about, whether its tables add up, and how much it holds for a peer.
+//! Introspection for the simulator: a replica's status, the consistency of its indexes, and the memory that
+//! it holds for each peer.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +11,7 @@ use crate::signature::PublicKey;
 use crate::vote::SignedVote;
 
 impl Rbft {
-    /// Describes the reasons for a standstill, for those who look into a failed simulation.
+    /// Describes the log and the water marks, to help debug a simulation that stalled.
     pub fn describe(&self) -> String {
         let slot = |(sequence, slot): (Sequence, &crate::state::log::Slot)| {
             let missing = slot.proposal.as_ref().map(|(_, p)| !self.batches.has_all(p));
@@ -27,8 +28,8 @@ impl Rbft {
         format!("{slots:?} next {next} high {high} base {base} end {pending:?} waiting {waiting}")
     }
 
-    /// Looks whether what is kept so that an input needs not look at everything is what a look at everything
-    /// finds.
+    /// Checks that the incrementally maintained indexes match a full recomputation, and that no possible vote
+    /// was missed.
     pub fn recount(&self) -> Result<(), String> {
         self.batches.recount(|digest| self.log.proposals().any(|p| p.batches.contains(digest)))?;
         let Durable { accepted, prepared, committed, .. } = self.member.durable();
@@ -49,8 +50,8 @@ impl Rbft {
         }
     }
 
-    /// Entries that are here because of one peer, for the bound on what it can make this one hold: votes and
-    /// what comes with them, batches, reports of batches.
+    /// Counts the entries held because of one peer, to check the per-peer memory bound. Returns the numbers
+    /// of votes (including view-change entries), batches and batch reports.
     pub fn held_for(&self, key: &PublicKey) -> [usize; 3] {
         let batches = self.batches.held_for(key);
         let Some(seat) = self.member.durable().set.seat_of(key) else { return [0, batches, 0] };

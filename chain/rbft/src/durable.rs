@@ -1,5 +1,5 @@
-//! The durable memory of a replica: every promise, before anybody hears of it. The shell appends records to
-//! its log in the order in which they come, and at a start replays them into [`Durable`].
+//! A replica's durable state. Each prepare vote, commit vote and view is persisted before any peer learns of
+//! it. The engine appends the records to its log in order, and replays them into [`Durable`] at startup.
 
 use std::collections::BTreeMap;
 
@@ -15,105 +15,105 @@ use crate::sets::ValidatorSets;
 use crate::validators::ValidatorSet;
 use crate::vote::SignedVote;
 
-/// Something to be remembered.
+/// An entry in the replica's write-ahead log.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub enum Record {
-    /// It has given up all views below this one.
+    /// The replica has abandoned all views below this one.
     View {
-        /// The epoch.
+        /// Epoch of the view.
         epoch: Epoch,
-        /// The view.
+        /// The view that the replica moved to.
         view: View,
     },
-    /// A view has begun here.
+    /// The replica entered a view with this `NewView` message.
     Entered(NewView),
-    /// It has accepted this proposal in this view, and voted for it.
+    /// The replica accepted a pre-prepare and cast its prepare vote.
     Accepted {
-        /// The proposal.
+        /// The accepted proposal.
         proposal: Proposal,
-        /// Its prepare vote.
+        /// This replica's prepare vote.
         vote: SignedVote,
     },
-    /// It has seen this prepared, and voted to commit it.
+    /// A proposal became prepared, and the replica cast its commit vote.
     Prepared {
-        /// The proposal, and the proof.
+        /// The proposal and its prepared certificate.
         prepared: Prepared,
-        /// Its commit vote.
+        /// This replica's commit vote.
         vote: SignedVote,
     },
-    /// This is committed: a block of the chain.
+    /// A proposal was committed, and is a block of the chain.
     Committed(Committed),
-    /// A checkpoint is stable.
+    /// A checkpoint became stable.
     Stable(Certificate),
-    /// An epoch has begun, behind this sequence.
+    /// A new epoch started.
     Epoch {
-        /// Its validators.
+        /// Validator set of the new epoch.
         set: ValidatorSet,
-        /// Where it begins.
+        /// Last sequence before the new epoch.
         base: Sequence,
-        /// The checkpoint that ended the one before; none for the first epoch.
+        /// The checkpoint that ended the previous epoch, or `None` for the first epoch.
         ended: Option<Certificate>,
-        /// Whether this replica rejoins with it. In the same record: a nonce that has brought it in counts no
-        /// second time.
+        /// Whether this replica rejoins in this epoch. Part of the same record, so that a rejoin nonce cannot
+        /// be used twice.
         rejoins: bool,
     },
-    /// The replica has no memory of what it promised: it is silent until an epoch that its rejoining, under
-    /// this nonce, has begun.
+    /// The replica has lost its vote log. It does not vote until an epoch starts because of its rejoin
+    /// request with this nonce.
     Amnesia(Nonce),
-    /// This replica has seen the chain archived up to here.
+    /// This replica has seen the chain archived up to this sequence.
     Archived(Sequence),
 }
 
-/// The version of a record's bytes.
+/// Version of the record encoding.
 const RECORD: u8 = 1;
 
 impl Record {
-    /// Its bytes in a log: the version, and bincode as for messages.
+    /// Encodes the record for the log: a version byte, then bincode as for messages.
     pub fn encode(&self) -> Vec<u8> {
         encode_versioned(RECORD, self)
     }
 
-    /// The record that these bytes are, all of them.
+    /// Decodes a record. Rejects trailing bytes.
     pub fn decode(bytes: &[u8]) -> Result<Self, CodecError> {
         decode_versioned(RECORD, bytes)
     }
 }
 
-/// The sum of the records.
+/// The state that results from applying all records in order.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Durable {
-    /// The validators of the present epoch.
+    /// Validator set of the current epoch.
     pub set: ValidatorSet,
-    /// Theirs, and those of some epochs before: what is needed to check what others say.
+    /// Validator sets of the current and recent epochs, needed to verify peers' messages.
     pub sets: ValidatorSets,
-    /// Where the present epoch begins: its first sequence is the one behind.
+    /// Last sequence before the current epoch.
     pub base: Sequence,
-    /// The highest view that it may vote in.
+    /// The current view. The replica never votes in an earlier one.
     pub view: View,
-    /// How that began, if it has; the first view of an epoch needs no beginning.
+    /// The `NewView` of the last view entered, if any. View 0 of an epoch needs none.
     pub new_view: Option<NewView>,
-    /// By sequence: the last proposal that it voted for.
+    /// The last proposal accepted at each sequence, with this replica's prepare vote.
     pub accepted: SequenceMap<(Proposal, SignedVote)>,
-    /// By sequence: what it has seen prepared in the highest view, and its vote for that.
+    /// The proposal prepared in the highest view at each sequence, with this replica's commit vote.
     pub prepared: SequenceMap<(Prepared, SignedVote)>,
-    /// By sequence: what is committed above the stable checkpoint.
+    /// Committed blocks above the stable checkpoint.
     pub committed: SequenceMap<Committed>,
-    /// The stable checkpoint.
+    /// Certificate of the latest stable checkpoint.
     pub stable: Option<Certificate>,
-    /// The checkpoints that ended epochs.
+    /// The last checkpoint of each past epoch.
     pub ended: BTreeMap<Epoch, Certificate>,
-    /// Whether it is silent, and under which nonce it rejoins.
+    /// The rejoin nonce, if the replica has lost its vote log and may not vote yet.
     pub amnesia: Option<Nonce>,
-    /// Up to where this replica has seen the chain archived. Validators that all start again while the
-    /// archive is away go on from there.
+    /// Height up to which this replica has seen the chain archived. Lets the validators continue if they all
+    /// restart while the archive is unreachable.
     pub archived: Sequence,
 }
 
-/// Epochs whose ends are remembered, for who comes from one of them.
+/// Number of past epochs whose last checkpoint is kept, for replicas that are still in one of them.
 const MAX_ENDED: usize = 1024;
 
 impl Durable {
-    /// A new chain.
+    /// Returns the initial state of a new chain.
     pub fn new(set: ValidatorSet) -> Self {
         Self {
             sets: ValidatorSets::of(set.clone()),
@@ -131,18 +131,18 @@ impl Durable {
         }
     }
 
-    /// The sequence of the stable checkpoint.
+    /// Returns the sequence of the stable checkpoint, or 0 if there is none.
     pub fn stable_sequence(&self) -> Sequence {
         self.stable.as_ref().map_or(Sequence(0), |c| c.vote.sequence)
     }
 
-    /// The sequence up to which votes are over: the stable checkpoint, or where the epoch begins (PBFT
-    /// section 4.3: h).
+    /// Returns the low water mark (h in PBFT section 4.3): the stable checkpoint or the epoch's base,
+    /// whichever is higher.
     pub fn low(&self) -> Sequence {
         self.stable_sequence().max(self.base)
     }
 
-    /// Whether the present view has begun.
+    /// Whether the current view is active, that is, no view change is in progress.
     pub fn is_active(&self) -> bool {
         match &self.new_view {
             Some(new_view) => new_view.view == self.view,
@@ -150,7 +150,7 @@ impl Durable {
         }
     }
 
-    /// Adds a record.
+    /// Applies a record to the state.
     pub fn apply(&mut self, record: &Record) {
         match record {
             Record::View { epoch, view } => {
@@ -202,8 +202,8 @@ impl Durable {
         }
     }
 
-    /// The fewest records that lead from [`Durable::new`] of the chain's first set to here: what a log is
-    /// compacted to.
+    /// Returns a minimal list of records that rebuilds this state from [`Durable::new`] with the genesis
+    /// validator set. Used to compact the log.
     pub fn records(&self) -> Vec<Record> {
         let epoch = |set: &ValidatorSet, base, ended: Option<&Certificate>| Record::Epoch {
             set: set.clone(),
@@ -212,7 +212,8 @@ impl Durable {
             rejoins: false,
         };
         let oldest = self.sets.iter().next().unwrap_or(&self.set);
-        // The ends of epochs whose sets are forgotten. Any set may come with them.
+        // Last checkpoints of epochs whose validator sets were pruned. The record needs a set, and any will
+        // do.
         let bare = self.ended.iter().filter(|(epoch, _)| epoch.0.saturating_add(1) < oldest.epoch().0);
         let mut records: Vec<Record> =
             bare.map(|(_, ended)| epoch(oldest, Sequence(0), Some(ended))).collect();

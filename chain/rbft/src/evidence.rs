@@ -1,5 +1,5 @@
-//! Proof that a validator has voted for two things in one place. Anybody can check it against the set of that
-//! epoch.
+//! Evidence of equivocation: a validator signed two conflicting votes. It can be verified with only the
+//! validator set of that epoch.
 
 use bincode::{Decode, Encode};
 
@@ -9,43 +9,44 @@ use crate::signature::Checker;
 use crate::validators::ValidatorSet;
 use crate::vote::{BadVote, SignedVote, Vote};
 
-/// Two votes of one seat that no correct validator casts both.
+/// Two votes from one validator that differ only in their digest. A correct validator never signs both.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub struct Evidence {
-    /// The seat.
+    /// Index of the accused validator.
     pub seat: Seat,
-    /// One vote.
+    /// The first of the conflicting votes.
     pub first: SignedVote,
-    /// The other one.
+    /// The second of the conflicting votes.
     pub second: SignedVote,
 }
 
-/// Why evidence proves nothing.
+/// Why evidence is invalid.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum BadEvidence {
-    /// One of the votes is none.
+    /// One of the votes is invalid.
     #[error(transparent)]
     Vote(#[from] BadVote),
-    /// A correct validator may have cast both.
+    /// The votes do not conflict, or are not both from the accused validator.
     #[error("the two votes do not contradict each other")]
     NoConflict,
 }
 
 impl Evidence {
-    /// The version of its bytes.
+    /// Version of the evidence encoding.
     const VERSION: u8 = 1;
 
-    /// Its bytes in a transaction: the version, and bincode as for messages.
+    /// Encodes the evidence for a transaction: a version byte, then bincode as for messages.
     pub fn encode(&self) -> Vec<u8> {
         encode_versioned(Self::VERSION, self)
     }
 
-    /// The evidence that these bytes are, all of them. Whether it proves anything, [`Evidence::verify`] says.
+    /// Decodes evidence and rejects trailing bytes. Use [`Evidence::verify`] to check that it is valid.
     pub fn decode(bytes: &[u8]) -> Result<Self, CodecError> {
         decode_versioned(Self::VERSION, bytes)
     }
 
-    /// Whether the seat of this set has signed both votes, and they name different things in one place.
+    /// Verifies that the accused validator signed both votes, and that they have different digests for the
+    /// same epoch, kind, view and sequence.
     pub fn verify(
         &self,
         chain: &ChainId,

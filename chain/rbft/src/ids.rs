@@ -1,5 +1,5 @@
-//! Numbers and names of the protocol. Each is a type of its own, so that a view is never taken for a
-//! sequence.
+//! Identifiers and counters of the protocol. Each has its own type, so that a view cannot be mistaken for a
+//! sequence number.
 
 use std::cmp::Ordering;
 use std::fmt;
@@ -21,51 +21,51 @@ macro_rules! number {
 }
 
 number! {
-    /// A set of validators and the time of their rule. Votes of one epoch count for nothing in another.
+    /// A period with a fixed validator set. A vote is valid only in its own epoch.
     Epoch, u64
 }
 number! {
-    /// The term of one primary within an epoch (PBFT section 4). It only moves forward.
+    /// A view number, which selects the primary within an epoch (PBFT section 4). It only increases.
     View, u64
 }
 number! {
-    /// The place of a proposal in the order of all; 0 is the genesis.
+    /// A sequence number: the height of a block. Sequence 0 is the genesis.
     Sequence, u64
 }
 number! {
-    /// A validator's seat: its place in the set of its epoch.
+    /// A validator's index in the validator set of its epoch.
     Seat, u16
 }
 number! {
-    /// The shell's clock, in milliseconds. An input like any other.
+    /// A reading of the engine's clock, in milliseconds. The replica receives it as an input.
     Time, u64
 }
 number! {
-    /// A random number, by which an answer is known to be recent.
+    /// A random number that proves a response is fresh.
     Nonce, u64
 }
 
 impl View {
-    /// The one after it. The last one of all, which only a lie comes near, has none after it.
+    /// Returns the next view. Saturates at `u64::MAX`, which only a faulty replica would come near.
     pub fn next(self) -> Self {
         Self(self.0.saturating_add(1))
     }
 }
 
 impl Sequence {
-    /// The one after it.
+    /// Returns the next sequence, saturating at `u64::MAX`.
     pub fn next(self) -> Self {
         Self(self.0.saturating_add(1))
     }
 
-    /// So many behind it.
+    /// Returns the sequence `n` later, saturating at `u64::MAX`.
     pub fn plus(self, n: u64) -> Self {
         Self(self.0.saturating_add(n))
     }
 }
 
 impl Time {
-    /// So many milliseconds later.
+    /// Returns the time `ms` milliseconds later.
     pub fn plus(self, ms: u64) -> Self {
         Self(self.0.saturating_add(ms))
     }
@@ -76,8 +76,8 @@ impl Time {
 pub struct Digest(pub [u8; 32]);
 
 impl Ord for Digest {
-    /// Byte by byte, as it is printed. Hashes mostly differ in the first eight, and every table of batches
-    /// asks that.
+    /// Compares bytewise, in printed order. The first eight bytes are compared as one integer, because they
+    /// usually differ and every batch lookup compares digests.
     #[inline]
     fn cmp(&self, other: &Self) -> Ordering {
         let first = |digest: &Self| digest.0.first_chunk().copied().map(u64::from_be_bytes);
@@ -104,6 +104,7 @@ impl fmt::Debug for Digest {
     }
 }
 
-/// A chain's name: the digest of its genesis, so that a vote of one chain is none of another.
+/// A chain's identifier: the digest of its genesis. Signatures cover it, so a vote is valid on only one
+/// chain.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct ChainId(pub Digest);

@@ -1,5 +1,5 @@
-//! Inputs and outputs of the core. Outputs are in order: those behind an [`Output::Persist`] wait until that
-//! is on disk.
+//! Inputs and outputs of the state machine. Outputs are ordered: those after an [`Output::Persist`] must wait
+//! until its record is on disk.
 
 use crate::certificate::Certificate;
 use crate::durable::Record;
@@ -11,25 +11,25 @@ use crate::signature::PublicKey;
 use crate::validators::{ValidatorSet, ValidatorSetError};
 use crate::verify::Verified;
 
-/// A change of validators, as execution tells of it.
+/// A pending validator set change, as reported by block execution.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SetChange {
-    /// The sequence whose block asked for it first.
+    /// Sequence of the block that requested the change.
     pub(crate) asked: Sequence,
-    /// The next epoch's. Its number is not known yet.
+    /// Validator set of the next epoch. Its epoch number is a placeholder.
     pub(crate) set: ValidatorSet,
-    /// Those of them that rejoin, with the nonces that they gave.
+    /// Validators that rejoin, with the nonces of their requests.
     pub(crate) rejoined: Vec<(PublicKey, Nonce)>,
 }
 
 impl SetChange {
-    /// Whether this validator has lost the memory of its votes, and takes part again from then on.
+    /// Whether this validator lost its vote log and resumes voting with this change.
     pub fn rejoins(&self, key: &PublicKey) -> bool {
         self.rejoined.iter().any(|(rejoined, _)| rejoined == key)
     }
 
-    /// The next epoch has these keys, seat by seat. Keys that are no set of validators are refused here,
-    /// since an epoch that ends has to have a next one.
+    /// Creates a change to `keys`, in order of validator index. Rejects an invalid validator set up front,
+    /// because an epoch that ends must have a successor.
     pub fn new(
         asked: Sequence,
         keys: Vec<PublicKey>,
@@ -38,111 +38,111 @@ impl SetChange {
         Ok(Self { asked, set: ValidatorSet::new(Epoch(0), keys)?, rejoined })
     }
 
-    /// The sequence whose block asked for it first.
+    /// Returns the sequence of the block that requested the change.
     pub fn asked(&self) -> Sequence {
         self.asked
     }
 
-    /// The keys of the next epoch, seat by seat.
+    /// Returns the keys of the next epoch, in order of validator index.
     pub fn keys(&self) -> &[PublicKey] {
         self.set.keys()
     }
 }
 
-/// A batch that was on disk before a start.
+/// A batch found on disk at startup.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct KnownBatch {
     /// The batch's digest.
     pub digest: Digest,
-    /// The validator that gathered it, by key.
+    /// Key of the validator that created the batch.
     pub origin: PublicKey,
-    /// Whether everything in it is executed in the state of the stable checkpoint.
+    /// Whether all its transactions were executed at or before the stable checkpoint.
     pub done: bool,
 }
 
 /// An event that a replica reacts to.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Input {
-    /// It begins, or begins again, with the state of its stable checkpoint.
+    /// The replica starts or restarts, with the state of its stable checkpoint.
     Start {
-        /// A random number.
+        /// Random seed for recovery nonces.
         secret: Nonce,
-        /// The change of validators that is due by that state, if there is one.
+        /// The validator set change that is pending in that state, if any.
         change: Option<SetChange>,
         /// The batches that are on disk.
         batches: Vec<KnownBatch>,
     },
-    /// Time has gone by; at least as often as [`crate::Rbft::next_deadline`] asks for.
+    /// A timer tick. Must be delivered no later than [`crate::Rbft::next_deadline`].
     Tick,
-    /// A message has come, and was checked.
+    /// A verified message from a peer.
     Message(Verified),
-    /// A message of an epoch that this replica does not know has come from this peer.
+    /// This peer sent a message from an epoch that the replica does not know.
     FutureEpoch(PublicKey),
-    /// The shell has gathered a batch of its own clients.
+    /// A new batch of requests from this validator's own clients.
     Submit(Batch),
-    /// A batch that [`Output::StoreBatch`] handed over is on disk.
+    /// A batch from [`Output::StoreBatch`] has reached the disk.
     BatchStored {
         /// The batch's digest.
         digest: Digest,
-        /// Whether the state has executed all of it already.
+        /// Whether all its transactions have already been executed.
         done: bool,
     },
-    /// A block has been executed, in order.
+    /// The next block has been executed.
     Executed {
-        /// The sequence.
+        /// Sequence of the block.
         sequence: Sequence,
-        /// Digest of the state behind it.
+        /// Digest of the state after the block.
         state: Digest,
-        /// The change of validators that is due by then, if there is one: the same in every block from the
-        /// one that asked for it to the end of the epoch.
+        /// The pending validator set change, if any. Every block from the one that requested it to the end of
+        /// the epoch reports the same change.
         change: Option<SetChange>,
-        /// Batches on disk whose transactions are all executed by now, in whichever batch: they need not be
-        /// proposed any more. A batch may be named again in later inputs.
+        /// Stored batches whose transactions have all been executed, possibly as part of other batches. They
+        /// no longer need to be proposed. Later inputs may list a batch again.
         done: Vec<Digest>,
     },
-    /// The chain is archived up to here, and this replica has seen to it.
+    /// This replica has confirmed that the chain is archived up to this sequence.
     Archived(Sequence),
     /// The vote log is proven to be out of date. The replica stops voting until it has rejoined with this
     /// random nonce.
     VotesLost(Nonce),
-    /// The state of a checkpoint is here, in place of executing.
+    /// A state transfer has finished, skipping the execution of the blocks up to a checkpoint.
     StateSynced {
-        /// Of which checkpoint.
+        /// Certificate of the checkpoint.
         certificate: Certificate,
-        /// The change that is due by its state.
+        /// The validator set change that is pending in that state, if any.
         change: Option<SetChange>,
-        /// Batches on disk of which everything is executed in that state.
+        /// Stored batches whose transactions are all executed in that state.
         done: Vec<Digest>,
     },
 }
 
-/// Whom a message is for.
+/// Recipients of a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum To {
-    /// Every other validator of the present epoch.
+    /// Every other validator of the current epoch.
     All,
-    /// One peer.
+    /// The peer with this key.
     One(PublicKey),
 }
 
-/// Why a replica asks for another view.
+/// Why a replica started a view change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ViewCause {
-    /// The primary has proposed others' batches, and not one that it has had for long.
+    /// The primary skipped a batch that has been waiting for a long time.
     PassedOver,
-    /// A block was due, and none came.
+    /// A block was expected, but none was executed in time.
     Standstill,
-    /// The view that was asked for has not begun in time.
+    /// The view-change timer expired before a `NewView` arrived.
     Late,
-    /// Enough others ask for it.
+    /// Other validators requested a later view.
     Others,
 }
 
 impl ViewCause {
-    /// All of them.
+    /// Every cause.
     pub const ALL: [Self; 4] = [Self::PassedOver, Self::Standstill, Self::Late, Self::Others];
 
-    /// The word, as metrics have it.
+    /// Returns the label used in metrics.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::PassedOver => "passed_over",
@@ -153,51 +153,53 @@ impl ViewCause {
     }
 }
 
-/// A task for the shell.
+/// An action for the engine to perform.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Output {
-    /// To be on disk before anything behind it is done: sent, dropped or executed. An error of that stops the
-    /// validator.
+    /// Write this record to disk before performing any later output. The validator must stop if the write
+    /// fails.
     Persist(Record),
-    /// To be sent. It may be lost.
+    /// Send a message. Delivery is best effort.
     Send {
-        /// To whom.
+        /// Recipients of the message.
         to: To,
-        /// The message.
+        /// The message to send.
         message: Message,
     },
-    /// A batch with its digest, to be put on disk in a log of its own; [`Input::BatchStored`] answers.
+    /// Write a batch to the separate batch log, then respond with [`Input::BatchStored`].
     StoreBatch(Digest, Batch),
-    /// A batch that is on disk, to be sent.
+    /// Send a batch that is stored on disk.
     SendBatch {
-        /// To whom.
+        /// Recipients of the batch.
         to: To,
         /// The batch's digest.
         digest: Digest,
     },
-    /// A batch that was submitted is not taken: too many of this validator's are not committed yet.
+    /// A submitted batch was not accepted: this validator has too many uncommitted batches, or already holds
+    /// this one.
     Busy(Digest),
-    /// A batch that is no longer needed.
+    /// Delete a batch that is no longer needed.
     DropBatch(Digest),
-    /// The next block. Its batches are on disk; [`Input::Executed`] answers. Void if a state was fetched that
-    /// has it.
+    /// Execute the next block, whose batches are all on disk, then respond with [`Input::Executed`]. Ignore
+    /// it if a state transfer has already covered the block.
     Execute(Committed),
-    /// The state of this checkpoint is needed, from whom it can be had; [`Input::StateSynced`] answers. Said
-    /// again now and then as long as it does not come; a later checkpoint takes the place of an earlier one.
+    /// Fetch the state of this checkpoint from any source, then respond with [`Input::StateSynced`]. Repeated
+    /// periodically until the state arrives. A later checkpoint supersedes an earlier one.
     SyncState(Certificate),
-    /// This nonce is to be ordered, as a request to rejoin.
+    /// Submit a request to rejoin with this nonce.
     Rejoin(Nonce),
-    /// Somebody has voted for two things at once.
+    /// A validator signed two conflicting votes.
     Evidence(Box<Evidence>),
-    /// A quorum's state is not ours. The replica votes no more; what it has is kept for inquiry.
+    /// The local state differs from the one that a quorum certified. The replica stops voting, and keeps its
+    /// state for investigation.
     Diverged {
-        /// At which sequence.
+        /// Sequence of the checkpoint.
         sequence: Sequence,
-        /// Ours.
+        /// Digest of the local state.
         ours: Digest,
-        /// Theirs.
+        /// Digest that the quorum certified.
         theirs: Digest,
     },
-    /// An epoch has begun.
+    /// A new epoch has started with this validator set.
     Epoch(ValidatorSet),
 }

@@ -1,12 +1,13 @@
-//! RBFT, the ledger's consensus: PBFT with batches, checkpoints, view change by signed certificates, recovery
-//! by the white paper's steps, and changes of the validators at epochs. README.md maps every rule to its
-//! source.
+//! RBFT, the ledger's consensus protocol: PBFT with batching, checkpoints, view changes based on signed
+//! certificates, recovery as in the white paper, and validator set changes at epoch boundaries. README.md
+//! maps each rule to its source.
 //!
-//! [`Rbft::step`] is all of it: an input and a time lead to outputs. [`verify`] checks what takes keys,
-//! beside it. Pure: no I/O, no clock, no randomness, no order that depends on memory.
+//! [`Rbft::step`] is the whole state machine: it takes the time and an input, and returns outputs. [`verify`]
+//! checks signatures separately. The crate is deterministic: no I/O, clock, randomness or hash-order
+//! iteration. Its caller, the *engine*, does the I/O and executes blocks.
 
 #![warn(missing_docs)]
-// No message of a peer may stop a validator.
+// No message from a peer may crash a validator.
 #![cfg_attr(
     not(test),
     deny(

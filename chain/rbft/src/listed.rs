@@ -1,5 +1,5 @@
-//! Proposals by sequence, and for each batch the sequences that list it. A full window lists thousands of
-//! batches, and every batch that comes asks whether it is one of them.
+//! Proposals by sequence, with a reverse index from batch to sequence. A full window lists thousands of
+//! batches, and every incoming batch is looked up among them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeBounds;
@@ -9,7 +9,7 @@ use crate::message::{Committed, Prepared};
 use crate::proposal::Proposal;
 use crate::vote::SignedVote;
 
-/// The places at which each batch is listed.
+/// Index from a batch digest to the sequences whose proposals list it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Listed(BTreeSet<(Digest, Sequence)>);
 
@@ -24,7 +24,7 @@ impl Listed {
         }
     }
 
-    /// Where a batch is listed, lowest first.
+    /// Returns the sequences that list a batch, in ascending order.
     pub(crate) fn at(&self, digest: &Digest) -> impl Iterator<Item = Sequence> + '_ {
         let digest = *digest;
         let from = self.0.range((digest, Sequence(0))..);
@@ -36,9 +36,9 @@ impl Listed {
     }
 }
 
-/// A value that has a proposal.
+/// A value that contains a proposal.
 pub trait Proposed {
-    /// The proposal.
+    /// Returns the contained proposal.
     fn proposal(&self) -> &Proposal;
 }
 
@@ -60,7 +60,7 @@ impl Proposed for Committed {
     }
 }
 
-/// One thing at each sequence, and the batches that these list.
+/// A map from sequence to a value that contains a proposal, also indexed by batch digest.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SequenceMap<T> {
     at: BTreeMap<Sequence, T>,
@@ -74,42 +74,42 @@ impl<T> Default for SequenceMap<T> {
 }
 
 impl<T: Proposed> SequenceMap<T> {
-    /// The value at a sequence.
+    /// Returns the value at `sequence`.
     pub fn get(&self, sequence: &Sequence) -> Option<&T> {
         self.at.get(sequence)
     }
 
-    /// Whether anything stands there.
+    /// Whether there is a value at `sequence`.
     pub fn contains(&self, sequence: &Sequence) -> bool {
         self.at.contains_key(sequence)
     }
 
-    /// All of it, lowest first.
+    /// Iterates over all values in order of sequence.
     pub fn values(&self) -> impl Iterator<Item = &T> {
         self.at.values()
     }
 
-    /// A part of it, lowest first.
+    /// Iterates over the entries in `range` in order of sequence.
     pub fn range(&self, range: impl RangeBounds<Sequence>) -> impl Iterator<Item = (&Sequence, &T)> {
         self.at.range(range)
     }
 
-    /// How much there is.
+    /// Returns the number of entries.
     pub fn len(&self) -> usize {
         self.at.len()
     }
 
-    /// Whether there is nothing.
+    /// Whether the map has no entries.
     pub fn is_empty(&self) -> bool {
         self.at.is_empty()
     }
 
-    /// Whether anything here lists a batch.
+    /// Whether any proposal in the map lists the batch.
     pub fn lists(&self, digest: &Digest) -> bool {
         self.listed.lists(digest)
     }
 
-    /// Looks whether what is listed is what a look at everything finds.
+    /// Checks that the batch index matches a full recomputation.
     #[cfg(any(test, feature = "testing"))]
     pub(crate) fn recount(&self) -> bool {
         let mut listed = Listed::default();
@@ -117,7 +117,7 @@ impl<T: Proposed> SequenceMap<T> {
         listed == self.listed
     }
 
-    /// Puts something at its sequence, in place of what was there.
+    /// Inserts a value at its proposal's sequence, replacing any previous value.
     pub(crate) fn insert(&mut self, new: T) {
         let sequence = new.proposal().sequence;
         self.listed.add(new.proposal(), sequence);
@@ -125,12 +125,12 @@ impl<T: Proposed> SequenceMap<T> {
         let new = self.at.get(&sequence).map(Proposed::proposal);
         if new != Some(old.proposal()) {
             self.listed.remove(old.proposal(), sequence);
-            // A batch that both list stays listed.
+            // Restore the batches that both proposals list.
             new.into_iter().for_each(|new| self.listed.add(new, sequence));
         }
     }
 
-    /// Forgets what stands at and below a sequence.
+    /// Removes all entries at or below `up_to`.
     pub(crate) fn forget(&mut self, up_to: Sequence) {
         while let Some(first) = self.at.first_entry()
             && *first.key() <= up_to
@@ -140,7 +140,7 @@ impl<T: Proposed> SequenceMap<T> {
         }
     }
 
-    /// Forgets everything.
+    /// Removes all entries.
     pub(crate) fn clear(&mut self) {
         *self = Self::default();
     }

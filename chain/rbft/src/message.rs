@@ -9,87 +9,87 @@ use crate::proposal::{Batch, Proposal};
 use crate::signature::Signature;
 use crate::vote::SignedVote;
 
-/// Entries that one answer to [`Message::FetchPqc`] has.
+/// Maximum number of entries in a response to [`Message::FetchPqc`].
 pub const MAX_PQC: usize = 64;
-/// Digests that one message lists.
+/// Maximum number of batch digests in a `Stored` or `FetchBatches` message.
 pub const MAX_DIGESTS: usize = 256;
 
-/// A proposal that a quorum has prepared, and the proof (PBFT section 4.4: the set P).
+/// A proposal with its prepared certificate: an element of the set P (PBFT section 4.4).
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct Prepared {
-    /// The proposal.
+    /// The prepared proposal.
     pub proposal: Proposal,
-    /// Of prepare votes; its view is the one in which it was prepared.
+    /// A quorum of prepare votes. Their view is the one in which the proposal was prepared.
     pub certificate: Certificate,
 }
 
-/// A proposal that a quorum has committed, and the proof.
+/// A proposal with its commit certificate.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct Committed {
-    /// The proposal.
+    /// The committed proposal.
     pub proposal: Proposal,
-    /// Of commit votes.
+    /// A quorum of commit votes.
     pub certificate: Certificate,
 }
 
-/// A replica wants another view, and says what it has prepared (PBFT section 4.4).
+/// PBFT's VIEW-CHANGE message: requests a new view and proves what the sender has prepared (section 4.4).
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct ViewChange {
-    /// In whose rule.
+    /// Epoch of the view.
     pub epoch: Epoch,
-    /// The view that it wants.
+    /// The requested view.
     pub view: View,
-    /// Its stable checkpoint (the set C); none before the epoch's first one.
+    /// Proof of the sender's stable checkpoint (the set C), or `None` if it has none yet.
     pub stable: Option<Certificate>,
-    /// Its prepared proposals above that (the set P), in the order of sequences, each once.
+    /// Proposals prepared above that checkpoint (the set P), in strictly ascending order of sequence.
     pub prepared: Vec<Prepared>,
-    /// The seat.
+    /// Validator index of the signer.
     pub seat: Seat,
-    /// By that seat, over [`ViewChange::signing_bytes`].
+    /// The signer's signature over [`ViewChange::signing_bytes`].
     pub signature: Signature,
 }
 
-/// The primary of a new view says how it begins.
+/// PBFT's NEW-VIEW message, with which the new primary starts its view.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct NewView {
-    /// In whose rule.
+    /// Epoch of the view.
     pub epoch: Epoch,
-    /// The view.
+    /// The view that starts.
     pub view: View,
-    /// A quorum of view changes for it, in the order of their seats. Each replica computes their consequences
-    /// by itself; the certificate stands for the pre-prepares of the proposals that it leads to.
+    /// A quorum of `ViewChange` messages for this view (the set V), in order of validator index. Each replica
+    /// derives the pre-prepares (the set O) from them, so these are not sent.
     pub changes: Vec<ViewChange>,
-    /// By the primary, over [`NewView::signing_bytes`].
+    /// The primary's signature over [`NewView::signing_bytes`].
     pub signature: Signature,
 }
 
-/// A replica's knowledge of a sequence.
+/// A replica's pre-prepare, prepare and commit (PQC) state for one sequence.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct PqcEntry {
-    /// The proposal.
+    /// The proposal at that sequence.
     pub proposal: Proposal,
-    /// Commit votes of a quorum, if it has them; then nothing else is needed.
+    /// The commit certificate, if the sender has it. No votes are needed in that case.
     pub committed: Option<Certificate>,
-    /// The primary's prepare vote of the replica's present view, if it has it.
+    /// The primary's prepare vote in the sender's current view, if the sender has it.
     pub proposed: Option<SignedVote>,
-    /// The replica's own votes of its present view.
+    /// The sender's own prepare and commit votes in its current view.
     pub votes: Vec<SignedVote>,
 }
 
-/// All there is.
+/// A message between replicas.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub enum Message {
-    /// A batch: disseminated by its origin, forwarded to the primary, or fetched.
+    /// A batch, either broadcast by its creator, forwarded after a timeout, or sent on request.
     Batch(Batch),
-    /// These batches are on the sender's disk.
+    /// Announces that the sender has these batches on disk.
     Stored(Vec<Digest>),
-    /// Asks for batches.
+    /// Requests the batches with these digests.
     FetchBatches(Vec<Digest>),
     /// The primary's proposal, with its prepare vote.
     PrePrepare {
-        /// The proposal.
+        /// The proposed block.
         proposal: Proposal,
-        /// The primary's vote for it.
+        /// The primary's prepare vote for the proposal.
         vote: SignedVote,
     },
     /// A prepare vote.
@@ -98,89 +98,89 @@ pub enum Message {
     Commit(SignedVote),
     /// A checkpoint vote.
     Checkpoint {
-        /// The vote.
+        /// The sender's vote for its state digest.
         vote: SignedVote,
-        /// Up to where the sender has seen the chain archived. Anybody may lie; the (F + 1)-th highest
-        /// counts.
+        /// Height up to which the sender has seen the chain archived. Faulty replicas may lie, so the (F +
+        /// 1)-th highest report counts.
         persisted: Sequence,
     },
-    /// Up to where the sender has seen the chain archived, while it has no checkpoint vote of this epoch to
-    /// say it with.
+    /// Reports the sender's archived height when it has no checkpoint vote in this epoch to carry it.
     Archived {
-        /// The sender's epoch: a peer of an earlier one learns of it.
+        /// The sender's epoch. This lets a peer in an earlier epoch notice that it is lagging.
         epoch: Epoch,
-        /// As in [`Message::Checkpoint`].
+        /// The archived height, as in [`Message::Checkpoint`].
         persisted: Sequence,
     },
-    /// A wish for another view.
+    /// Requests a view change.
     ViewChange(ViewChange),
-    /// The beginning of a view.
+    /// Starts a new view.
     NewView(NewView),
-    /// Recovery, first step: which view is it?
+    /// Recovery step 1: asks for the current view.
     Negotiate {
-        /// To be in the answer.
+        /// Nonce to echo in the response.
         nonce: Nonce,
-        /// The asker's epoch.
+        /// The requester's epoch.
         epoch: Epoch,
-        /// The first view that it would like to hear of.
+        /// Lowest view whose `NewView` the requester needs.
         view: View,
     },
-    /// The answer.
+    /// Response to `Negotiate`.
     Negotiated {
-        /// Of the question.
+        /// Nonce of the request.
         nonce: Nonce,
-        /// The answerer's epoch.
+        /// The responder's epoch.
         epoch: Epoch,
-        /// The newest view that began, if it is of the asker's epoch, and not before the one that was asked
-        /// for.
+        /// The responder's latest `NewView`, if it is in the requester's epoch and for the requested view or
+        /// a later one.
         new_view: Option<NewView>,
     },
-    /// Recovery, second step: where does the chain stand?
+    /// Recovery step 2: asks for the stable checkpoint.
     RecoveryInit {
-        /// To be in the answer.
+        /// Nonce to echo in the response.
         nonce: Nonce,
-        /// The asker's epoch.
+        /// The requester's epoch.
         epoch: Epoch,
     },
-    /// The answer.
+    /// Response to `RecoveryInit`.
     Recovery {
-        /// Of the question.
+        /// Nonce of the request.
         nonce: Nonce,
-        /// The answerer's stable checkpoint; of an asker in an earlier epoch, the one that ended that.
+        /// The responder's stable checkpoint. A requester in an earlier epoch gets the last checkpoint of
+        /// that epoch instead.
         stable: Option<Certificate>,
-        /// Up to where the answerer has executed.
+        /// Last sequence that the responder has executed.
         executed: Sequence,
     },
-    /// Recovery, last step, and whenever something seems to be lost: asks for what is known of these
-    /// sequences.
+    /// Requests the proposals, votes and certificates for a range of sequences. Sent as the last step of
+    /// recovery, and whenever messages seem to have been lost.
     FetchPqc {
-        /// The first.
+        /// First sequence of the range.
         from: Sequence,
-        /// The last.
+        /// Last sequence of the range, inclusive.
         to: Sequence,
     },
-    /// The answer.
+    /// Response to `FetchPqc`.
     Pqc(Vec<PqcEntry>),
 }
 
 impl Message {
-    /// Its bytes.
+    /// Encodes the message for the wire.
     pub fn encode(&self) -> Vec<u8> {
         codec::encode(self)
     }
 
-    /// The bytes of [`Message::Batch`], without a copy of the batch.
+    /// Encodes a [`Message::Batch`] without cloning the batch.
     pub fn encode_batch(batch: &Batch) -> Vec<u8> {
-        // The number of the variant.
+        // 0 is the tag of `Message::Batch`.
         codec::encode(&(0u32, batch))
     }
 
-    /// The message that these bytes are, all of them.
+    /// Decodes a message. Rejects trailing bytes.
     pub fn decode(bytes: &[u8]) -> Result<Self, CodecError> {
         codec::decode(bytes)
     }
 
-    /// The word for logs, metrics and the simulator.
+    /// Returns the name of the message type for logs, metrics and the simulator.
     pub fn kind(&self) -> &'static str {
         match self {
             Self::Batch(_) => "batch",
@@ -204,10 +204,12 @@ impl Message {
 }
 
 impl ViewChange {
-    /// The signed bytes: `wmall.rbftviewc1`, chain 32, epoch 8, view 8, seat 2, then BLAKE3 over what it
-    /// claims: for the checkpoint and each prepared proposal the bytes of the vote that its certificate is
-    /// of, the checkpoint's place zero bytes if there is none. Certificates' own signatures are not under it:
-    /// any valid one serves.
+    /// Returns the bytes to sign: `wmall.rbftviewc1`, chain (32 bytes), epoch (8), view (8), validator index
+    /// (2), and a BLAKE3 hash of the claims.
+    ///
+    /// The hash covers the signing bytes of the checkpoint's vote (zeros if there is none) and of each
+    /// prepared proposal's vote. It omits the certificates' signatures, so any valid certificate for the same
+    /// vote will do.
     pub fn signing_bytes(&self, chain: &ChainId) -> Vec<u8> {
         let mut claims = blake3::Hasher::new();
         match &self.stable {
@@ -229,8 +231,8 @@ impl ViewChange {
 }
 
 impl NewView {
-    /// The signed bytes: `wmall.rbftnewvi1`, chain 32, epoch 8, view 8, then BLAKE3 over the signing bytes of
-    /// the view changes.
+    /// Returns the bytes to sign: `wmall.rbftnewvi1`, chain (32 bytes), epoch (8), view (8), and a BLAKE3
+    /// hash of the signing bytes of the `ViewChange` messages.
     pub fn signing_bytes(&self, chain: &ChainId) -> Vec<u8> {
         let mut changes = blake3::Hasher::new();
         for change in &self.changes {

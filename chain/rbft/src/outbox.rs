@@ -1,8 +1,8 @@
-//! The order between promises and their effects: an output waits until every record before it is durable.
+//! Enforces write-ahead ordering: an output is held back until every record before it is durable.
 //!
-//! The shell appends the records that [`Outbox::take`] returns, has them synced, and says so with
-//! [`Outbox::synced`]; then [`Outbox::pop`] hands out the outputs that waited for them. The validator and the
-//! simulator share this rule. Deliberately absent: the log itself, and carrying out an output.
+//! The engine appends the records that [`Outbox::take`] returns, syncs them, and calls [`Outbox::synced`].
+//! [`Outbox::pop`] then releases the outputs that waited for them. The validator and the simulator share this
+//! type; each has its own log and performs the outputs itself.
 
 use std::collections::VecDeque;
 
@@ -12,16 +12,17 @@ use crate::io::Output;
 /// Outputs of a replica in order, held back until the records before them are durable.
 #[derive(Debug, Default)]
 pub struct Outbox {
-    /// Records handed out so far.
+    /// Number of records returned by `take` so far.
     written: u64,
-    /// Those of them that are durable.
+    /// Number of those records that are durable.
     durable: u64,
-    /// Each with the number of records before it.
+    /// Held outputs, each with the number of records that precede it.
     waiting: VecDeque<(u64, Output)>,
 }
 
 impl Outbox {
-    /// Takes the outputs of a step. Returns the records among them, to be appended at once and in order.
+    /// Queues the outputs of a step. Returns the records among them, which must be appended immediately and
+    /// in order.
     pub fn take(&mut self, outputs: Vec<Output>) -> Vec<Record> {
         let mut records = Vec::new();
         for output in outputs {
@@ -36,22 +37,22 @@ impl Outbox {
         records
     }
 
-    /// So many more records are durable, in the order in which they were handed out.
+    /// Marks the next `records` records as durable, in the order in which they were returned.
     pub fn synced(&mut self, records: u64) {
         self.durable = self.durable.saturating_add(records);
     }
 
-    /// The next output, if it need not wait any more.
+    /// Returns the next output if all records before it are durable.
     pub fn pop(&mut self) -> Option<Output> {
         self.waiting.pop_front_if(|(after, _)| *after <= self.durable).map(|(_, output)| output)
     }
 
-    /// Outputs that wait.
+    /// Returns the number of queued outputs.
     pub fn len(&self) -> usize {
         self.waiting.len()
     }
 
-    /// True if no output waits.
+    /// Whether no outputs are queued.
     pub fn is_empty(&self) -> bool {
         self.waiting.is_empty()
     }

@@ -1,6 +1,6 @@
-//! The beginning that follows from a quorum of view changes (PBFT section 4.4: the set O): where the new view
-//! begins, and which proposals it repeats. It is a function of the messages alone, so each replica computes
-//! it for itself.
+//! Computes the set O from a quorum of `ViewChange` messages (PBFT section 4.4): where the new view starts,
+//! and which proposals it repeats. The result depends only on the messages, so each replica computes it
+//! locally.
 
 use std::collections::BTreeMap;
 
@@ -9,20 +9,20 @@ use crate::ids::{Epoch, Sequence, View};
 use crate::message::{Prepared, ViewChange};
 use crate::proposal::Proposal;
 
-/// The beginning of a view.
+/// The checkpoint and the pre-prepares that a new view starts with.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NewViewPlan {
-    /// The highest stable checkpoint that any of them proves; none if the epoch has none yet.
+    /// The highest stable checkpoint in the `ViewChange` messages, if any has one.
     pub stable: Option<Certificate>,
-    /// Its sequence, or `base`.
+    /// Sequence of that checkpoint (min-s in PBFT), or the epoch's base if there is none.
     pub from: Sequence,
-    /// One for each sequence from the one behind `from` to the highest that was prepared: what was prepared
-    /// in the highest view, or nothing where nothing was.
+    /// One proposal for each sequence after `from`, up to the highest prepared one (max-s): the proposal
+    /// prepared in the highest view, or a null proposal if none was prepared.
     pub proposals: BTreeMap<Sequence, Proposal>,
 }
 
 impl NewViewPlan {
-    /// As it would be with what was prepared in the lowest view: a bug to be planted.
+    /// Injected bug: picks the proposal prepared in the lowest view instead of the highest.
     #[cfg(feature = "testing")]
     pub(crate) fn of_the_lowest(epoch: Epoch, base: Sequence, changes: &[ViewChange]) -> Self {
         let mut outcome = Self::of(epoch, base, changes);
@@ -46,7 +46,7 @@ impl NewViewPlan {
         Self::of(epoch, base, changes)
     }
 
-    /// Of view changes that were verified. `base` is where the epoch began.
+    /// Computes the plan from verified `ViewChange` messages. `base` is the last sequence before the epoch.
     pub fn of(epoch: Epoch, base: Sequence, changes: &[ViewChange]) -> Self {
         let stables = changes.iter().filter_map(|c| c.stable.as_ref());
         let stable = stables.max_by_key(|c| c.vote.sequence).cloned();
@@ -102,7 +102,7 @@ mod tests {
         ViewChange { epoch: EPOCH, view: View(9), stable, prepared, seat: Seat(seat), signature: [0; 64] }
     }
 
-    /// The highest checkpoint, the highest view, nothing in the gap.
+    /// The highest checkpoint and the highest view win, and null proposals fill the gaps.
     #[test]
     fn a_view_begins_with_what_may_have_been_committed() {
         let changes = [

@@ -5,30 +5,29 @@ use bincode::{Decode, Encode};
 use crate::ids::{ChainId, Digest, Epoch, Sequence};
 use crate::signature::{PublicKey, Signature, Signer};
 
-/// Bytes that a batch may have.
+/// Maximum size of a batch's payload in bytes.
 pub const MAX_BATCH_BYTES: usize = 4 << 20;
 
-/// Clients' requests, as one replica gathered them. Their meaning is the ledger's business.
+/// Client requests collected by one validator. Consensus treats them as opaque; the ledger interprets them.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct Batch {
-    /// The validator that disseminates it.
+    /// Key of the validator that created the batch.
     pub origin: PublicKey,
-    /// The requests.
+    /// The encoded requests.
     pub payload: Vec<u8>,
-    /// Made by the origin over [`Batch::signing_bytes`], so that a peer can't use up the share of another
-    /// one.
+    /// The origin's signature over [`Batch::signing_bytes`], so that one peer cannot use up another's quota.
     pub signature: Signature,
 }
 
 impl Batch {
-    /// One of these requests.
+    /// Creates and signs a batch.
     pub fn sign(chain: &ChainId, origin: PublicKey, payload: Vec<u8>, signer: &dyn Signer) -> Self {
         let mut batch = Self { origin, payload, signature: [0; 64] };
         batch.signature = signer.sign(&Self::signing_bytes(chain, &batch.digest()));
         batch
     }
 
-    /// The signed bytes: `wmall.rbftbatsg1`, chain 32, digest 32.
+    /// Returns the bytes to sign: `wmall.rbftbatsg1`, chain (32 bytes), digest (32).
     pub fn signing_bytes(chain: &ChainId, digest: &Digest) -> [u8; 80] {
         let mut bytes = [0u8; 80];
         bytes[..16].copy_from_slice(b"wmall.rbftbatsg1");
@@ -37,12 +36,12 @@ impl Batch {
         bytes
     }
 
-    /// Its name, which does not depend on the signature.
+    /// Returns the digest that identifies the batch. It does not cover the signature.
     pub fn digest(&self) -> Digest {
         Self::digest_of(&self.origin, &self.payload)
     }
 
-    /// BLAKE3 over `wmall.rbftbatch1`, origin, payload.
+    /// Computes a batch digest: BLAKE3 over `wmall.rbftbatch1`, origin and payload.
     pub fn digest_of(origin: &PublicKey, payload: &[u8]) -> Digest {
         let mut hasher = blake3::Hasher::new();
         hasher.update(b"wmall.rbftbatch1");
@@ -52,27 +51,28 @@ impl Batch {
     }
 }
 
-/// A block before it is executed. Without view and proposer, so that one that is proposed again is the same
-/// block.
+/// A block before execution. It contains neither view nor proposer, so it keeps its digest when a later view
+/// proposes it again.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct Proposal {
-    /// In whose rule.
+    /// Epoch of the block.
     pub epoch: Epoch,
-    /// Its place.
+    /// Height of the block.
     pub sequence: Sequence,
-    /// The primary's clock, in milliseconds since the Unix epoch; 0 for one that fills a gap.
+    /// The primary's clock in milliseconds since the Unix epoch, or 0 in a null proposal.
     pub time_ms: u64,
-    /// Its batches, in order.
+    /// Digests of the block's batches, in execution order.
     pub batches: Vec<Digest>,
 }
 
 impl Proposal {
-    /// PBFT's null request: fills a gap that a view change found.
+    /// Returns PBFT's null request, which fills a gap found during a view change.
     pub fn null(epoch: Epoch, sequence: Sequence) -> Self {
         Self { epoch, sequence, time_ms: 0, batches: Vec::new() }
     }
 
-    /// BLAKE3 over `wmall.rbftpropo1`, chain, epoch u64, sequence u64, time u64, count u32, batch digests.
+    /// Returns the digest: BLAKE3 over `wmall.rbftpropo1`, chain, epoch (u64), sequence (u64), time (u64),
+    /// batch count (u32) and batch digests.
     pub fn digest(&self, chain: &ChainId) -> Digest {
         let mut hasher = blake3::Hasher::new();
         hasher.update(b"wmall.rbftpropo1");

@@ -1,33 +1,34 @@
 //! Quorum sizes for any number of replicas (Castro and Liskov 1999, section 2, for N = 3F + 1).
 
-/// How many replicas there are, and what follows from it.
+/// The fault threshold and quorum size for a number of replicas.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Quorum {
     replicas: u32,
 }
 
-/// Too few replicas to tolerate anything.
+/// There are too few replicas to tolerate a fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("{0} replicas cannot tolerate a fault; at least 4 are needed")]
 pub struct QuorumError(pub u32);
 
 impl Quorum {
-    /// For this many replicas, at least 4.
+    /// Creates the thresholds for `replicas` replicas. Fails for fewer than 4.
     pub fn new(replicas: u32) -> Result<Self, QuorumError> {
         if replicas < 4 { Err(QuorumError(replicas)) } else { Ok(Self { replicas }) }
     }
 
-    /// How many there are.
+    /// Returns N, the number of replicas.
     pub fn replicas(self) -> u32 {
         self.replicas
     }
 
-    /// F = ⌊(N − 1) ÷ 3⌋: how many may be faulty.
+    /// Returns F = ⌊(N − 1) ÷ 3⌋, the number of faulty replicas tolerated.
     pub fn faulty(self) -> u32 {
         (self.replicas - 1) / 3
     }
 
-    /// Q = ⌈(N + F + 1) ÷ 2⌉: any two quorums share a correct replica. 2F + 1 only where N = 3F + 1.
+    /// Returns the quorum size Q = ⌈(N + F + 1) ÷ 2⌉, so that any two quorums share a correct replica. This
+    /// equals 2F + 1 only when N = 3F + 1.
     pub fn quorum(self) -> u32 {
         (self.replicas + self.faulty() + 1).div_ceil(2)
     }
@@ -43,7 +44,7 @@ mod tests {
         let q = |n| Quorum::new(n).map(|q| (q.faulty(), q.quorum()));
         assert_eq!(q(4), Ok((1, 3)));
         assert_eq!(q(7), Ok((2, 5)));
-        // 21 is not 3F + 1: with 2F + 1 = 13 two quorums could share faulty replicas only.
+        // 21 is not of the form 3F + 1. Two quorums of 2F + 1 = 13 could overlap in faulty replicas only.
         assert_eq!(q(21), Ok((6, 14)));
         assert_eq!(q(3), Err(QuorumError(3)));
     }

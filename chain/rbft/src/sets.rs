@@ -1,25 +1,25 @@
-//! The validator sets of the epochs that a replica can judge: the present one, some before it, and the next
-//! one once it is known.
+//! The validator sets that a replica can verify messages against: those of the current epoch, of recent
+//! epochs, and of the next epoch once it is known.
 
 use std::collections::BTreeMap;
 
 use crate::ids::Epoch;
 use crate::validators::ValidatorSet;
 
-/// Epochs that are remembered.
+/// Maximum number of epochs kept.
 const KEPT: usize = 8;
 
-/// The sets.
+/// Validator sets of the most recent epochs.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ValidatorSets(BTreeMap<Epoch, ValidatorSet>);
 
 impl ValidatorSets {
-    /// Only this one.
+    /// Creates a collection that holds only `set`.
     pub fn of(set: ValidatorSet) -> Self {
         Self(BTreeMap::from([(set.epoch(), set)]))
     }
 
-    /// Adds one; the oldest go.
+    /// Adds a set, and evicts the oldest if there are too many.
     pub fn insert(&mut self, set: ValidatorSet) {
         self.0.insert(set.epoch(), set);
         while self.0.len() > KEPT {
@@ -27,12 +27,12 @@ impl ValidatorSets {
         }
     }
 
-    /// All of them, the oldest first.
+    /// Iterates over the sets, oldest first.
     pub fn iter(&self) -> impl Iterator<Item = &ValidatorSet> {
         self.0.values()
     }
 
-    /// The set of an epoch, if it is known.
+    /// Returns the validator set of `epoch`, if it is known.
     pub fn get(&self, epoch: Epoch) -> Option<&ValidatorSet> {
         self.0.get(&epoch)
     }

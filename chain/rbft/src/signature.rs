@@ -1,27 +1,26 @@
-//! Signing, and checking signatures: ed25519 by the rules of ZIP-215, under which one check and a batch of
-//! them agree on every input. Behind two small traits, so that a simulation of many years need not do the
-//! arithmetic.
+//! Signing and signature verification: ed25519 under the ZIP-215 rules, by which single and batch
+//! verification always agree. Two small traits let the simulator substitute cheap fake signatures.
 
 use ed25519_zebra::{SigningKey, VerificationKey};
 
-/// Bytes of a signature.
+/// An ed25519 signature.
 pub type Signature = [u8; 64];
-/// Bytes of a public key.
+/// An ed25519 public key.
 pub type PublicKey = [u8; 32];
 
-/// Signs as one validator.
+/// Signs messages with one validator's key.
 pub trait Signer: Send {
-    /// Signs these bytes. Equal bytes have equal signatures.
+    /// Signs `bytes`. Must be deterministic.
     fn sign(&self, bytes: &[u8]) -> Signature;
 }
 
-/// Tells whether signatures are who they say they are by.
+/// Verifies signatures.
 pub trait Checker: Send + Sync {
-    /// Whether this is the key's signature of these bytes.
+    /// Whether `signature` is a valid signature of `bytes` by `key`.
     fn check(&self, key: &PublicKey, bytes: &[u8], signature: &Signature) -> bool;
 }
 
-/// ed25519.
+/// Signs with an ed25519 key.
 pub struct Ed25519Signer(pub SigningKey);
 
 impl Signer for Ed25519Signer {
@@ -30,7 +29,7 @@ impl Signer for Ed25519Signer {
     }
 }
 
-/// ed25519 by the rules of ZIP-215.
+/// Verifies ed25519 signatures under the ZIP-215 rules.
 pub struct Zip215;
 
 impl Checker for Zip215 {
@@ -44,8 +43,8 @@ impl Checker for Zip215 {
 mod tests {
     use super::*;
 
-    /// A point of small order as key, and a signature that only the rules of ZIP-215 take: the same answer
-    /// from every implementation of these rules (ZIP-215, "Test vectors").
+    /// Uses a small-order point as the key, with a signature that only ZIP-215 accepts. Every implementation
+    /// must give the same result (ZIP-215, "Test vectors").
     #[test]
     fn the_rules_are_those_of_zip_215() {
         let mut identity = [0u8; 32];

@@ -1,4 +1,5 @@
-//! Four replicas, real signatures, a network that loses nothing: what each input leads to, output by output.
+//! Tests that check the exact outputs for each input, with four replicas, real signatures and a lossless
+//! network.
 
 mod batches;
 mod load;
@@ -17,12 +18,12 @@ struct Cluster {
     sets: ValidatorSets,
     config: Config,
     batches: BTreeMap<Digest, Batch>,
-    /// The outputs of each replica, in order, by name.
+    /// Names of each replica's outputs, in order.
     told: Vec<Vec<&'static str>>,
     executed: Vec<Vec<Digest>>,
     disks: Vec<Durable>,
     now: u64,
-    /// Checkpoint votes do not get through.
+    /// Whether the network drops checkpoint votes.
     hushed: bool,
 }
 
@@ -59,7 +60,7 @@ impl Cluster {
         Self { replicas, keys, sets, config, batches, told, executed, disks, now: 1000, hushed: false }
     }
 
-    /// All begin, or begin again, with what is on their disks.
+    /// Starts or restarts all replicas from their durable state.
     fn start(&mut self) {
         for (n, disk) in (0u16..).zip(&self.disks) {
             let at = usize::from(n);
@@ -76,7 +77,7 @@ impl Cluster {
         self.run((0..4).map(|n| (n, Input::Start { secret, change: None, batches: batches.clone() })));
     }
 
-    /// Gives inputs, and what follows from them, until nothing follows any more.
+    /// Delivers the inputs and all inputs that result from them, until none are left.
     fn run(&mut self, inputs: impl IntoIterator<Item = (usize, Input)>) {
         let mut queue: VecDeque<(usize, Input)> = inputs.into_iter().collect();
         while let Some((at, input)) = queue.pop_front() {
@@ -153,14 +154,14 @@ fn a_batch_becomes_a_block_in_three_phases_and_each_promise_is_on_disk_first() {
         assert_eq!(cluster.told[backup], wanted);
     }
     assert_eq!(cluster.told[2][..3], ["store batch", "send batch", "stored"]);
-    // Once it is archived, nobody needs the batch any more.
+    // The batch is dropped once its block is archived.
     cluster.told.iter_mut().for_each(Vec::clear);
     cluster.run((0..4).map(|n| (n, Input::Archived(Sequence(1)))));
     assert!(cluster.told.iter().all(|told| told.contains(&"drop batch")));
 }
 
-/// The state asks for a block at a time, and there are no batches. Where the primary makes none, the others
-/// give it the time that its clock may be behind, and then go on without it.
+/// A block is scheduled for a time, and there are no batches. If the primary does not propose it, the backups
+/// allow for clock drift and then change the view.
 #[test]
 fn an_idle_chain_goes_on_when_an_act_is_due() {
     let mut cluster = Cluster::new();
@@ -186,9 +187,8 @@ fn an_idle_chain_goes_on_when_an_act_is_due() {
     assert!(cluster.replicas[1].view() > View(0), "the primary is silent");
 }
 
-/// A window of blocks is executed and no checkpoint of it is stable, and then all restart: while they ask
-/// each other where they are they promise nothing, and what they execute meanwhile they have to vote for
-/// later, since nothing new can come.
+/// All replicas restart with a full window executed and no stable checkpoint. They do not vote during
+/// recovery, so they must vote for those checkpoints afterwards: the full window allows no new block.
 #[test]
 fn a_full_window_becomes_stable_after_all_have_restarted() {
     let mut cluster = Cluster::new();
@@ -209,7 +209,7 @@ fn a_full_window_becomes_stable_after_all_have_restarted() {
     assert_eq!(places(&cluster), [(4, 4); 4]);
 }
 
-/// A replica of seat 3, begun and at nothing, and four who sign.
+/// Returns a freshly started replica with index 3 in a set of four, with no peers running.
 fn alone(interval: u64, durable: Durable, change: Option<SetChange>) -> Rbft {
     let config = Config { checkpoint_interval: interval, ..Config::default() };
     let own = (*durable.set.key(Seat(3)).unwrap(), Box::new(signer(3)) as Box<dyn Signer>);
@@ -225,8 +225,8 @@ fn checkpoint(sequence: u64) -> Certificate {
     Certificate::gather(3, 4, vote, &votes).unwrap()
 }
 
-/// PBFT section 4.4: what is below the checkpoint that a view begins from is decided, also where its state is
-/// not here yet. A vote for it could make a quorum for something else.
+/// PBFT section 4.4: sequences up to a certified checkpoint are decided, even if its state has not arrived
+/// yet. A vote there could complete a quorum for a conflicting proposal.
 #[test]
 fn nothing_is_voted_for_below_a_checkpoint_that_is_proven() {
     let mut replica = alone(2, Durable::new(set(4)), None);
@@ -252,7 +252,7 @@ fn nothing_is_voted_for_below_a_checkpoint_that_is_proven() {
     assert_eq!(proposed(5), ["persist accepted", "prepare"]);
 }
 
-/// The others may have gone on, and have the state no more that this one waits for.
+/// The peers may have advanced and pruned the state that this replica is waiting for.
 #[test]
 fn who_waits_for_a_state_asks_where_the_others_are_by_now() {
     let mut replica = alone(2, Durable::new(set(4)), None);
@@ -274,7 +274,8 @@ fn who_waits_for_a_state_asks_where_the_others_are_by_now() {
     assert_eq!(located(&mut replica, 180_000, 8), [8], "said again");
 }
 
-/// Messages beyond the window are not taken, so the blocks before such a checkpoint never come by themselves.
+/// Messages above the high water mark are discarded, so the blocks before such a checkpoint never arrive
+/// unrequested.
 #[test]
 fn who_has_fallen_out_of_the_window_fetches_the_state_at_once() {
     let mut replica = alone(2, Durable::new(set(4)), None);
@@ -297,7 +298,7 @@ fn who_has_fallen_out_of_the_window_fetches_the_state_at_once() {
     assert!(out.iter().any(|output| name(output) == "sync"), "and out of the window again");
 }
 
-/// Each replica reports for itself how far the chain is archived: no signature covers it.
+/// No signature covers the archived height, so each replica may report only its own.
 #[test]
 fn nobody_says_what_is_archived_for_another_one() {
     let mut replica = alone(2, Durable::new(set(4)), None);
@@ -311,7 +312,7 @@ fn nobody_says_what_is_archived_for_another_one() {
     assert_eq!(replica.agreed_archived(), Sequence(9));
 }
 
-/// The end of an epoch is two records, and a crash may come between them.
+/// An epoch change writes two records, and a crash may come between them.
 #[test]
 fn an_epoch_whose_end_is_on_disk_goes_over_at_the_next_start() {
     let mut durable = Durable::new(set(4));
@@ -322,8 +323,7 @@ fn an_epoch_whose_end_is_on_disk_goes_over_at_the_next_start() {
     assert_eq!((replica.epoch(), replica.member.durable().base), (Epoch(4), Sequence(4)));
 }
 
-/// A primary that leaves a sequence out: no request waits for that one, and nothing behind it can be
-/// executed.
+/// The primary skips a sequence. No request timer covers it, and no later block can be executed.
 #[test]
 fn a_gap_behind_which_blocks_are_committed_is_complained_about() {
     let mut replica = alone(10, Durable::new(set(4)), None);
@@ -357,8 +357,8 @@ fn two_checkpoint_votes_for_different_states_are_shown() {
     assert!(shown, "{:?}", replica.member.outputs());
 }
 
-/// A body goes to those who have not said that they have it, and a primary is blamed by what a quorum says it
-/// has.
+/// An overdue batch goes to the peers that have not reported it. The primary is blamed only once a quorum has
+/// reported it.
 #[test]
 fn what_waits_goes_to_those_who_lack_it() {
     let mut replica = alone(10, Durable::new(set(4)), None);
@@ -380,7 +380,7 @@ fn what_waits_goes_to_those_who_lack_it() {
         let to = |output: &Output| if let Output::SendBatch { to, .. } = output { Some(*to) } else { None };
         (replica.member.outputs().iter().filter_map(to).collect::<Vec<_>>(), replica.view().0)
     };
-    // The first time, and then for want of a quorum that has it.
+    // Forwarded at the first timeout, and again at the second because no quorum has it.
     let lack = [0, 2].map(|n| To::One(keys[n])).to_vec();
     assert_eq!(tick(&mut replica), (lack.clone(), 0));
     assert_eq!(tick(&mut replica), (lack, 0), "two have it, and one of them may lie");
@@ -388,8 +388,8 @@ fn what_waits_goes_to_those_who_lack_it() {
     assert_eq!(tick(&mut replica), (vec![], 1), "three do");
 }
 
-/// A replica that has just started promises nothing before a quorum has told it where the chain is, whatever
-/// is certified meanwhile.
+/// After startup a replica does not vote until a quorum has responded to its recovery request, even if a
+/// checkpoint is certified meanwhile.
 #[test]
 fn who_is_lost_stays_silent_until_it_is_told() {
     let mut replica = alone(2, Durable::new(set(4)), None);
@@ -401,7 +401,7 @@ fn who_is_lost_stays_silent_until_it_is_told() {
     }
 }
 
-/// Clients pass over a validator that is `negotiating`, and trust the state of one that is `locating`.
+/// Clients skip a validator that is `negotiating`, but trust the state of one that is `locating`.
 #[test]
 fn only_the_first_search_for_the_others_counts_as_negotiating() {
     let mut replica = alone(2, Durable::new(set(4)), None);
@@ -411,7 +411,7 @@ fn only_the_first_search_for_the_others_counts_as_negotiating() {
     }
 }
 
-/// A view that began while nothing of it came through: who asks where the chain is hears of that, too.
+/// A replica that missed a whole view change learns of the new view when it asks for its peers' checkpoints.
 #[test]
 fn who_has_missed_the_beginning_of_a_view_is_told() {
     let mut replica = alone(2, Durable::new(set(4)), None);
@@ -433,7 +433,7 @@ fn who_has_missed_the_beginning_of_a_view_is_told() {
     };
     assert_eq!(answered(Nonce(nonce.0 ^ 1)), (View(0), true), "that was no answer to it");
     assert_eq!(answered(nonce), (View(2), true));
-    // And it tells others, if they do not know.
+    // It passes the `NewView` on to peers that lack it.
     replica.member.outputs().clear();
     for (view, told) in [(2, true), (3, false)] {
         replica.answer_handler(keys[1]).view(Nonce(7), epoch, View(view));
@@ -446,7 +446,7 @@ fn who_has_missed_the_beginning_of_a_view_is_told() {
     }
 }
 
-/// A state that was fetched may have it, and then nobody will ever propose it to this one.
+/// A state transfer may already include the batch, in which case no proposal will ever list it.
 #[test]
 fn a_batch_that_comes_after_its_state_waits_for_nobody() {
     let mut replica = alone(2, Durable::new(set(4)), None);
@@ -463,13 +463,13 @@ fn a_batch_that_comes_after_its_state_waits_for_nobody() {
         "nothing makes room for more of them"
     );
     assert!(!replica.batches.knows(&digests[0]));
-    // And what was forgotten while it was being written may go again.
+    // A batch that was removed while it was being written is dropped too.
     replica.member.outputs().clear();
     replica.batch_handler().store(Digest([9; 32]), false);
     assert_eq!(replica.member.outputs().iter().map(name).collect::<Vec<_>>(), ["drop batch"]);
 }
 
-/// Keys cost nothing: who has no seat makes nobody hold anything.
+/// Keys are free to generate, so a peer outside the validator set must not be able to consume memory.
 #[test]
 fn batches_of_strangers_leave_nothing_behind() {
     let mut replica = alone(2, Durable::new(set(4)), None);
@@ -482,7 +482,7 @@ fn batches_of_strangers_leave_nothing_behind() {
     assert_eq!(replica.size(), before);
 }
 
-/// A validator that has left may sign anything under the name of an epoch that is over.
+/// Validators that have left could sign anything for a past epoch.
 #[test]
 fn a_checkpoint_of_an_epoch_that_is_over_leads_nowhere() {
     let mut durable = Durable::new(set(4));

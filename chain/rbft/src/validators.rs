@@ -1,4 +1,4 @@
-//! The validators of an epoch: their keys, by seat.
+//! The validator set of an epoch: public keys in order of validator index.
 
 use std::collections::BTreeSet;
 
@@ -8,24 +8,24 @@ use crate::ids::{Digest, Epoch, Seat, View};
 use crate::quorum::{Quorum, QuorumError};
 use crate::signature::PublicKey;
 
-/// Validators that a set may have: a certificate's bitmap and a message's size are bounded by it.
+/// Maximum size of a validator set. It bounds the size of certificates and messages.
 pub const MAX_VALIDATORS: usize = 128;
 
-/// Why there is no such set.
+/// Why a list of keys is not a valid validator set.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ValidatorSetError {
-    /// Too few to tolerate anything.
+    /// There are too few validators to tolerate a fault.
     #[error(transparent)]
     Quorum(#[from] QuorumError),
-    /// More than a certificate has room for.
+    /// There are more than [`MAX_VALIDATORS`] validators.
     #[error("{0} validators exceed the limit of {MAX_VALIDATORS}")]
     TooMany(usize),
-    /// One key would have two votes.
+    /// The key at this index appears earlier in the list, and would have two votes.
     #[error("validator {0} has the same key as another validator")]
     Twice(Seat),
 }
 
-/// The set. A validator's seat is its place in the order of the keys.
+/// The validators of one epoch. A validator's index (its `Seat`) is the position of its key in the list.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ValidatorSet {
     epoch: Epoch,
@@ -40,7 +40,7 @@ impl Encode for ValidatorSet {
     }
 }
 
-// A set that comes off a disk is checked like one that comes out of execution.
+// A set read from disk is validated like one that execution produces.
 impl<C> Decode<C> for ValidatorSet {
     fn decode<D: bincode::de::Decoder<Context = C>>(
         decoder: &mut D,
@@ -53,7 +53,8 @@ impl<C> Decode<C> for ValidatorSet {
 bincode::impl_borrow_decode!(ValidatorSet);
 
 impl ValidatorSet {
-    /// These keys, seat by seat.
+    /// Creates a set from keys in order of validator index. Fails unless there are 4 to [`MAX_VALIDATORS`]
+    /// distinct keys.
     pub fn new(epoch: Epoch, keys: Vec<PublicKey>) -> Result<Self, ValidatorSetError> {
         if keys.len() > MAX_VALIDATORS {
             return Err(ValidatorSetError::TooMany(keys.len()));
@@ -66,57 +67,58 @@ impl ValidatorSet {
         Ok(Self { epoch, quorum, keys })
     }
 
-    /// These validators in another epoch.
+    /// Returns the same validators with another epoch number.
     pub(crate) fn in_epoch(self, epoch: Epoch) -> Self {
         Self { epoch, ..self }
     }
 
-    /// Their keys, seat by seat.
+    /// Returns the keys in order of validator index.
     pub fn keys(&self) -> &[PublicKey] {
         &self.keys
     }
 
-    /// Its epoch.
+    /// Returns the epoch of this set.
     pub fn epoch(&self) -> Epoch {
         self.epoch
     }
 
-    /// How many make a quorum.
+    /// Returns the quorum size Q.
     pub fn quorum(&self) -> usize {
         self.quorum.quorum() as usize
     }
 
-    /// How many may be faulty.
+    /// Returns F, the number of faulty validators tolerated.
     pub fn faulty(&self) -> usize {
         self.quorum.faulty() as usize
     }
 
-    /// How many there are.
+    /// Returns N, the number of validators.
     pub fn size(&self) -> usize {
         self.keys.len()
     }
 
-    /// All seats.
+    /// Iterates over all validator indexes.
     pub fn seats(&self) -> impl Iterator<Item = Seat> + use<> {
         (0..self.keys.len() as u16).map(Seat)
     }
 
-    /// The key of a seat.
+    /// Returns the key of the validator with this index.
     pub fn key(&self, seat: Seat) -> Option<&PublicKey> {
         self.keys.get(usize::from(seat.0))
     }
 
-    /// The seat of a key, if it has one.
+    /// Returns the index of the validator with this key, if it is in the set.
     pub fn seat_of(&self, key: &PublicKey) -> Option<Seat> {
         self.keys.iter().position(|k| k == key).map(|seat| Seat(seat as u16))
     }
 
-    /// The seat that proposes in a view: `view mod N` (PBFT section 4).
+    /// Returns the primary of a view: `view mod N` (PBFT section 4).
     pub fn primary(&self, view: View) -> Seat {
         Seat((view.0 % self.keys.len() as u64) as u16)
     }
 
-    /// The digest that headers name the set by: BLAKE3 over `wmall.rbft.set.1`, epoch u64, count u32, keys.
+    /// Returns the digest that identifies the set: BLAKE3 over `wmall.rbft.set.1`, epoch (u64), count (u32)
+    /// and keys.
     pub fn digest(&self) -> Digest {
         let mut hasher = blake3::Hasher::new();
         hasher.update(b"wmall.rbft.set.1");
@@ -135,7 +137,7 @@ pub(crate) mod tests {
     use crate::signature::Ed25519Signer;
     use ed25519_zebra::{SigningKey, VerificationKey};
 
-    /// The key of a seat, the same in every test.
+    /// Returns the fixed test key of a validator index.
     pub(crate) fn signing_key(seat: u16) -> SigningKey {
         let mut seed = [7u8; 32];
         seed[..2].copy_from_slice(&seat.to_le_bytes());

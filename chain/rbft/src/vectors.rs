@@ -1,4 +1,4 @@
-//! Signed and hashed bytes, held against `docs/formats.md`. The vectors there are those of a second
+//! Checks signed and hashed bytes against the test vectors in `docs/formats.md`. Those come from a second
 //! implementation, `tests/vectors/consensus.py`.
 
 use crate::certificate::Certificate;
@@ -13,7 +13,7 @@ use crate::vote::{SignedVote, Vote, VoteKind};
 
 const FORMATS: &str = include_str!("../../../docs/formats.md");
 
-/// The vector of a row.
+/// Returns the test vector in the table row that starts with `row`.
 fn pinned(row: &str) -> &'static str {
     let line = FORMATS.lines().find(|line| line.starts_with(&format!("| {row}")));
     let line = line.unwrap_or_else(|| panic!("docs/formats.md has no row {row:?}"));
@@ -24,7 +24,7 @@ fn hash(bytes: &[u8]) -> String {
     Digest(*blake3::hash(bytes).as_bytes()).to_string()
 }
 
-/// A certificate of a vote, of which only that is signed again.
+/// Returns a certificate with dummy signatures. Only its vote is covered by an enclosing signature.
 fn of(vote: Vote) -> Certificate {
     Certificate { vote, signers: vec![7], signatures: vec![[0; 64]; 3] }
 }

@@ -1,5 +1,5 @@
-//! Everything about a message that takes a key, or no state: done beside the core, on as many processors as
-//! there are. The result carries the proof of that in its type, and the core takes no other messages.
+//! Stateless validation of messages, including all signature checks. It runs outside the state machine, so it
+//! can use every CPU core. The state machine accepts only the resulting `Verified` type.
 
 use crate::certificate::{BadCertificate, Certificate};
 use crate::ids::{ChainId, Digest, Epoch, Sequence};
@@ -10,28 +10,28 @@ use crate::signature::{Checker, PublicKey};
 use crate::validators::ValidatorSet;
 use crate::vote::{BadVote, SignedVote, VoteKind};
 
-/// A message whose every signature was checked, and who sent it.
+/// A message whose signatures have all been verified, with its sender.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Verified {
     from: PublicKey,
     message: Message,
-    /// Of a batch: the check needs it, the core too, and it costs more than all else that the core does with
-    /// one.
+    /// Digest of the batch, if the message is one. Kept from verification, because hashing costs more than
+    /// everything else that the state machine does with a batch.
     digest: Option<Digest>,
 }
 
 impl Verified {
-    /// The sender, as the transport knows it.
+    /// Returns the sender's key, as identified by the transport.
     pub fn from(&self) -> &PublicKey {
         &self.from
     }
 
-    /// The message.
+    /// Returns the verified message.
     pub fn message(&self) -> &Message {
         &self.message
     }
 
-    /// The batch with its digest, if the message is one.
+    /// Returns the digest and the batch, if the message is a batch.
     pub fn batch(&self) -> Option<(Digest, &Batch)> {
         let Message::Batch(batch) = &self.message else { return None };
         Some((self.digest?, batch))
@@ -42,48 +42,48 @@ impl Verified {
     }
 }
 
-/// Why a message is no good.
+/// Why a message failed verification.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum Rejected {
-    /// The message can't be checked: the set of that epoch is not known here.
+    /// The message cannot be verified, because the validator set of this epoch is unknown.
     #[error("the validators of epoch {0} are not known")]
     UnknownEpoch(Epoch),
-    /// A vote that does not count.
+    /// A vote is invalid.
     #[error(transparent)]
     Vote(#[from] BadVote),
-    /// A certificate that proves nothing.
+    /// A certificate is invalid.
     #[error(transparent)]
     Certificate(#[from] BadCertificate),
-    /// The vote is not of this kind, or not about what it comes with.
+    /// A vote has the wrong kind, or does not match the proposal that it accompanies.
     #[error("a vote does not match the type of its message or its proposal")]
     Mismatch,
-    /// It is not the primary who says so.
+    /// A pre-prepare is not signed by the primary of its view.
     #[error("a proposal is not from the primary of its view")]
     NotPrimary,
-    /// Too long, out of order, or twice the same.
+    /// The message exceeds a limit, or has entries that are duplicated, out of order or inconsistent.
     #[error("malformed message: {0}")]
     Malformed(&'static str),
-    /// The signature of a batch, a view change or a new view is not its sender's.
+    /// The signature of a batch, `ViewChange` or `NewView` is invalid.
     #[error("the signature of a {0} is invalid")]
     Signature(&'static str),
 }
 
-/// The basis of a check.
+/// The keys and limits that messages are verified against.
 #[derive(Clone, Copy)]
 pub struct Rules<'a> {
-    /// The chain.
+    /// Identifier of the chain.
     pub chain: &'a ChainId,
-    /// Validators.
+    /// Validator sets of the known epochs.
     pub sets: &'a ValidatorSets,
-    /// Checks signatures.
+    /// The signature verifier.
     pub checker: &'a dyn Checker,
-    /// Batches that a proposal may list.
+    /// Maximum number of batches in a proposal.
     pub max_batches: usize,
-    /// Sequences that may be under way above a checkpoint.
+    /// Window size: the distance between the low and high water marks.
     pub window: u64,
 }
 
-/// Checks a message.
+/// Verifies the structure and all signatures of a message received from `from`.
 pub fn verify(rules: Rules<'_>, from: PublicKey, message: Message) -> Result<Verified, Rejected> {
     let mut digest = None;
     match &message {
@@ -153,7 +153,7 @@ impl Rules<'_> {
         Ok(certificate.verify(self.chain, self.set(certificate.vote.epoch)?, self.checker)?)
     }
 
-    /// A vote, or the vote of a certificate, is about this proposal.
+    /// Checks that a vote is for this proposal, and that the proposal is within the batch limit.
     fn about(&self, vote: &crate::Vote, proposal: &Proposal) -> Result<(), Rejected> {
         let same = vote.epoch == proposal.epoch
             && vote.sequence == proposal.sequence
@@ -166,7 +166,7 @@ impl Rules<'_> {
         }
     }
 
-    /// The vote is the primary's for the proposal.
+    /// Verifies a pre-prepare: the vote must be the primary's prepare vote for the proposal.
     fn proposed(&self, proposal: &Proposal, vote: &SignedVote) -> Result<(), Rejected> {
         self.about(&vote.vote, proposal)?;
         if self.set(vote.vote.epoch)?.primary(vote.vote.view) != vote.seat {
@@ -193,7 +193,8 @@ impl Rules<'_> {
         if stable.is_some_and(|vote| vote.epoch > change.epoch) {
             return Err(Rejected::Malformed("a view change has a checkpoint from a later epoch"));
         }
-        // Without a checkpoint of this epoch the base is not known here; the core holds it against its own.
+        // Without a checkpoint the epoch's base is unknown here. The state machine checks the window against
+        // its own base.
         let from = stable.map(|vote| vote.sequence);
         let (mut last, mut first) = (from, None);
         for prepared in &change.prepared {

@@ -1,9 +1,9 @@
-//! Votes: what a validator signs of a proposal. One layout for every kind, specified by hand, so that no
-//! signature of one kind, chain, epoch, view or sequence is one of another.
+//! Prepare, commit and checkpoint votes. All kinds share one hand-written byte layout, so a signature is
+//! valid for only one kind, chain, epoch, view and sequence.
 //!
-//! A primary's pre-prepare is its proposal with its own prepare vote, so a quorum of prepare votes is what
-//! PBFT calls prepared: a pre-prepare and Q − 1 prepares. The view is under the signature and not part
-//! of the proposal's digest: what a new view proposes again is the same block.
+//! A pre-prepare is a proposal with the primary's own prepare vote. A quorum of prepare votes therefore
+//! equals PBFT's *prepared* predicate: a pre-prepare and Q − 1 prepares. The signature covers the view but
+//! the proposal's digest does not, so a block keeps its identity when a new view proposes it again.
 
 use bincode::{Decode, Encode};
 
@@ -11,25 +11,25 @@ use crate::ids::{ChainId, Digest, Epoch, Seat, Sequence, View};
 use crate::signature::{Checker, Signature, Signer};
 use crate::validators::ValidatorSet;
 
-/// The subject of a vote.
+/// The protocol phase that a vote belongs to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
 #[repr(u8)]
 pub enum VoteKind {
-    /// I have the proposal and all its batches on disk, and have prepared no other one in this view (PBFT
-    /// section 4.2).
+    /// The voter has the proposal and all its batches on disk, and has accepted no other proposal for this
+    /// sequence in this view (PBFT section 4.2).
     Prepare = 1,
-    /// A quorum has prepared it, and I know.
+    /// The voter has seen a quorum of prepare votes for the proposal.
     Commit = 2,
-    /// My state after this sequence has this digest (PBFT section 4.3). Its view is 0: views do not matter to
-    /// states.
+    /// The voter's state after this sequence has this digest (PBFT section 4.3). The view is always 0,
+    /// because the state does not depend on it.
     Checkpoint = 3,
 }
 
 impl VoteKind {
-    /// All of them.
+    /// Every kind of vote.
     pub const ALL: [Self; 3] = [Self::Prepare, Self::Commit, Self::Checkpoint];
 
-    /// The word for logs and metrics.
+    /// Returns the name used in logs and metrics.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Prepare => "prepare",
@@ -39,57 +39,57 @@ impl VoteKind {
     }
 }
 
-/// A vote without its voter.
+/// The content of a vote, without voter or signature.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
 pub struct Vote {
-    /// In whose rule.
+    /// Epoch in which the vote is cast.
     pub epoch: Epoch,
-    /// Its content.
+    /// Whether this is a prepare, commit or checkpoint vote.
     pub kind: VoteKind,
-    /// In which view.
+    /// View in which the vote is cast. Always 0 for a checkpoint.
     pub view: View,
-    /// For which sequence.
+    /// Sequence that the vote is for.
     pub sequence: Sequence,
-    /// Of the proposal; of the state for a checkpoint.
+    /// Digest of the proposal, or of the state for a checkpoint vote.
     pub digest: Digest,
 }
 
-/// A vote and whose it is.
+/// A vote with its voter and signature.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub struct SignedVote {
-    /// The vote.
+    /// The content that was signed.
     pub vote: Vote,
-    /// The seat.
+    /// Validator index of the voter.
     pub seat: Seat,
-    /// By that seat's key.
+    /// The voter's signature over [`Vote::signing_bytes`].
     pub signature: Signature,
 }
 
-/// Why a vote does not count.
+/// Why a vote is invalid.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum BadVote {
-    /// Of another epoch than the set's.
+    /// The vote and the validator set are from different epochs.
     #[error("the vote is for epoch {found}, expected epoch {wanted}")]
     Epoch {
-        /// The vote's.
+        /// Epoch of the vote.
         found: Epoch,
-        /// The set's.
+        /// Epoch of the validator set.
         wanted: Epoch,
     },
-    /// Of a seat that there is not.
+    /// The validator index is out of range.
     #[error("there is no validator with index {0}")]
     Seat(Seat),
-    /// A checkpoint with a view.
+    /// A checkpoint vote has a nonzero view.
     #[error("a checkpoint vote must have view 0")]
     View,
-    /// The signature is not that seat's of that vote.
+    /// The signature of the validator with this index is invalid.
     #[error("the signature of validator {0} is invalid")]
     Signature(Seat),
 }
 
 impl Vote {
-    /// The signed bytes: 16 bytes of domain, chain 32, epoch 8, kind 1, view 8, sequence 8, digest 32;
-    /// little-endian.
+    /// Returns the bytes to sign: domain tag (16 bytes), chain (32), epoch (8), kind (1), view (8), sequence
+    /// (8), digest (32). Integers are little-endian.
     pub fn signing_bytes(&self, chain: &ChainId) -> [u8; 105] {
         let mut bytes = [0u8; 105];
         bytes[..16].copy_from_slice(b"wmall.rbftvote.1");
@@ -102,12 +102,12 @@ impl Vote {
         bytes
     }
 
-    /// Casts it.
+    /// Signs the vote as the validator with index `seat`.
     pub fn sign(self, chain: &ChainId, seat: Seat, signer: &dyn Signer) -> SignedVote {
         SignedVote { vote: self, seat, signature: signer.sign(&self.signing_bytes(chain)) }
     }
 
-    /// Checks that need no key.
+    /// Checks the epoch and the view, but no signature.
     pub(crate) fn check_form(&self, set: &ValidatorSet) -> Result<(), BadVote> {
         if self.epoch != set.epoch() {
             return Err(BadVote::Epoch { found: self.epoch, wanted: set.epoch() });
@@ -120,7 +120,7 @@ impl Vote {
 }
 
 impl SignedVote {
-    /// Whether it is a vote of a member of this set.
+    /// Verifies that a member of `set` signed this vote.
     pub fn verify(&self, chain: &ChainId, set: &ValidatorSet, checker: &dyn Checker) -> Result<(), BadVote> {
         self.vote.check_form(set)?;
         let key = set.key(self.seat).ok_or(BadVote::Seat(self.seat))?;

@@ -1,5 +1,5 @@
-//! Answers to those who recover. A replica that recovers gives them as well: a cluster that starts as a whole
-//! comes up.
+//! Responds to requests from recovering peers. A replica responds even while it is itself recovering, so that
+//! a cluster can start with all validators at the same time.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,7 +14,7 @@ use crate::state::log::Log;
 use crate::state::member::Member;
 use crate::vote::SignedVote;
 
-/// Answers one who asks.
+/// Responds to a request from the peer `to`.
 pub(crate) struct AnswerHandler<'a> {
     pub(crate) member: &'a mut Member,
     pub(crate) log: &'a Log,
@@ -29,7 +29,7 @@ impl AnswerHandler<'_> {
         self.member.send(To::One(self.to), message);
     }
 
-    /// Hands out the batches that are on disk.
+    /// Handles `FetchBatches`: sends those of the requested batches that are on disk.
     pub(crate) fn batches(&mut self, digests: Vec<Digest>) {
         let wanted: BTreeSet<Digest> = digests.into_iter().filter(|d| self.batches.has(d)).collect();
         for digest in wanted {
@@ -37,7 +37,8 @@ impl AnswerHandler<'_> {
         }
     }
 
-    /// Tells which view it is, if that is a later one than is known.
+    /// Handles `Negotiate`: responds with the epoch, and with the latest `NewView` if the requester is in the
+    /// same epoch and has not seen it.
     pub(crate) fn view(&mut self, nonce: Nonce, epoch: Epoch, view: View) {
         let own = self.member.epoch();
         let wanted = |n: &NewView| epoch == own && n.view >= view;
@@ -45,21 +46,23 @@ impl AnswerHandler<'_> {
         self.answer(Message::Negotiated { nonce, epoch: own, new_view });
     }
 
-    /// Tells where the chain stands, with the proof.
+    /// Handles `RecoveryInit`: responds with the certificate of the stable checkpoint, and with the archived
+    /// height.
     pub(crate) fn place(&mut self, nonce: Nonce, epoch: Epoch) {
         let durable = self.member.durable();
         let stable = if epoch < self.member.epoch() {
-            // Later messages can't be judged by who is in that epoch.
+            // The requester cannot verify certificates from later epochs, so send the one that ended its
+            // epoch.
             durable.ended.get(&epoch).cloned()
         } else {
             durable.stable.clone()
         };
         self.answer(Message::Recovery { nonce, stable, executed: self.execution.executed() });
-        // A replica that was restarted has forgotten how far each has seen the chain archived.
+        // A restarted replica has lost its peers' archived heights.
         self.answer(self.archive.report(self.member.epoch()));
     }
 
-    /// Tells what is known of these sequences.
+    /// Handles `FetchPqc`: sends the proposals, votes and certificates known for `first..=last`.
     pub(crate) fn pqc(&mut self, first: Sequence, last: Sequence) {
         let committed = &self.member.durable().committed;
         let known = committed.range(first..).map(|(s, _)| *s);

@@ -1,4 +1,4 @@
-//! The archived height: said by each validator for itself, since it is under no signature.
+//! Tracks the archived height. No signature covers it, so each validator may report only its own.
 
 use crate::durable::Record;
 use crate::ids::{Epoch, Sequence};
@@ -6,14 +6,14 @@ use crate::signature::PublicKey;
 use crate::state::archive::Archive;
 use crate::state::member::Member;
 
-/// Takes in how far the chain is archived.
+/// Records the archived heights of this replica and its peers.
 pub(crate) struct ArchiveHandler<'a> {
     pub(crate) member: &'a mut Member,
     pub(crate) archive: &'a mut Archive,
 }
 
 impl ArchiveHandler<'_> {
-    /// The chain is archived up to here. False if that is nothing new.
+    /// Raises and persists this replica's archived height. Returns false if the height did not increase.
     pub(crate) fn rise(&mut self, sequence: Sequence) -> bool {
         let rises = self.archive.rise(sequence);
         if rises {
@@ -23,14 +23,14 @@ impl ArchiveHandler<'_> {
         rises
     }
 
-    /// Its own word counts as well, also that from before a restart.
+    /// Counts this replica's own archived height, which survives restarts, towards the agreed height.
     pub(crate) fn hear_own(&mut self) {
         if let Some(seat) = self.member.seat() {
             self.archive.hear(seat, self.archive.own(), &self.member.durable().set);
         }
     }
 
-    /// A validator says up to where it has seen the chain archived.
+    /// Records the archived height that a validator of the current epoch reports.
     pub(crate) fn hear(&mut self, from: &PublicKey, epoch: Epoch, persisted: Sequence) {
         let set = &self.member.durable().set;
         if let Some(seat) = set.seat_of(from).filter(|_| epoch == set.epoch()) {

@@ -1,5 +1,5 @@
-//! Batches: taken in, stored, told of, forwarded, asked for, and dropped (the white paper; PBFT section 4.1
-//! for what waits too long).
+//! Receives, stores, announces, forwards, fetches and prunes batches. Follows the white paper, and PBFT
+//! section 4.1 for requests that time out.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,21 +18,21 @@ use crate::state::member::{Member, injected};
 use crate::state::timers::Timers;
 use crate::state::view::PresentView;
 
-/// Batches that are forwarded in one go; after so many there is a pause.
+/// Maximum number of batches forwarded in one round. A full round is followed by a pause of `resend_ms`.
 const FORWARDED_AT_ONCE: usize = 64;
 
-/// The outcome of a look at what has waited too long.
+/// Result of checking for overdue batches.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Overdue {
-    /// Nothing has.
+    /// No batch is overdue.
     Nothing,
-    /// Something was forwarded. It may be committed, and this replica behind the others.
+    /// Batches were forwarded. They may already be committed, if this replica is lagging.
     Forwarded,
-    /// The primary has passed something over.
+    /// The primary skipped a batch that it should have proposed.
     PassedOver,
 }
 
-/// Does all that concerns batches.
+/// Handles all inputs and messages that concern batches.
 pub(crate) struct BatchHandler<'a> {
     pub(crate) member: &'a mut Member,
     pub(crate) present: &'a PresentView,
@@ -44,10 +44,11 @@ pub(crate) struct BatchHandler<'a> {
 }
 
 impl BatchHandler<'_> {
-    /// A validator has sent one.
+    /// Handles a batch received from a peer: has it stored if it is within the sender's quota or a proposal
+    /// needs it.
     pub(crate) fn take(&mut self, from: PublicKey, digest: Digest, batch: Batch) {
         let account = if from == batch.origin { Account::Made(from) } else { Account::Forwarded(from) };
-        // A sender without a seat has no account.
+        // Only validators of the current epoch have a quota.
         let member = self.member.durable().set.seat_of(&from).is_some();
         let room = if member { self.member.config().batches_per_seat } else { 0 };
         match self.batches.offer(digest, account, room) {
@@ -55,33 +56,35 @@ impl BatchHandler<'_> {
             Offered::Full if self.is_wanted(&digest) => self.batches.lend(digest),
             Offered::Full | Offered::Known => return,
         }
-        // A replica that is behind always lacks some. It would else have each of them from all holders.
+        // Reset the fetch fan-out. A lagging replica always lacks some batches, and would otherwise end up
+        // fetching each one from every peer that has it.
         if self.is_wanted(&digest) {
             self.batches.reset_tries();
         }
         self.member.push(Output::StoreBatch(digest, batch));
     }
 
-    /// Whether somebody has proposed it, or it is committed.
+    /// Whether a proposal, a committed block or a pending new view lists the batch.
     fn is_wanted(&self, batch: &Digest) -> bool {
         self.log.lists(batch) || self.member.durable().committed.lists(batch) || self.may_bring(batch)
     }
 
-    /// Clients of this replica have handed one in.
+    /// Handles a batch of requests from this replica's own clients.
     pub(crate) fn submit(&mut self, batch: Batch) {
         let digest = batch.digest();
         let account = Account::Made(self.member.key());
         match self.batches.offer(digest, account, self.member.config().batches_per_seat) {
             Offered::New => self.member.push(Output::StoreBatch(digest, batch)),
-            // One that is known may be over already: only what is handed in again later gets a place of its
-            // own.
+            // A known batch may already be committed. Its requests are ordered again only if they are
+            // resubmitted later.
             Offered::Full | Offered::Known => self.member.push(Output::Busy(digest)),
         }
     }
 
-    /// Handles a batch that is on disk now: reports it to the others, and sends them the batch if it is this
-    /// replica's own. Drops a batch that the state has executed and no proposal lists. Returns true if a new
-    /// view may have waited for it.
+    /// Handles a batch that has reached the disk: announces it to the peers, and sends them its body if this
+    /// replica created it. Drops it instead if it is already executed and no proposal lists it.
+    ///
+    /// Returns true if a pending `NewView` may have been waiting for the batch.
     pub(crate) fn store(&mut self, digest: Digest, done: bool) -> bool {
         let now = self.member.now();
         let deadline = now.plus(self.present.timeout(self.member.config()));
@@ -90,7 +93,8 @@ impl BatchHandler<'_> {
             return false;
         };
         if done && !self.is_listed(&digest) && !self.may_bring(&digest) {
-            // Without an owner it would stay until the chain goes on, however many there are of them.
+            // It counts against no quota, so any number of such batches could pile up until the chain
+            // advances.
             self.batches.remove(&digest);
             self.member.push(Output::DropBatch(digest));
             return false;
@@ -107,14 +111,14 @@ impl BatchHandler<'_> {
         self.may_bring(&digest)
     }
 
-    /// Another seat says that it has these.
+    /// Handles `Stored`: records that the sender has these batches on disk.
     pub(crate) fn hear_stored(&mut self, from: &PublicKey, digests: &[Digest]) {
         let Some(seat) = self.member.durable().set.seat_of(from) else { return };
         let enough = self.batches.report(seat, digests, self.member.config().reports_per_seat());
         enough.iter().for_each(|digest| self.batches.refresh_ready(digest, self.log));
     }
 
-    /// Reports the batches on disk that are not committed, for a primary that may not have heard.
+    /// Announces all stored, uncommitted batches again, in case the primary missed the first announcement.
     pub(crate) fn repeat_stored(&mut self) {
         let waiting: Vec<Digest> = self.batches.waiting().copied().collect();
         for some in waiting.chunks(MAX_DIGESTS) {
@@ -122,10 +126,12 @@ impl BatchHandler<'_> {
         }
     }
 
-    /// Forwards batches that have waited too long to everybody, also while this replica wishes for another
-    /// view alone. A batch that was the first of its account then, and is still the second time, is the
-    /// primary's fault, if a quorum says that it has it: fewer may be adversaries and one that they have told
-    /// of it. Each waits until `next` then.
+    /// Forwards overdue batches to the peers that lack them, even during a view change, and moves their
+    /// deadline to `next`.
+    ///
+    /// Blames the primary instead if a batch was the oldest in its account at two timeouts in a row and a
+    /// quorum reports having it. Fewer reports could come from F faulty replicas and the one replica they
+    /// sent it to.
     pub(crate) fn forward_overdue(&mut self, next: Time) -> Overdue {
         let now = self.member.now();
         if !self.timers.forward.is_due(now) {
@@ -153,7 +159,7 @@ impl BatchHandler<'_> {
         outcome
     }
 
-    /// A batch goes to everybody who has not said that it is there.
+    /// Sends a batch to every validator that has not reported having it.
     fn forward(&mut self, digest: Digest) {
         let has: BTreeSet<Seat> = self.batches.reporters(&digest).chain(self.member.seat()).collect();
         let set = &self.member.durable().set;
@@ -164,8 +170,8 @@ impl BatchHandler<'_> {
         }
     }
 
-    /// Asks for batches that are not here: of what is proposed or committed, or of what a view may begin
-    /// with. Now and then: each answer is a body.
+    /// Requests the missing batches of proposals, committed blocks and a pending new view. Runs at most once
+    /// per `resend_ms`, because each response is a whole batch.
     pub(crate) fn fetch(&mut self) {
         if !self.timers.fetch.is_due(self.member.now()) {
             return;
@@ -176,14 +182,14 @@ impl BatchHandler<'_> {
         }
         self.timers.fetch.set(self.member.now().plus(self.member.config().resend_ms));
         let (tries, round) = self.batches.lack_again();
-        // Asks for all of them: one that cannot be had must not delay the others.
+        // Request all of them, so that an unavailable batch does not delay the others.
         let mut asked: BTreeMap<Option<Seat>, Vec<Digest>> = BTreeMap::new();
         for digest in missing {
             let known: Vec<Seat> = self.batches.reporters(&digest).collect();
             if known.is_empty() {
                 asked.entry(None).or_default().push(digest);
             }
-            // One of those that have it, by their word; twice as many each time that they do not answer.
+            // Ask one peer that reported the batch, and twice as many after each round without a response.
             let count = 1usize.checked_shl(tries).unwrap_or(usize::MAX).min(known.len());
             let from = usize::from(digest.0[0]).wrapping_add(round);
             let first = from.checked_rem(known.len()).unwrap_or(0);
@@ -200,7 +206,7 @@ impl BatchHandler<'_> {
         }
     }
 
-    /// Batches that are needed and were never seen.
+    /// Returns the batches that are needed but have not been received.
     fn missing(&self) -> BTreeSet<Digest> {
         let next = self.execution.handed_out().next();
         let committed = self.member.durable().committed.range(next..).map(|(_, c)| &c.proposal);
@@ -208,10 +214,10 @@ impl BatchHandler<'_> {
         needed.flat_map(|p| &p.batches).filter(|d| !self.batches.knows(d)).copied().collect()
     }
 
-    /// A batch is needed until its block is stable, executed and archived.
+    /// Drops batches whose blocks are covered by the stable checkpoint, executed and archived.
     pub(crate) fn forget(&mut self) {
         let early = injected!(self.member, EarlyBatchDrop);
-        // A replica that can't look at the archive goes by the others' word.
+        // A replica that cannot reach the archive relies on the agreed height.
         let archived = self.archive.own().max(self.archive.agreed());
         let up_to = if early {
             self.execution.handed_out()
@@ -226,7 +232,7 @@ impl BatchHandler<'_> {
         }
     }
 
-    /// Batches that were taken for the sake of a proposal go, if that is gone.
+    /// Drops batches that were accepted over quota for a proposal, once no proposal lists them.
     pub(crate) fn give_back(&mut self) {
         for digest in self.batches.lent() {
             if !self.is_listed(&digest) {
@@ -236,27 +242,28 @@ impl BatchHandler<'_> {
         }
     }
 
-    /// The present view's log goes, up to a sequence. A proposal from there may be proposed again, unless it
-    /// is committed.
+    /// Truncates the current view's log up to and including `up_to`. Its uncommitted batches can then be
+    /// proposed again.
     pub(crate) fn forget_log(&mut self, up_to: Sequence) {
         for digest in self.log.forget(up_to) {
             self.batches.refresh_ready(&digest, self.log);
         }
     }
 
-    /// Whether a batch is one of what it voted for last, at any sequence above the stable checkpoint, or may
-    /// vote for now. Somebody may propose again what was committed long ago.
+    /// Whether the current view's log, or an accepted, prepared or committed proposal above the stable
+    /// checkpoint, lists the batch. A primary may list a batch again that was committed long ago.
     pub(crate) fn is_listed(&self, digest: &Digest) -> bool {
         let Durable { accepted, prepared, committed, .. } = self.member.durable();
         self.log.lists(digest) || accepted.lists(digest) || prepared.lists(digest) || committed.lists(digest)
     }
 
-    /// Whether it is to begin the view that it waits for.
+    /// Whether a view change is in progress and this replica is the new primary.
     fn is_to_begin(&self) -> bool {
         !self.present.is_active() && self.member.is_primary()
     }
 
-    /// Proposals that the next view may begin with: others have seen them prepared.
+    /// On the new primary, returns the prepared proposals in the `ViewChange` messages for its view. The new
+    /// view may have to propose them again.
     fn may_begin_with(&self) -> impl Iterator<Item = &Proposal> {
         let (begins, view, low) = (self.is_to_begin(), self.member.view(), self.member.stable());
         let wishes = self.present.changes().values().filter(move |c| begins && c.view == view);
@@ -264,7 +271,7 @@ impl BatchHandler<'_> {
         proposals.filter(move |p| p.sequence > low)
     }
 
-    /// Whether the view that it is to begin may bring a batch.
+    /// Whether this replica is the new primary and its view may have to propose the batch again.
     fn may_bring(&self, batch: &Digest) -> bool {
         self.is_to_begin() && self.present.changes().bring(batch)
     }

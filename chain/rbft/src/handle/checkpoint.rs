@@ -1,4 +1,4 @@
-//! Votes for checkpoints (PBFT section 4.3), and the certificates that they make.
+//! Checkpoint votes and their certificates (PBFT section 4.3).
 
 use crate::certificate::Certificate;
 use crate::ids::{Digest, Sequence, View};
@@ -10,7 +10,7 @@ use crate::state::checkpoints::Checkpoints;
 use crate::state::member::{Member, injected};
 use crate::vote::{SignedVote, VoteKind};
 
-/// Casts and counts votes for checkpoints.
+/// Casts and counts checkpoint votes.
 pub(crate) struct CheckpointHandler<'a> {
     pub(crate) member: &'a mut Member,
     pub(crate) checkpoints: &'a mut Checkpoints,
@@ -19,7 +19,8 @@ pub(crate) struct CheckpointHandler<'a> {
 }
 
 impl CheckpointHandler<'_> {
-    /// The state at a boundary is known. Returns the certificate, if this vote completes it.
+    /// Records the local state digest at a checkpoint boundary and votes for it. Returns the certificate if
+    /// there is a quorum.
     pub(crate) fn reach(&mut self, sequence: Sequence, state: Digest) -> Option<Certificate> {
         self.checkpoints.put_state(sequence, state);
         self.vote(sequence, state);
@@ -63,7 +64,8 @@ impl CheckpointHandler<'_> {
         None
     }
 
-    /// Somebody has voted in this epoch. Returns the certificate, if that completes it.
+    /// Handles a checkpoint vote, ignoring those of past epochs. Returns the certificate if there is a
+    /// quorum.
     pub(crate) fn take(
         &mut self,
         from: &PublicKey,
@@ -74,7 +76,7 @@ impl CheckpointHandler<'_> {
         if said.epoch < self.member.epoch() {
             return None;
         }
-        // That is not under the signature: only who casts the vote may say it.
+        // The signature does not cover `persisted`, so accept it only directly from the voter.
         if self.member.durable().set.key(seat) == Some(from) {
             self.archive.hear(seat, persisted, &self.member.durable().set);
         }

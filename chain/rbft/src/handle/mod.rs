@@ -1,5 +1,5 @@
-//! The effects of each input and each message. A handler borrows the parts of a replica that it reads or
-//! changes, and no others; `replica/` makes them, and leads from one to the next.
+//! Handlers for inputs and messages. Each borrows only the parts of the replica that it reads or changes.
+//! `replica/` constructs the handlers and calls them in order.
 
 pub(crate) mod answer;
 pub(crate) mod archive;

@@ -1,4 +1,4 @@
-//! Proposals (PBFT section 4.2: pre-prepare): the primary makes them, the others take them.
+//! The pre-prepare phase (PBFT section 4.2): the primary sends proposals, and the backups accept them.
 
 use super::vote::VoteContext;
 use crate::config::Config;
@@ -15,7 +15,7 @@ use crate::state::proposer::Proposer;
 use crate::state::view::PresentView;
 use crate::vote::{SignedVote, VoteKind};
 
-/// Makes proposals, and takes those of others.
+/// Sends pre-prepares on the primary, and accepts them on backups.
 pub(crate) struct ProposeHandler<'a> {
     pub(crate) member: &'a mut Member,
     pub(crate) present: &'a PresentView,
@@ -24,28 +24,29 @@ pub(crate) struct ProposeHandler<'a> {
     pub(crate) batches: &'a mut Batches,
     pub(crate) agenda: &'a Agenda,
     pub(crate) executed: Sequence,
-    /// Up to where all blocks are committed, and handed out for execution.
+    /// Last sequence that was committed and dispatched for execution. There are no gaps below it.
     pub(crate) handed_out: Sequence,
     pub(crate) archived: Sequence,
     pub(crate) context: VoteContext,
 }
 
 impl ProposeHandler<'_> {
-    /// Whether it is the one to propose now.
+    /// Whether this replica is the primary of an active view and may vote.
     fn is_due(&self) -> bool {
         self.context.active && self.member.is_primary() && self.context.may_vote
     }
 
-    /// The primary proposes what enough others have, as long as the window has room. A block costs N² votes
-    /// whatever it has, so batches gather while the pipeline is full.
+    /// On the primary, proposes batches that F + 1 validators have stored, up to the high water mark. A block
+    /// costs N² votes whatever its size, so batches accumulate while the pipeline is full.
     pub(crate) fn propose(&mut self) {
-        // Also what the others have finished while this one recovered.
+        // Skip sequences that the other replicas finished while this one was recovering.
         self.proposer.skip_to(self.executed.max(self.context.floor).next());
-        // Not by execution: where that pauses, the others would blame the primary for batches that wait.
+        // Measure the pipeline by commits, not execution. Otherwise a pause in execution would delay batches,
+        // and the backups would blame the primary.
         let done = self.handed_out.max(self.context.floor);
         while self.is_due() && self.proposer.next() <= self.context.high {
             let sequence = self.proposer.next();
-            // Its proposal for this sequence and view from before a restart is repeated, and never changed.
+            // A proposal made for this sequence and view before a restart must be resent unchanged.
             if let Some((proposal, vote)) = self.member.voted_before(sequence).cloned() {
                 self.proposer.repeat();
                 self.announce(proposal, vote);
@@ -71,7 +72,7 @@ impl ProposeHandler<'_> {
         }
     }
 
-    /// Whether an idle chain should go on all the same.
+    /// Whether an empty block should be proposed now.
     fn wants_nothing(&self) -> bool {
         self.agenda.must_go_on(self.member, self.executed, self.archived)
             && self.proposer.has_all_executed(self.executed)
@@ -84,7 +85,8 @@ impl ProposeHandler<'_> {
         self.member.send(To::All, Message::PrePrepare { proposal, vote });
     }
 
-    /// The first of its own proposals that is still open: who has not heard of it asks for the rest.
+    /// Resends the pre-prepare of the oldest uncommitted proposal. A backup that missed it then fetches the
+    /// rest.
     pub(crate) fn repeat(&mut self) {
         if !self.is_due() {
             return;
@@ -96,7 +98,7 @@ impl ProposeHandler<'_> {
         }
     }
 
-    /// A proposal takes its place. Its batches are not to be proposed again.
+    /// Adds a proposal to the log, so that its batches are not proposed again.
     pub(crate) fn put(&mut self, digest: Digest, proposal: Proposal) {
         let mut batches = proposal.batches.clone();
         let before = self.log.put(digest, proposal);
@@ -104,13 +106,14 @@ impl ProposeHandler<'_> {
         batches.iter().for_each(|batch| self.batches.refresh_ready(batch, self.log));
     }
 
-    /// The primary has proposed something.
+    /// Handles a pre-prepare from the primary.
     pub(crate) fn take(&mut self, proposal: Proposal, vote: SignedVote) {
         if !self.present.has_room_for(&vote, self.member) {
             return;
         }
         let fresh = !self.log.has_proposal(proposal.sequence);
-        // The first proposals of a new view were set when it began; anything else there is a second vote.
+        // Keep an existing proposal, such as one set by the `NewView`. A different one counts only as a
+        // conflicting vote.
         if fresh && proposal.time_ms <= self.member.now().plus(self.member.config().drift_ms).0 {
             self.put(vote.vote.digest, proposal);
         }

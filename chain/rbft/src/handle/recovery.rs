@@ -1,9 +1,8 @@
-//! Recovery, by the steps of the white paper: negotiate the view, find the highest certified checkpoint,
-//! update the state to it, fetch what is under way (PQC), follow. On every start, and whenever the others
-//! turn out to be ahead.
+//! Recovery, in the steps of the white paper: negotiate the view, find the highest certified checkpoint,
+//! transfer its state, fetch the in-flight proposals and votes (PQC), then resume. Runs at every startup, and
+//! whenever the other replicas turn out to be ahead.
 //!
-//! Answers carry the nonce of their question, so an old one is worth nothing. `answer.rs` has those that this
-//! replica gives.
+//! Responses echo the request's nonce, so stale ones are ignored. `answer.rs` has the responding side.
 
 use std::collections::BTreeMap;
 
@@ -18,19 +17,19 @@ use crate::state::member::{Member, injected};
 use crate::state::recovery::{Recovery, Step};
 use crate::state::timers::Timers;
 
-/// Asks the others where they are.
+/// Sends recovery requests and processes the responses.
 pub(crate) struct RecoveryHandler<'a> {
     pub(crate) member: &'a mut Member,
     pub(crate) recovery: &'a mut Recovery,
     pub(crate) timers: &'a mut Timers,
     pub(crate) checkpoints: &'a Checkpoints,
     pub(crate) execution: &'a Execution,
-    /// Whether the present view has begun.
+    /// Whether the current view is active.
     pub(crate) is_active: bool,
 }
 
 impl RecoveryHandler<'_> {
-    /// Asks which view it is: the first step.
+    /// Starts step 1 of recovery: asks the peers for the current view.
     pub(crate) fn negotiate(&mut self) {
         let nonce = self.recovery.nonce();
         let own = BTreeMap::from([(self.member.key(), self.member.durable().new_view.clone())]);
@@ -38,15 +37,16 @@ impl RecoveryHandler<'_> {
         self.ask_for_the_view(nonce);
     }
 
-    /// Asks which view it is, if it is another one than this replica is in.
+    /// Broadcasts `Negotiate`, which asks for the `NewView` of any view that this replica has not entered
+    /// yet.
     fn ask_for_the_view(&mut self, nonce: Nonce) {
         let (epoch, own) = (self.member.epoch(), self.member.view());
         let view = if self.is_active { own.next() } else { own };
         self.member.send(To::All, Message::Negotiate { nonce, epoch, view });
     }
 
-    /// Asks where the chain stands: the second step, `first` after a start, and whenever it may have gone on
-    /// without this replica.
+    /// Starts step 2 of recovery: asks the peers for their stable checkpoints. `first` is true at startup,
+    /// and false when a running replica suspects that it is lagging.
     pub(crate) fn locate(&mut self, first: bool) {
         self.timers.look.set(self.member.now().plus(2 * self.member.config().request_timeout_ms));
         let nonce = self.recovery.nonce();
@@ -55,7 +55,8 @@ impl RecoveryHandler<'_> {
         self.ask_for_the_place(first, nonce);
     }
 
-    /// Asks where the chain stands; and in which view by now, if that was known before.
+    /// Broadcasts `RecoveryInit`. Also asks for the view again, except at startup, when it was just
+    /// negotiated.
     fn ask_for_the_place(&mut self, first: bool, nonce: Nonce) {
         self.member.send(To::All, Message::RecoveryInit { nonce, epoch: self.member.epoch() });
         if !first {
@@ -63,7 +64,7 @@ impl RecoveryHandler<'_> {
         }
     }
 
-    /// Asks again: question or answers may have been lost.
+    /// Resends the current step's request, since it or its responses may have been lost.
     pub(crate) fn repeat(&mut self) {
         match self.recovery.step() {
             Some(Step::Negotiating { nonce, .. }) => self.ask_for_the_view(*nonce),
@@ -72,16 +73,16 @@ impl RecoveryHandler<'_> {
         }
     }
 
-    /// Records that a seat speaks of a later epoch. Once F + 1 seats do, a correct one is among them, and
-    /// this replica has missed the epoch's beginning.
+    /// Records that a validator sent a message from a later epoch. Once F + 1 have, at least one is correct,
+    /// so this replica has missed an epoch change and starts recovery.
     pub(crate) fn hear_of_later(&mut self, seat: Seat) {
         if self.recovery.is_behind(seat, self.member.durable().set.faulty()) {
             self.locate(false);
         }
     }
 
-    /// Takes an answer to the question for the view. Returns the view that this replica has to enter, if
-    /// enough have answered.
+    /// Handles a `Negotiated` response. Returns the `NewView` to enter, if any: at startup the latest among a
+    /// quorum of responses, and later the one in this response.
     pub(crate) fn negotiated(
         &mut self,
         from: PublicKey,
@@ -91,8 +92,8 @@ impl RecoveryHandler<'_> {
     ) -> Option<NewView> {
         let (own, quorum) = (self.member.epoch(), self.member.quorum());
         let unchecked = injected!(self.member, NonceNotChecked);
-        // A view proves itself. A replica that missed its beginning follows the chain all the same, and would
-        // not vote in it.
+        // A `NewView` carries its own proof, so one response is enough. A replica that missed it would still
+        // follow the chain, but could not vote.
         if let (Some(Step::Locating { nonce: asked, .. }), Some(_)) = (self.recovery.step(), &new_view)
             && *asked == nonce
             && epoch == own
@@ -112,8 +113,8 @@ impl RecoveryHandler<'_> {
         newest
     }
 
-    /// Takes an answer to the question for the highest checkpoint. Once a quorum has answered, returns the
-    /// highest of their checkpoints, if it is ahead.
+    /// Handles a `Recovery` response. Once a quorum has responded, returns their highest checkpoint if it is
+    /// above the local stable checkpoint.
     pub(crate) fn located(&mut self, from: PublicKey, nonce: Nonce, stable: Option<Certificate>) -> Located {
         let quorum = self.member.quorum();
         let unchecked = injected!(self.member, NonceNotChecked);
@@ -135,10 +136,10 @@ impl RecoveryHandler<'_> {
         ahead.map_or(Located::UpToDate, Located::Behind)
     }
 
-    /// Has the state of the certified checkpoint fetched: the third step.
+    /// Starts step 3 of recovery: requests a state transfer to the certified checkpoint.
     pub(crate) fn update(&mut self) {
-        // The state kept for inquiry stays. A replica that does not know where the others are asks on, and
-        // votes only then.
+        // A diverged replica keeps its state for investigation. A replica that is starting up must first
+        // collect a quorum of responses, because leaving that step allows it to vote.
         let may_fetch = !self.checkpoints.has_diverged() && !self.recovery.is_lost();
         let Some(certificate) = self.checkpoints.ahead().filter(|_| may_fetch).cloned() else { return };
         let sequence = certificate.vote.sequence;
@@ -150,7 +151,8 @@ impl RecoveryHandler<'_> {
         }
     }
 
-    /// Asks for what is known behind what was executed: the last step.
+    /// Runs the last step of recovery: requests proposals and votes from the next block up to the high water
+    /// mark.
     pub(crate) fn fetch(&mut self) {
         let (from, to) = (self.execution.handed_out().next(), self.member.window_end());
         if from <= to {
@@ -159,12 +161,12 @@ impl RecoveryHandler<'_> {
     }
 }
 
-/// This replica's position, by the answers of the others.
+/// This replica's position relative to its peers' checkpoints.
 pub(crate) enum Located {
-    /// Too few have answered.
+    /// Fewer than a quorum have responded so far.
     Asks,
-    /// It has all that is final.
+    /// No peer reported a later stable checkpoint.
     UpToDate,
-    /// This checkpoint is final, and it has not come so far.
+    /// A peer proved this checkpoint, which is above the local stable checkpoint.
     Behind(Certificate),
 }

@@ -1,5 +1,4 @@
-//! View changes, signed, and the certificates that new views are made of (Castro and Liskov 1999, section
-//! 4.4).
+//! View changes, based on signed `ViewChange` and `NewView` messages (PBFT section 4.4).
 
 use crate::durable::Record;
 use crate::ids::{Epoch, Seat, Sequence, View};
@@ -12,7 +11,7 @@ use crate::state::batches::Batches;
 use crate::state::member::{Member, injected};
 use crate::state::view::{Phase, PresentView};
 
-/// Sends view changes, and counts those of all validators.
+/// Sends this replica's `ViewChange` and tallies those of all validators.
 pub(crate) struct ViewHandler<'a> {
     pub(crate) member: &'a mut Member,
     pub(crate) present: &'a mut PresentView,
@@ -21,19 +20,20 @@ pub(crate) struct ViewHandler<'a> {
     pub(crate) may_vote: bool,
 }
 
-/// The outcome of a count.
+/// Result of tallying `ViewChange` messages.
 pub(crate) enum Counted {
-    /// Others have to do something first.
+    /// This replica has nothing to do yet.
     Waits,
-    /// This one is to begin the view, and lacks batches that it needs for that.
+    /// This replica is the new primary, but has no quorum of `ViewChange` messages whose batches are all
+    /// stored locally.
     Lacks,
-    /// This one begins the view.
+    /// This replica is the new primary, and starts the view with this message.
     Begins(NewView),
 }
 
 impl ViewHandler<'_> {
-    /// Turns to a view. It never turns to an earlier one again, not even after a restart. False if it may
-    /// not.
+    /// Moves to a later view and persists that, so that the replica never returns to an earlier view, even
+    /// after a restart. Returns false if `view` is not later or the replica may not vote.
     pub(crate) fn turn_to(&mut self, view: View) -> bool {
         if view <= self.member.view() || !self.may_vote {
             return false;
@@ -48,7 +48,7 @@ impl ViewHandler<'_> {
         true
     }
 
-    /// Says that it wishes for the present view. False if it may not.
+    /// Signs and broadcasts a `ViewChange` for the current view. Returns false if the replica may not vote.
     pub(crate) fn wish(&mut self) -> bool {
         let Some(seat) = self.member.seat().filter(|_| self.may_vote) else { return false };
         let (epoch, view) = (self.member.epoch(), self.member.view());
@@ -67,7 +67,7 @@ impl ViewHandler<'_> {
         true
     }
 
-    /// Somebody wishes for a view. False if that has no effect.
+    /// Handles a `ViewChange`. Returns false if it is stale or does not fit the current epoch.
     pub(crate) fn take(&mut self, from: &PublicKey, change: ViewChange) -> bool {
         if change.epoch < self.member.epoch() {
             self.tell_the_epoch(change.epoch, change.seat);
@@ -78,10 +78,11 @@ impl ViewHandler<'_> {
         }
         let begun = self.present.is_active() && change.view <= self.member.view();
         if begun || change.view < self.member.view() {
-            // It does not know that the view has begun.
+            // The sender missed the `NewView`, so resend it.
             let durable = self.member.durable();
             if let Some(new_view) = durable.new_view.clone().filter(|_| begun)
-                // Others repeat it as well, and one wish should not bring a seat an answer to each.
+                // Respond only to the signer. Otherwise every relayed copy would trigger another response to
+                // it.
                 && durable.set.key(change.seat) == Some(from)
             {
                 self.member.send(To::One(*from), Message::NewView(new_view));
@@ -89,22 +90,22 @@ impl ViewHandler<'_> {
             return false;
         }
         self.present.hear_a_wish(self.member.now());
-        // A wish that came during a recovery has had no effect yet; its repetition has.
+        // Return true for a duplicate too: the first copy had no effect if it arrived during recovery.
         if self.present.changes().get(change.seat).is_none_or(|known| known.view < change.view) {
             self.present.wish(change);
         }
         true
     }
 
-    /// Somebody wishes for something in an epoch that is over.
+    /// Reports the current epoch to a validator that sent a `ViewChange` for a past one.
     fn tell_the_epoch(&mut self, theirs: Epoch, seat: Seat) {
         if let Some(key) = self.member.durable().sets.get(theirs).and_then(|set| set.key(seat)).copied() {
             self.member.send(To::One(key), self.archive.report(self.member.epoch()));
         }
     }
 
-    /// Its checkpoint is one of this epoch, or the one that the epoch begins with; and nothing lies beyond
-    /// its window.
+    /// Whether the message's checkpoint is in the current epoch or is its base, and all its prepared
+    /// proposals lie within the window above that checkpoint.
     fn fits_the_epoch(&self, change: &ViewChange) -> bool {
         let base = self.member.durable().base;
         let stable = change.stable.as_ref().map_or(Sequence(0), |c| c.vote.sequence);
@@ -116,15 +117,16 @@ impl ViewHandler<'_> {
         fits && change.prepared.iter().all(within)
     }
 
-    /// The view that it has to join: the smallest of the later ones, if so many wish for these that a correct
-    /// one is among them.
+    /// Returns the smallest later view requested, once F + 1 validators request later views (PBFT section
+    /// 4.5.2). At least one of them is correct.
     pub(crate) fn to_join(&self) -> Option<View> {
         let own = self.member.view();
         let later = || self.present.changes().values().map(|c| c.view).filter(|view| *view > own);
         later().min().filter(|_| later().count() > self.member.durable().set.faulty())
     }
 
-    /// Whether it is to follow a wish of too few. True once for each.
+    /// Decides whether to join a view change that fewer than F + 1 validators have been requesting for a long
+    /// time. Each time it does, the next wait is longer.
     pub(crate) fn follows_too_few(&mut self) -> bool {
         let (config, now) = (self.member.config(), self.member.now());
         let follows = self.may_vote && self.present.has_patience_ended(config, now);
@@ -134,13 +136,16 @@ impl ViewHandler<'_> {
         follows
     }
 
-    /// Counts the wishes. Once a quorum wishes for this view it has a time to begin, and its primary begins
-    /// it.
+    /// Tallies the `ViewChange` messages received so far.
+    ///
+    /// Starts the view-change timer once a quorum has asked for this view or a later one. On the new primary,
+    /// returns a signed `NewView` as soon as a quorum for this view can be chosen whose batches are all
+    /// stored locally.
     pub(crate) fn count(&mut self) -> Counted {
         let Phase::Changing { deadline } = self.present.phase() else { return Counted::Waits };
         let view = self.member.view();
-        // A wish for a later view counts as well: its seat has given this one up, and the others might wait
-        // for ever.
+        // Count requests for later views too. Their senders have abandoned this view, and without them the
+        // timer might never start.
         let gone = self.present.changes().values().filter(|c| c.view >= view).count();
         if gone >= self.member.quorum() && deadline.is_none() {
             let timeout = self.present.timeout(self.member.config());
@@ -155,16 +160,17 @@ impl ViewHandler<'_> {
         Counted::Begins(new_view)
     }
 
-    /// Chooses a quorum of view changes that lead to proposals whose batches are all on disk here. Every
-    /// quorum contains the committed proposals. An adversary may prove a prepared proposal whose batches no
-    /// correct replica has; a view that began with it would stand still. None if too few view changes are
-    /// left.
+    /// Chooses a quorum of `ViewChange` messages (the set V) whose resulting proposals have all their batches
+    /// stored locally. Returns `None` if too few messages remain.
+    ///
+    /// Any quorum includes every committed proposal. A faulty replica may prove a prepared proposal whose
+    /// batches no correct replica has, and a view that started with it would stall.
     fn beginning(&self) -> Option<Vec<ViewChange>> {
         let (view, quorum) = (self.member.view(), self.member.quorum());
         let mut wishes: Vec<&ViewChange> =
             self.present.changes().values().filter(|c| c.view == view).collect();
         let stable = |c: &ViewChange| c.stable.as_ref().map(|c| c.vote.sequence);
-        // The latest checkpoint rules out most of the old proposals.
+        // Prefer the latest checkpoints, which leave the fewest proposals to repeat.
         wishes.sort_by_key(|c| (std::cmp::Reverse(stable(c)), c.seat));
         while wishes.len() >= quorum {
             let mut chosen: Vec<ViewChange> = wishes.iter().take(quorum).map(|c| (*c).clone()).collect();
@@ -181,7 +187,7 @@ impl ViewHandler<'_> {
         None
     }
 
-    /// Whether a view that has begun elsewhere is one for this replica to enter.
+    /// Whether this replica should accept a `NewView` and enter its view.
     pub(crate) fn may_enter(&self, new_view: &NewView) -> bool {
         let known = self.present.is_active() && new_view.view == self.member.view();
         let fits = || new_view.changes.iter().all(|change| self.fits_the_epoch(change));

@@ -1,5 +1,5 @@
-//! Votes of the normal case (PBFT section 4.2): a proposal is prepared, committed and handed out for
-//! execution.
+//! The prepare and commit phases of normal-case operation (PBFT section 4.2), and dispatching committed
+//! blocks for execution.
 
 use std::collections::BTreeMap;
 
@@ -16,21 +16,21 @@ use crate::state::member::{Member, injected};
 use crate::state::view::PresentView;
 use crate::vote::{SignedVote, VoteKind};
 
-/// Conditions for votes that are alike for all sequences.
+/// Voting conditions that apply to all sequences.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct VoteContext {
     pub(crate) epoch: Epoch,
     pub(crate) view: View,
     pub(crate) active: bool,
-    /// Whether it may promise anything.
+    /// Whether this replica is allowed to vote.
     pub(crate) may_vote: bool,
-    /// Up to where it votes for nothing.
+    /// The replica does not vote at or below this sequence.
     pub(crate) floor: Sequence,
-    /// The last sequence that it votes for.
+    /// Highest sequence at which the replica may vote.
     pub(crate) high: Sequence,
 }
 
-/// Tells which votes are possible at a sequence and not yet cast. Changes nothing.
+/// Read-only predicates that decide whether a sequence can advance to its next phase.
 pub(crate) struct VoteRules<'a> {
     pub(crate) member: &'a Member,
     pub(crate) log: &'a Log,
@@ -39,7 +39,7 @@ pub(crate) struct VoteRules<'a> {
 }
 
 impl VoteRules<'_> {
-    /// Whether anything is possible.
+    /// Whether the replica can send a prepare, send a commit, or commit the block at `sequence`.
     #[cfg(feature = "testing")]
     pub(crate) fn may_advance(&self, sequence: Sequence) -> bool {
         self.may_prepare(sequence).is_some()
@@ -57,7 +57,7 @@ impl VoteRules<'_> {
         let (digest, proposal) = slot.proposal.as_ref()?;
         let committed = &self.member.durable().committed;
         let decided = || committed.get(&sequence).is_some_and(|c| c.certificate.vote.digest != *digest);
-        // A promise from before a restart still holds: the vote is repeated, or none is cast.
+        // A vote persisted before a restart is binding: resend that vote, or cast none.
         let promised =
             || self.member.voted_before(sequence).is_some_and(|(_, vote)| vote.vote.digest != *digest);
         let may = !slot.prepares.contains_key(&seat)
@@ -73,7 +73,7 @@ impl VoteRules<'_> {
         let seat = self.own_seat()?;
         let slot = self.log.get(sequence).filter(|s| !s.prepared && sequence > self.context.floor)?;
         let (digest, proposal) = slot.proposal.as_ref()?;
-        // It has voted itself, so it has the data.
+        // Require this replica's own prepare vote, which implies that it has the batches.
         slot.prepares.get(&seat).filter(|own| own.vote.digest == *digest)?;
         let certificate = self.certify(*digest, &slot.prepares)?;
         Some(Prepared { proposal: proposal.clone(), certificate })
@@ -86,11 +86,11 @@ impl VoteRules<'_> {
         Some(Committed { proposal: proposal.clone(), certificate })
     }
 
-    /// The certificate of a quorum's votes for this, if there are so many.
+    /// Builds a certificate for `digest` if a quorum has voted for it.
     fn certify(&self, digest: Digest, votes: &BTreeMap<Seat, SignedVote>) -> Option<Certificate> {
         let (wanted, size) = (self.member.quorum(), self.member.durable().set.size());
         let of_it = || votes.values().filter(|v| v.vote.digest == digest);
-        // Every vote leads here, and most are not the last that is needed.
+        // Fast path: this runs for every vote, and most votes do not complete a quorum.
         if of_it().count() + usize::from(injected!(self.member, DuplicateSigners)) < wanted {
             return None;
         }
@@ -105,7 +105,7 @@ impl VoteRules<'_> {
     }
 }
 
-/// Takes votes, and casts those that have become possible.
+/// Records peers' prepare and commit votes, and casts this replica's votes when their conditions are met.
 pub(crate) struct VoteHandler<'a> {
     pub(crate) member: &'a mut Member,
     pub(crate) present: &'a PresentView,
@@ -120,20 +120,21 @@ impl VoteHandler<'_> {
         VoteRules { member: self.member, log: self.log, batches: self.batches, context: self.context }
     }
 
-    /// Somebody has voted.
+    /// Handles a prepare or commit vote.
     pub(crate) fn take(&mut self, vote: SignedVote) {
         if self.present.has_room_for(&vote, self.member) {
             self.add(vote);
         }
     }
 
-    /// Adds a vote to those of a place. A second one that differs is evidence, and does not count.
+    /// Adds a vote to the log. A conflicting second vote from the same validator is reported as evidence and
+    /// not counted.
     fn add(&mut self, vote: SignedVote) {
         let first = self.log.add(vote);
         self.member.hold_against(first, vote);
     }
 
-    /// Does for a sequence what has become possible.
+    /// Advances a sequence through the prepare and commit phases as far as possible.
     pub(crate) fn advance(&mut self, sequence: Sequence) {
         self.prepare(sequence);
         self.commit(sequence);
@@ -142,7 +143,7 @@ impl VoteHandler<'_> {
         }
     }
 
-    /// Votes for the proposal of this view, once it is all on disk.
+    /// Sends a prepare vote for the current view's proposal once all its batches are on disk.
     fn prepare(&mut self, sequence: Sequence) {
         let Some((digest, proposal)) = self.rules().may_prepare(sequence) else { return };
         if let Some((_, vote)) = self.member.voted_before(sequence) {
@@ -161,7 +162,7 @@ impl VoteHandler<'_> {
         self.member.send(To::All, Message::Prepare(vote));
     }
 
-    /// Votes to commit what a quorum has prepared.
+    /// Sends a commit vote once the proposal is prepared.
     fn commit(&mut self, sequence: Sequence) {
         let Some(prepared) = self.rules().may_commit(sequence) else { return };
         let digest = prepared.certificate.vote.digest;
@@ -174,12 +175,13 @@ impl VoteHandler<'_> {
         self.member.send(To::All, Message::Commit(vote));
     }
 
-    /// A quorum has committed it: it is a block, by its certificate.
+    /// Persists a block that has a commit certificate, unless it is already known or above the high water
+    /// mark.
     pub(crate) fn commit_block(&mut self, committed: Committed) {
         let sequence = committed.proposal.sequence;
         let known =
             sequence <= self.execution.executed() || self.member.durable().committed.contains(&sequence);
-        // The last number of all has no successor, so an endless run must not begin there.
+        // `u64::MAX` has no successor, so a block there would make `execute` loop forever.
         if !known && (sequence > self.member.window_end() || sequence == Sequence(u64::MAX)) {
             return;
         }
@@ -191,7 +193,7 @@ impl VoteHandler<'_> {
         self.member.persist(Record::Committed(committed));
     }
 
-    /// Hands out what comes next, as long as it is all there.
+    /// Dispatches committed blocks for execution in order, stopping at a gap or a missing batch.
     pub(crate) fn execute(&mut self) {
         while let Some(next) = self.member.durable().committed.get(&self.execution.handed_out().next()) {
             if !self.batches.has_all(&next.proposal) && !injected!(self.member, PreparedWithoutData) {

@@ -1,4 +1,4 @@
-//! Beginnings, which concern every part: of a replica, of a view, of an epoch.
+//! Transitions that affect every part of a replica: startup, entering a view, and starting an epoch.
 
 use super::Rbft;
 use crate::certificate::Certificate;
@@ -12,12 +12,12 @@ use crate::state::log::Log;
 use crate::state::member::injected;
 
 impl Rbft {
-    /// Goes on from what is on disk, and asks the others where they are.
+    /// Resumes from the durable state and starts recovery.
     pub(super) fn start(&mut self, secret: Nonce, change: Option<SetChange>, batches: Vec<KnownBatch>) {
         self.recovery.start(secret);
         self.end_epoch_for(change);
-        // The height that it had seen archived before it ended: all may start again while the archive is
-        // away.
+        // Count the archived height from before the restart, in case all validators restart while the archive
+        // is unreachable.
         self.archive_handler().hear_own();
         let now = self.member.now();
         let deadline = now.plus(self.timeout());
@@ -29,26 +29,26 @@ impl Rbft {
             }
             self.batches.refresh_ready(&digest, &self.log);
         }
-        // Committed blocks will be executed again. Their batches don't wait for a proposal.
+        // Committed blocks will be executed again, so their batches need no new proposal.
         for block in self.member.durable().committed.values() {
             self.batches.committed(&block.proposal);
         }
         self.timers.resend.set(now.plus(self.member.config().resend_ms));
-        // The last record before the end of the epoch may be the last that is on disk.
+        // Finish an epoch change that a crash interrupted after its last checkpoint was persisted.
         let ended = self.member.durable().stable.clone().filter(|c| c.vote.epoch == self.epoch());
         if let Some(ended) = ended.filter(|c| self.epoch_end() == Some(c.vote.sequence)) {
             self.begin_epoch(ended);
         }
-        // The view that it is in begins with what it began with before.
+        // Restore the pre-prepares of the current view from its `NewView`.
         if let Some(new_view) = self.member.durable().new_view.as_ref().filter(|_| self.present.is_active()) {
             self.begin_with(NewViewPlan::of(self.epoch(), self.member.durable().base, &new_view.changes));
         }
-        // Blocks above the checkpoint are executed again by the shell's state, which is that of the
-        // checkpoint.
+        // The engine's state is that of the stable checkpoint, so the blocks above it are executed again.
         self.recovery_handler().negotiate();
     }
 
-    /// A view begins: with what the view changes lead to, which stands for pre-prepares.
+    /// Enters the view of a `NewView`. The proposals derived from its `ViewChange` messages serve as
+    /// pre-prepares.
     pub(super) fn enter(&mut self, new_view: NewView) {
         let (epoch, base) = (self.epoch(), self.member.durable().base);
         let mut outcome = NewViewPlan::of(epoch, base, &new_view.changes);
@@ -88,7 +88,7 @@ impl Rbft {
         }
     }
 
-    /// A change of validators that the state asks for ([`crate::Config::epoch_end`]).
+    /// Schedules the end of the epoch for a pending validator set change (see [`crate::Config::epoch_end`]).
     pub(super) fn end_epoch_for(&mut self, change: Option<SetChange>) {
         let Some(change) = change else { return };
         let end = if injected!(self.member, EarlyEpoch) {
@@ -96,13 +96,13 @@ impl Rbft {
         } else {
             self.member.config().epoch_end(change.asked)
         };
-        // The state at the end of an epoch tells of that one still.
+        // The state at the end of an epoch still reports the change that ended it.
         if end > self.member.durable().base {
             self.agenda.end_epoch(end, change);
         }
     }
 
-    /// The last checkpoint of an epoch is stable, and the next one begins.
+    /// Starts the next epoch, once the last checkpoint of the current one is stable.
     pub(super) fn begin_epoch(&mut self, ended: Certificate) {
         let Some((base, change)) = self.agenda.take_ending() else { return };
         let next = Epoch(self.epoch().0 + 1);
@@ -122,7 +122,7 @@ impl Rbft {
         self.batches.begin_anew(self.member.now().plus(self.member.config().request_timeout_ms));
         self.member.push(Output::Epoch(set));
         self.batch_handler().repeat_stored();
-        // The new set has to hear again up to where the chain is archived.
+        // The new validator set needs this replica's archived height.
         self.repeat_checkpoint();
     }
 }

@@ -1,4 +1,4 @@
-//! The way to another view, and from what the others tell of themselves to where they are.
+//! Drives view changes, and applies the checkpoints and recovery responses that peers send.
 
 use super::Rbft;
 use crate::certificate::Certificate;
@@ -12,7 +12,7 @@ use crate::state::member::injected;
 use crate::vote::{SignedVote, VoteKind};
 
 impl Rbft {
-    /// Asks for a later view.
+    /// Starts a view change to `view`.
     pub(crate) fn change_view(&mut self, view: View, cause: ViewCause) {
         if self.view_handler().turn_to(view) {
             self.last_turn = Some((self.last_turn.map_or(1, |(turns, _)| turns + 1), cause));
@@ -21,7 +21,7 @@ impl Rbft {
         }
     }
 
-    /// Says that it wishes for the present view, and looks whether enough others do.
+    /// Broadcasts a `ViewChange` for the current view, then checks for a quorum.
     pub(super) fn wish(&mut self) {
         if self.view_handler().wish() {
             self.count_changes();
@@ -69,7 +69,7 @@ impl Rbft {
         }
     }
 
-    /// Somebody tells where the chain stands: once a quorum has, this replica goes there.
+    /// Handles a `Recovery` response. Once a quorum has responded, catches up to their highest checkpoint.
     pub(crate) fn located(&mut self, from: PublicKey, nonce: Nonce, stable: Option<Certificate>) {
         match self.recovery_handler().located(from, nonce, stable) {
             Located::Asks => return,
@@ -80,13 +80,13 @@ impl Rbft {
             }
         }
         self.recovery_handler().fetch();
-        // After a restart amid a view change: what it wished for, it wishes for still.
+        // Resume a view change that a restart interrupted.
         if !self.present.is_active() {
             self.wish();
         }
     }
 
-    /// Takes in another replica's knowledge of a sequence.
+    /// Applies one entry of a peer's `Pqc` response.
     pub(super) fn take_pqc(&mut self, entry: PqcEntry) {
         let PqcEntry { proposal, committed, proposed, votes } = entry;
         if let Some(certificate) = committed {
@@ -96,7 +96,7 @@ impl Rbft {
             return;
         }
         if injected!(self.member, UnauthenticatedPqc) {
-            // As if the word of one were the proof of many.
+            // Injected bug: treats a single commit vote as a certificate.
             if let Some(vote) = votes.iter().find(|v| v.vote.kind == VoteKind::Commit).copied() {
                 let certificate =
                     Certificate { vote: vote.vote, signers: Vec::new(), signatures: Vec::new() };

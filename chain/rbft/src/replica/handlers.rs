@@ -1,4 +1,4 @@
-//! The handlers, each with the parts of the replica that it needs.
+//! Constructs each handler from the parts of the replica that it needs.
 
 use super::Rbft;
 use crate::handle::answer::AnswerHandler;

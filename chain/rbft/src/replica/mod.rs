@@ -1,8 +1,8 @@
-//! The replica: its parts, and the way of an input through them. `state/` has the parts, `handle/` what each
-//! input does to those that it concerns; the other files here have what concerns all.
+//! The replica, and the dispatch of its inputs. `state/` defines its parts, and `handle/` what each input
+//! does to them. The other files in this directory implement transitions that affect all parts.
 //!
-//! Deliberately absent: I/O, a clock, randomness, any order that depends on memory. The same inputs lead to
-//! the same outputs, bit by bit.
+//! A replica is deterministic: the same inputs produce identical outputs. It uses no I/O, clock, randomness
+//! or hash-order iteration.
 
 mod begin;
 mod change;
@@ -32,12 +32,12 @@ use crate::state::timers::Timers;
 use crate::state::view::{Phase, PresentView};
 use crate::validators::ValidatorSet;
 
-/// A replica of one chain.
+/// The consensus state machine of one replica.
 pub struct Rbft {
     pub(crate) member: Member,
     pub(crate) present: PresentView,
     pub(crate) log: Log,
-    /// The conditions under which all of the log was looked at last.
+    /// Voting conditions at the last full scan of the log. A change triggers another scan.
     looked_at: Option<VoteContext>,
     pub(crate) batches: Batches,
     pub(crate) proposer: Proposer,
@@ -47,13 +47,13 @@ pub struct Rbft {
     agenda: Agenda,
     pub(crate) recovery: Recovery,
     timers: Timers,
-    /// How many views it has asked for since it began, and why the last one.
+    /// Number of view changes requested since startup, and the cause of the last one.
     last_turn: Option<(u64, ViewCause)>,
 }
 
 impl Rbft {
-    /// A replica with this memory, which has executed up to its stable checkpoint. [`Input::Start`] begins
-    /// it. Refused if nothing can run by the parameters.
+    /// Creates a replica from its durable state, with execution at the stable checkpoint. Pass
+    /// [`Input::Start`] to start it. Fails if `config` is invalid.
     pub fn new(
         chain: ChainId,
         config: Config,
@@ -79,14 +79,14 @@ impl Rbft {
         })
     }
 
-    /// Plants a bug, for tests of those who look for bugs.
+    /// Injects a bug, to test that the simulator detects it.
     #[cfg(feature = "testing")]
     pub fn plant(&mut self, bug: Option<crate::bug::Bug>) {
         self.member.plant(bug);
     }
 
-    /// Takes an input at a time, and returns the tasks that follow. Time never goes back: an earlier one
-    /// counts as the last.
+    /// Processes one input at time `now`, and returns the actions to perform. Time never goes backwards: an
+    /// earlier `now` is treated as the latest one seen.
     pub fn step(&mut self, now: Time, input: Input) -> Vec<Output> {
         self.member.advance_to(now);
         match input {
@@ -146,7 +146,7 @@ impl Rbft {
         }
     }
 
-    /// Does everything that the last input may have made possible.
+    /// Casts the votes, dispatches the blocks and sends the proposals that the last input made possible.
     fn make_progress(&mut self) {
         let context = self.vote_context();
         if self.looked_at.replace(context) != Some(context) {
@@ -170,13 +170,14 @@ impl Rbft {
         }
     }
 
-    /// By when it wants to be ticked.
+    /// Returns the time by which the next `Input::Tick` is needed.
     pub fn next_deadline(&self) -> Option<Time> {
         let changing = match self.present.phase() {
             Phase::Changing { deadline } if self.takes_part() => deadline,
             _ => None,
         };
-        // The primary is not to blame while the chain waits for its archive.
+        // Batch timeouts are suspended while the chain waits for the archive, since the primary is not at
+        // fault.
         let overdue =
             || self.batches.deadline().map(|at| at.max(self.timers.forward.at().unwrap_or_default()));
         let batches = if self.is_waiting_for_the_archive() { None } else { overdue() };
@@ -184,7 +185,8 @@ impl Rbft {
         timers.into_iter().chain([changing, batches]).flatten().min()
     }
 
-    /// When an idle primary proposes nothing; none if that is not to come, or is due already.
+    /// Returns when an idle primary should propose an empty block, or `None` if none is needed or it is
+    /// already due.
     fn idle_deadline(&self) -> Option<Time> {
         let (member, executed) = (&self.member, self.execution.executed());
         let proposes = self.present.is_active() && member.is_primary() && self.takes_part();
@@ -194,55 +196,56 @@ impl Rbft {
         (proposes && at > member.now() && self.proposer.has_all_executed(executed)).then_some(at)
     }
 
-    /// How long a view has to bring something.
+    /// Returns the time that the current view has to make progress, in milliseconds.
     fn timeout(&self) -> u64 {
         self.present.timeout(self.member.config())
     }
 
-    /// Goes on by the chain parameters of a new epoch. `checkpoint_interval` is the same for good.
+    /// Applies the chain parameters of a new epoch. `checkpoint_interval` never changes.
     pub fn set_parameters(&mut self, max_batches: usize, archive_bound: u64) {
         let config = self.member.config_mut();
         (config.max_batches, config.archive_bound) = (max_batches, archive_bound);
     }
 
-    /// By the state of the last executed block a block is needed at this time, though there may be no
-    /// batches; none if that is not so.
+    /// Sets the time at which a block is needed even without batches, as of the last executed block. `None`
+    /// clears it.
     pub fn set_wake_at(&mut self, at: Option<Time>) {
         self.agenda.set_wake_at(at);
     }
 
-    /// The present epoch.
+    /// Returns the current epoch.
     pub fn epoch(&self) -> Epoch {
         self.member.epoch()
     }
 
-    /// The present view: the one that it is in, or wishes for.
+    /// Returns the current view. During a view change, this is the requested view.
     pub fn view(&self) -> View {
         self.member.view()
     }
 
-    /// The last sequence that was executed.
+    /// Returns the last executed sequence.
     pub fn executed(&self) -> Sequence {
         self.execution.executed()
     }
 
-    /// Its stable checkpoint.
+    /// Returns the sequence of the stable checkpoint.
     pub fn stable(&self) -> Sequence {
         self.member.stable()
     }
 
-    /// The validators of the present epoch.
+    /// Returns the validator set of the current epoch.
     pub fn set(&self) -> &ValidatorSet {
         &self.member.durable().set
     }
 
-    /// How many views it has asked for since it began, and why the last one.
+    /// Returns the number of view changes requested since startup and the cause of the last one, if there
+    /// were any.
     pub fn last_turn(&self) -> Option<(u64, ViewCause)> {
         self.last_turn
     }
 
-    /// Whether it takes part, and may promise anything: it has a seat, remembers its promises, knows where
-    /// the others are, and is not at odds with a quorum.
+    /// Whether the replica may vote: it is in the validator set, has its vote log, has located the chain
+    /// since startup, and has not diverged.
     pub fn takes_part(&self) -> bool {
         let silent = self.member.durable().amnesia.is_some() && !injected!(self.member, AmnesiacVotes);
         self.member.seat().is_some()
@@ -251,11 +254,11 @@ impl Rbft {
             && !self.recovery.is_lost()
     }
 
-    /// Its occupation in a word, for people, logs and metrics.
+    /// Returns the replica's status as one word, for operators, logs and metrics.
     pub fn doing(&self) -> &'static str {
         match (self.recovery.step(), self.present.phase()) {
             _ if self.checkpoints.has_diverged() => "diverged",
-            // Until it first knows where the others are, its state may be an old one.
+            // Until it has located the chain after startup, its state may be stale.
             _ if self.recovery.is_lost() => "negotiating",
             (Some(Step::Updating { .. }), _) => "updating",
             (Some(_), _) => "locating",
@@ -266,13 +269,13 @@ impl Rbft {
         }
     }
 
-    /// Sequences that there are votes of. Never more than the window and what each seat may hold up beyond
-    /// it.
+    /// Returns the number of sequences for which votes are held. It is bounded by the window, plus one
+    /// checkpoint per validator beyond the window.
     pub fn log_size(&self) -> usize {
         self.log.len() + self.checkpoints.votes().count()
     }
 
-    /// Entries of all tables, for the bound on memory.
+    /// Returns the total number of entries in all tables, to check the memory bound.
     pub fn size(&self) -> usize {
         let votes: usize = self.log.slots().map(|s| s.prepares.len() + s.commits.len() + 1).sum();
         let checkpoints: usize = self.checkpoints.votes().map(BTreeMap::len).sum();
@@ -283,35 +286,38 @@ impl Rbft {
             + self.member.durable().committed.len()
     }
 
-    /// Up to where the chain is archived, by the word of one correct validator at least.
+    /// Returns the archived height that F + 1 validators, and so at least one correct validator, have
+    /// reported.
     pub fn agreed_archived(&self) -> Sequence {
         self.archive.agreed()
     }
 
-    /// Whether the chain waits rather than lose a block.
+    /// Whether the chain is paused because the archive lags by `archive_bound` blocks. It waits rather than
+    /// risk losing a block.
     pub fn is_waiting_for_the_archive(&self) -> bool {
         self.execution.executed().next() > self.archive.agreed().plus(self.member.config().archive_bound)
     }
 
-    /// The last sequence of this epoch, if a change of validators is due.
+    /// Returns the last sequence of this epoch, if a validator set change is pending.
     pub fn epoch_end(&self) -> Option<Sequence> {
         self.agenda.epoch_end()
     }
 
-    /// Up to where it votes for nothing (PBFT section 4.4: min-s is the new h): its own checkpoint, and a
-    /// later one that it has the proof of, though not the state yet. Sequences below that are decided, and a
-    /// vote for one could only be for something else.
+    /// Returns the sequence at or below which the replica does not vote: its low water mark, or a later
+    /// certified checkpoint whose state it does not have yet (PBFT section 4.4: min-s becomes h). Those
+    /// sequences are decided, so a new vote could only help a conflicting proposal.
     fn voting_floor(&self) -> Sequence {
         let ahead = self.checkpoints.ahead().map_or(Sequence(0), |c| c.vote.sequence);
         self.member.durable().low().max(ahead)
     }
 
-    /// The last sequence that it votes for.
+    /// Returns the highest sequence at which the replica may vote: the high water mark, limited by the end of
+    /// the epoch and by the archive bound.
     pub(crate) fn high(&self) -> Sequence {
         let window = self.member.window_end();
         let end = self.epoch_end().unwrap_or(Sequence(u64::MAX));
         let archive = self.archive.agreed().plus(self.member.config().archive_bound);
-        // The last number of all has none after it: who proposed up to it would never be done.
+        // `u64::MAX` has no successor, so a primary that proposed up to it would loop forever.
         let last = Sequence(u64::MAX - 1);
         let enforced = !injected!(self.member, WindowNotEnforced);
         if enforced { window.min(end).min(archive).min(last) } else { last }

@@ -1,5 +1,5 @@
-//! The chain has come further here: a block is executed, a state has come, a checkpoint is stable, something
-//! is archived.
+//! Handles local progress: a block was executed, a state transfer finished, a checkpoint became stable, or
+//! blocks were archived.
 
 use super::Rbft;
 use crate::certificate::Certificate;
@@ -8,7 +8,7 @@ use crate::ids::{Digest, Sequence};
 use crate::io::{Output, SetChange};
 
 impl Rbft {
-    /// A block has been executed.
+    /// Handles `Input::Executed`, and votes for a checkpoint if the block is at a boundary.
     pub(super) fn has_executed(&mut self, sequence: Sequence, state: Digest, change: Option<SetChange>) {
         if sequence != self.execution.executed().next() {
             return;
@@ -28,7 +28,7 @@ impl Rbft {
         self.catch_up_with_the_certified();
     }
 
-    /// The state of a checkpoint has come, in place of executing up to it.
+    /// Handles `Input::StateSynced`: jumps to the checkpoint without executing the blocks before it.
     pub(super) fn has_updated(
         &mut self,
         certificate: Certificate,
@@ -48,12 +48,12 @@ impl Rbft {
         self.make_stable(certificate);
         self.catch_up_with_the_certified();
         self.timers.progress.stop();
-        // The others have gone on meanwhile.
+        // The other replicas have advanced during the transfer.
         self.recovery_handler().fetch();
         self.leap();
     }
 
-    /// The chain is archived up to here. A chain that waits for that must hear of it.
+    /// Handles `Input::Archived`, and broadcasts the new height because the chain may be waiting for it.
     pub(super) fn has_archived(&mut self, sequence: Sequence) {
         if self.archive_handler().rise(sequence) {
             self.batch_handler().forget();
@@ -67,10 +67,11 @@ impl Rbft {
         }
     }
 
-    /// A checkpoint is certified: it becomes stable as soon as its state is ours.
+    /// Handles a checkpoint certificate. The checkpoint becomes stable as soon as the local state reaches and
+    /// matches it.
     pub(crate) fn certified(&mut self, certificate: Certificate) {
         let sequence = certificate.vote.sequence;
-        // A validator that has left may sign anything under an epoch that is over.
+        // Ignore past epochs: validators that have left could sign anything for them.
         if sequence <= self.stable() || certificate.vote.epoch != self.epoch() {
             return;
         }
@@ -82,8 +83,9 @@ impl Rbft {
         self.leap();
     }
 
-    /// Has the state fetched as soon as a checkpoint beyond the window is certified: this replica takes no
-    /// messages of the blocks before it, so that waiting for them only lets the others get further ahead.
+    /// Starts a state transfer as soon as a checkpoint above the high water mark is certified. The replica
+    /// discards messages outside its window, so waiting for those blocks would only let it fall further
+    /// behind.
     fn leap(&mut self) {
         let end = self.member.window_end();
         if self.recovery.step().is_none() && self.checkpoints.ahead().is_some_and(|c| c.vote.sequence > end) {
@@ -110,7 +112,7 @@ impl Rbft {
                 return;
             }
             Some(_) => {}
-            // It is no boundary of this chain, so no correct replica has signed it.
+            // The sequence is not a checkpoint boundary, so no correct replica signed this.
             None => return,
         }
         self.member.persist(Record::Stable(certificate.clone()));

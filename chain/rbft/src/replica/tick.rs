@@ -1,4 +1,4 @@
-//! Time goes by: what is due, and what may have been lost and is said again.
+//! Handles timer ticks: timeouts, and retransmission of messages that may have been lost.
 
 use super::Rbft;
 use crate::handle::batch::Overdue;
@@ -17,7 +17,8 @@ impl Rbft {
         }
         if !self.is_waiting_for_the_archive() {
             match self.batch_handler().forward_overdue(next) {
-                // Else one that is slower than the others would blame the primary, and be alone with that.
+                // Check whether this replica is lagging. Otherwise it would blame the primary and start a
+                // view change that no other replica joins.
                 Overdue::Forwarded if self.present.is_active() && self.recovery.step().is_none() => {
                     self.recovery_handler().locate(false);
                 }
@@ -36,20 +37,20 @@ impl Rbft {
         }
     }
 
-    /// The primary does not do its part.
+    /// Suspects the primary and starts a view change to the next view.
     fn complain(&mut self, cause: ViewCause) {
         if !injected!(self.member, NeverComplains) {
             self.change_view(self.view().next(), cause);
         }
     }
 
-    /// Acts on a standstill: a block was due and none was executed.
+    /// Handles a progress timeout: a block was expected, but none was executed.
     fn stalled(&mut self) {
         self.timers.progress.set(self.member.now().plus(self.timeout()));
         if self.checkpoints.ahead().is_some() {
             return self.recovery_handler().update();
         }
-        // It is our own execution that takes so long.
+        // Local execution is slow, which is not the primary's fault.
         if self.execution.is_busy() {
             return;
         }
@@ -58,7 +59,7 @@ impl Rbft {
         if !due || self.is_waiting_for_the_archive() {
             return self.timers.progress.stop();
         }
-        // A gap may be one of ours alone: the others may be beyond it.
+        // The gap may exist only on this replica, so ask the peers first.
         if !open && self.has_gap() && self.recovery.look() && self.recovery.step().is_none() {
             return self.recovery_handler().locate(false);
         }
@@ -67,9 +68,9 @@ impl Rbft {
         }
     }
 
-    /// Whether something is committed behind a sequence that is not. Only later sequences wait for that one:
-    /// a primary that leaves it out stops the chain, and the next view fills it (PBFT section 4.4: the null
-    /// request).
+    /// Whether a committed block follows an uncommitted sequence. No request timer covers such a gap, so a
+    /// primary could halt the chain by skipping a sequence. The next view fills it with a null request (PBFT
+    /// section 4.4).
     fn has_gap(&self) -> bool {
         let next = self.execution.handed_out().next();
         let committed = &self.member.durable().committed;
@@ -80,15 +81,15 @@ impl Rbft {
         self.agenda.must_go_on(&self.member, self.execution.executed(), self.archive.own())
     }
 
-    /// Repeats messages that may have been lost.
+    /// Retransmits messages that may have been lost.
     fn resend(&mut self) {
         let now = self.member.now();
         self.recovery_handler().repeat();
         if !self.present.is_active() {
             self.wish();
         }
-        // Also while it waits for a state: the others may be at a later one by now, and have that of the
-        // earlier no more.
+        // Ask even during a state transfer: the peers may have moved to a later checkpoint and pruned the
+        // requested state.
         if self.timers.look.is_due(now) && !self.recovery.is_asking() {
             self.recovery_handler().locate(false);
         }

@@ -1,45 +1,47 @@
-//! Demands of the state on the chain, beside its batches: the end of an epoch, and blocks at given times.
+//! Reasons to produce blocks even without batches: the end of an epoch, and blocks scheduled for a given
+//! time.
 
 use crate::ids::{Sequence, Time};
 use crate::io::SetChange;
 use crate::state::member::Member;
 
-/// All of them.
+/// The pending epoch change and the next scheduled block.
 #[derive(Debug, Default)]
 pub(crate) struct Agenda {
-    /// The change of validators that is due, and the last sequence of this epoch.
+    /// The last sequence of this epoch, and the validator set change that ends it.
     ending: Option<(Sequence, SetChange)>,
-    /// When a block is needed, though there may be no batches.
+    /// Time at which a block is needed even without batches.
     wake_at: Option<Time>,
 }
 
 impl Agenda {
-    /// When a block is needed, though there may be no batches.
+    /// Returns the time at which a block is needed even without batches.
     pub(crate) fn wake_at(&self) -> Option<Time> {
         self.wake_at
     }
 
-    /// By the state of the last executed block one is needed then.
+    /// Sets the time at which a block is needed, as of the last executed block.
     pub(crate) fn set_wake_at(&mut self, at: Option<Time>) {
         self.wake_at = at;
     }
 
-    /// The last sequence of this epoch, if a change of validators is due.
+    /// Returns the last sequence of this epoch, if a validator set change is pending.
     pub(crate) fn epoch_end(&self) -> Option<Sequence> {
         self.ending.as_ref().map(|(end, _)| *end)
     }
 
-    /// The epoch ends here, with this change. The first such demand counts.
+    /// Schedules the epoch to end at `end` with `change`. Only the first call in an epoch has an effect.
     pub(crate) fn end_epoch(&mut self, end: Sequence, change: SetChange) {
         self.ending.get_or_insert((end, change));
     }
 
-    /// Takes the change out: the epoch has ended.
+    /// Removes and returns the pending change when the epoch ends.
     pub(crate) fn take_ending(&mut self) -> Option<(Sequence, SetChange)> {
         self.ending.take()
     }
 
-    /// Whether something waits for the next boundary, or for the end of the epoch.
+    /// Whether more blocks are needed to reach the end of the epoch, or to reach a checkpoint so that
+    /// executed blocks can be archived.
     pub(crate) fn is_short_of_a_boundary(
         &self,
         member: &Member,
@@ -52,8 +54,8 @@ impl Agenda {
         }
     }
 
-    /// Whether an idle chain has to go on: something waits for the next boundary, for the end of the epoch,
-    /// or for a time that has come. The primary's clock may be behind ours, and it is given that time.
+    /// Whether an idle chain must produce a block: to reach a checkpoint or the end of the epoch, or because
+    /// a scheduled time has come. Backups allow `drift_ms` extra, since the primary's clock may be behind.
     pub(crate) fn must_go_on(&self, member: &Member, executed: Sequence, archived: Sequence) -> bool {
         let drift = if member.is_primary() { 0 } else { member.config().drift_ms };
         self.is_short_of_a_boundary(member, executed, archived)

@@ -1,4 +1,4 @@
-//! Up to where the chain is archived, by the word of each validator.
+//! The archived height, as reported by each validator.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +6,7 @@ use crate::ids::{Epoch, Seat, Sequence};
 use crate::message::Message;
 use crate::validators::ValidatorSet;
 
-/// The archived height by the word of each seat, and the one that follows from all.
+/// Each validator's reported archived height, and the agreed height derived from them.
 #[derive(Debug)]
 pub(crate) struct Archive {
     own: Sequence,
@@ -15,34 +15,34 @@ pub(crate) struct Archive {
 }
 
 impl Archive {
-    /// This replica has seen so much archived, and has no reports of others yet.
+    /// Starts with this replica's own archived height and no reports.
     pub(crate) fn new(own: Sequence) -> Self {
         Self { own, heard: BTreeMap::new(), agreed: Sequence(0) }
     }
 
-    /// Up to where this replica has seen the chain archived.
+    /// Returns the height up to which this replica has seen the chain archived.
     pub(crate) fn own(&self) -> Sequence {
         self.own
     }
 
-    /// Up to where one correct validator at least has seen it archived.
+    /// Returns the height up to which at least one correct validator has seen the chain archived.
     pub(crate) fn agreed(&self) -> Sequence {
         self.agreed
     }
 
-    /// The message that says up to where this replica has seen the chain archived.
+    /// Builds the message that reports this replica's archived height.
     pub(crate) fn report(&self, epoch: Epoch) -> Message {
         Message::Archived { epoch, persisted: self.own }
     }
 
-    /// This replica has seen more of it archived. False if that is nothing new.
+    /// Raises this replica's archived height. Returns false if it did not increase.
     pub(crate) fn rise(&mut self, sequence: Sequence) -> bool {
         let rises = sequence > self.own;
         self.own = self.own.max(sequence);
         rises
     }
 
-    /// A seat says up to where it has seen the chain archived.
+    /// Records a validator's archived height, and updates the agreed height.
     pub(crate) fn hear(&mut self, seat: Seat, sequence: Sequence, set: &ValidatorSet) {
         let known = self.heard.entry(seat).or_default();
         if *known < sequence {
@@ -51,13 +51,14 @@ impl Archive {
         }
     }
 
-    /// Seats are others now. Reports from before have to be heard again.
+    /// Discards the peers' reports, because validator indexes change with the epoch.
     pub(crate) fn begin_epoch(&mut self, own: Option<Seat>, set: &ValidatorSet) {
         self.heard = own.into_iter().map(|seat| (seat, self.own)).collect();
         self.count(set);
     }
 
-    /// The (F + 1)-th highest of what the validators say: at least one correct one has seen it.
+    /// Sets the agreed height to the (F + 1)-th highest report, which at least one correct validator has
+    /// reached.
     fn count(&mut self, set: &ValidatorSet) {
         let mut heights: Vec<Sequence> =
             set.seats().map(|seat| self.heard.get(&seat).copied().unwrap_or_default()).collect();

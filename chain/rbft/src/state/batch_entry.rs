@@ -1,65 +1,66 @@
-//! A batch that is held, and the tables that say without a look at all of them: what is open on an account,
-//! what may be proposed, what has waited too long, what is over.
+//! Per-batch state, and the indexes that avoid scanning all batches: uncommitted batches per account, batches
+//! ready to propose, deadlines, and committed batches.
 //!
-//! The tables follow from the batches: [`Tables::moved`] is told what a batch was and what it is, and nothing
-//! else writes them.
+//! The indexes are derived from the entries. Only [`Tables::moved`] updates them, from an entry's old and new
+//! value.
 
 use std::collections::BTreeMap;
 
 use crate::ids::{Digest, Sequence, Time};
 use crate::signature::PublicKey;
 
-/// How long a batch has waited.
+/// How far a batch's timeout has escalated.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Waiting {
-    /// It is the primary's turn.
+    /// The batch has not timed out in this view.
     Fresh,
-    /// It was forwarded, behind others of its account.
+    /// The batch timed out and was forwarded while older batches were ahead of it in its account.
     Forwarded,
-    /// It was forwarded, as the first of its account: a primary that takes from each account in turn comes to
-    /// it next.
+    /// The batch timed out and was forwarded as the oldest in its account. A correct primary serves the
+    /// accounts round-robin, so it must propose this batch next.
     First,
 }
 
-/// On whose account a batch is held.
+/// The quota account that a held batch is charged to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Account {
-    /// It is from this one, who made it.
+    /// Received from this validator, which created it.
     Made(PublicKey),
-    /// It is from this one, who had it from somebody else.
+    /// Received from this validator, which forwarded it for another.
     Forwarded(PublicKey),
-    /// It was here at the start.
+    /// Found on disk at startup.
     Found,
-    /// It was taken only because somebody proposed it.
+    /// Accepted over quota, only because a proposal lists it.
     Lent,
 }
 
-/// A batch.
+/// State of one held batch.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct BatchEntry {
     pub(crate) account: Account,
-    /// Its place in the order in which they came, of all of them; another one if its account changes.
+    /// Position in the arrival order of all batches. Reassigned when the batch moves to another account.
     pub(crate) turn: u64,
     pub(crate) stored: bool,
     pub(crate) waiting: Waiting,
-    /// The time since which it waits.
+    /// Time at which the batch was stored.
     pub(crate) since: Time,
     pub(crate) deadline: Time,
-    /// While it waits: whether enough have it, and it is not proposed.
+    /// Whether F + 1 validators have the batch and it is not yet proposed. Meaningful only while it is
+    /// uncommitted.
     pub(crate) free: bool,
-    /// Where it was committed.
+    /// Sequence at which the batch was committed or found to be executed.
     pub(crate) done: Option<Sequence>,
 }
 
 impl BatchEntry {
-    /// A new one.
+    /// Creates the entry for a batch that is not yet on disk.
     pub(crate) fn new(account: Account, turn: u64) -> Self {
         let (waiting, never) = (Waiting::Fresh, Time(u64::MAX));
         let (stored, free, done) = (false, false, None);
         Self { account, turn, stored, waiting, since: never, deadline: never, free, done }
     }
 
-    /// Whether it is on disk, and not committed.
+    /// Whether the batch is on disk and not yet committed.
     pub(crate) fn waits(&self) -> bool {
         self.stored && self.done.is_none()
     }
@@ -81,27 +82,28 @@ impl BatchEntry {
     }
 }
 
-/// An account and a place on it.
+/// An account, and a batch's position in the arrival order.
 type AccountEntry = (Account, u64);
 
-/// Some of them, per account in the order in which they came. Empty ones are not kept.
+/// Batch digests per account, in arrival order. Empty accounts are removed.
 pub(crate) type Turns = BTreeMap<Account, BTreeMap<u64, Digest>>;
 
-/// The tables.
+/// Indexes over the held batches.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Tables {
-    /// Batches that are not committed.
+    /// Uncommitted batches.
     pub(crate) open: Turns,
-    /// Of that, what may be proposed.
+    /// Uncommitted batches that are ready to be proposed.
     pub(crate) ready: Turns,
-    /// When those that wait will have waited too long.
+    /// Stored, uncommitted batches by deadline.
     pub(crate) due: BTreeMap<(Time, u64), Digest>,
-    /// Where those that are done were committed.
+    /// Committed batches by sequence.
     pub(crate) over: BTreeMap<(Sequence, u64), Digest>,
 }
 
 impl Tables {
-    /// A batch was this and is that, if it was here before and is here now.
+    /// Updates the indexes when a batch's entry changes from `was` to `is`. `None` means that the batch is
+    /// not held.
     pub(crate) fn moved(&mut self, digest: Digest, was: Option<&BatchEntry>, is: Option<&BatchEntry>) {
         let both = |key: fn(&BatchEntry) -> Option<AccountEntry>| (was.and_then(key), is.and_then(key));
         reorder(&mut self.open, digest, both(BatchEntry::open));

@@ -1,9 +1,10 @@
-//! Batches: which are known, which are on disk, who else has them, and for how long they have waited.
+//! Tracks batches: which are known, which are on disk, which peers have them, and how long they have waited.
+//! Only digests are kept here; the engine stores the bodies.
 //!
-//! Bodies are the shell's; here are digests. Owned by the core. Each batch is held on the account of who sent
-//! it here, not of who made it: what somebody repeats of another's takes nothing from that one, and what one
-//! of us forwards the others can take, however much of it its origin has strewn among them. Each account is
-//! bounded, so all of it is.
+//! Each batch is charged to a quota account of the peer that sent it, not of its creator. A peer therefore
+//! cannot use up another's quota by relaying its batches. Peers can also always accept what a correct replica
+//! forwards, however the creator has scattered its batches among them. Each account is bounded, so the total
+//! is too.
 
 use std::collections::BTreeMap;
 
@@ -14,48 +15,49 @@ use crate::ids::{Digest, Seat, Sequence, Time};
 use crate::proposal::Proposal;
 use crate::signature::PublicKey;
 
-/// The fate of a batch that has come.
+/// Result of offering a received batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Offered {
-    /// It is new, and is held now.
+    /// The batch is new and was accepted.
     New,
-    /// It is here already.
+    /// The batch is already held.
     Known,
-    /// It is new, and there is no room on its account.
+    /// The batch is new, but its account is full.
     Full,
 }
 
-/// All of them.
+/// All batches that a replica holds, and its peers' reports about batches.
 #[derive(Debug)]
 pub(crate) struct Batches {
     held: BTreeMap<Digest, BatchEntry>,
     tables: Tables,
-    /// Batches that have come.
+    /// Counter that assigns positions in the arrival order.
     turns: u64,
     reports: Reports,
-    /// So many have to have a batch before it may be proposed, this one among them.
+    /// Number of validators, including this one, that must have a batch before it is proposed.
     enough: usize,
-    /// Where those are committed that are not on disk yet.
+    /// Commit sequences of batches that were committed before they reached the disk.
     late: BTreeMap<Digest, Sequence>,
-    /// How often in a row missing ones were asked for, and none came.
+    /// Number of consecutive fetch rounds in which no missing batch arrived.
     tries: u32,
-    /// How often any were asked for.
+    /// Total number of fetch rounds.
     rounds: usize,
 }
 
 impl Batches {
-    /// None yet. So many validators have to have a batch, by their own word, before it may be proposed.
+    /// Creates an empty table. `enough` validators must report having a batch before it may be proposed.
     pub(crate) fn new(enough: usize) -> Self {
         let (held, tables, turns) = (BTreeMap::new(), Tables::default(), 0);
         let (reports, late) = (Reports::default(), BTreeMap::new());
         Self { held, tables, turns, reports, enough, late, tries: 0, rounds: 0 }
     }
 
-    /// A batch has come. A new one for which there is room is to be put on disk.
+    /// Accepts a new batch if `account` has fewer than `room` uncommitted batches. The caller must store it
+    /// if the result is `New`.
     pub(crate) fn offer(&mut self, digest: Digest, account: Account, room: usize) -> Offered {
         let full = self.tables.open.get(&account).map_or(0, BTreeMap::len) >= room;
         if let Some(held) = self.held.get(&digest) {
-            // Somebody answers for it now: it stays, whatever becomes of the proposal.
+            // Charge the batch to this account, so that it stays even if its proposal is dropped.
             if held.account == Account::Lent && held.done.is_none() && !full {
                 self.turns += 1;
                 let turn = self.turns;
@@ -70,12 +72,12 @@ impl Batches {
         Offered::New
     }
 
-    /// One for which there is no room is taken all the same: somebody has proposed it.
+    /// Accepts a batch over quota because a proposal lists it.
     pub(crate) fn lend(&mut self, digest: Digest) {
         self.hold(digest, Account::Lent);
     }
 
-    /// One that is on disk at the start: it is there, whatever the account.
+    /// Registers a batch found on disk at startup, ignoring quotas.
     pub(crate) fn found(&mut self, digest: Digest, own: Option<PublicKey>, now: Time, deadline: Time) {
         if !self.held.contains_key(&digest) {
             self.hold(digest, own.map_or(Account::Found, Account::Made));
@@ -97,19 +99,20 @@ impl Batches {
         self.tables.moved(*digest, Some(&was), Some(held));
     }
 
-    /// It is on disk; from now on it waits. Returns on whose account.
+    /// Marks a batch as stored and starts its timeout. Returns its account, or `None` if it is no longer
+    /// held.
     pub(crate) fn stored(&mut self, digest: &Digest, now: Time, deadline: Time) -> Option<Account> {
         self.change(digest, |held| (held.stored, held.since, held.deadline) = (true, now, deadline));
         let account = self.held.get(digest)?.account;
-        // It may have come after its block.
+        // The batch may have arrived after its block was committed.
         if let Some(sequence) = self.late.remove(digest) {
             self.is_committed(digest, sequence);
         }
         Some(account)
     }
 
-    /// Looks whether it may be proposed, since something has changed that may matter to that: not if the
-    /// present view has it proposed already.
+    /// Recomputes whether a batch is ready to be proposed: enough validators have it, and no proposal in the
+    /// current view lists it.
     pub(crate) fn refresh_ready(&mut self, digest: &Digest, log: &Log) {
         let Some(held) = self.held.get(digest).filter(|held| held.waits()) else { return };
         let free = self.reports.count(digest) + 1 >= self.enough && !log.lists(digest);
@@ -118,12 +121,12 @@ impl Batches {
         }
     }
 
-    /// Whether it has come.
+    /// Whether the batch has been received, even if it is not yet on disk.
     pub(crate) fn knows(&self, digest: &Digest) -> bool {
         self.held.contains_key(digest)
     }
 
-    /// Marks a batch as executed: the state has all of its transactions by `at`, or had them before.
+    /// Marks a batch as executed: all its transactions were executed at or before `at`.
     pub(crate) fn is_in_the_state(&mut self, digest: &Digest, at: Sequence) {
         if self.held.get(digest).is_some_and(|held| held.done.is_none()) {
             self.is_over(digest, at);
@@ -144,8 +147,8 @@ impl Batches {
         proposal.batches.iter().all(|digest| self.has(digest))
     }
 
-    /// Records that another seat has these batches; keeps at most `limit` reports of a seat. Skips committed
-    /// batches. Returns the batches that have just reached the number needed for a proposal.
+    /// Records that a peer has these batches, keeping at most `limit` reports per peer. Skips committed
+    /// batches. Returns the batches that now have just enough reports to be proposed.
     pub(crate) fn report(&mut self, seat: Seat, digests: &[Digest], limit: usize) -> Vec<Digest> {
         let mut enough = Vec::new();
         for digest in digests {
@@ -165,23 +168,23 @@ impl Batches {
         enough
     }
 
-    /// How many have it, by their own word, this one among them.
+    /// Returns how many validators report having the batch, including this one.
     pub(crate) fn reports(&self, digest: &Digest) -> usize {
         self.reports.count(digest) + usize::from(self.has(digest))
     }
 
-    /// Other seats that have it, by their own word.
+    /// Returns the peers that report having the batch.
     pub(crate) fn reporters(&self, digest: &Digest) -> impl Iterator<Item = Seat> + '_ {
         self.reports.seats(digest)
     }
 
-    /// How many batches may be proposed.
+    /// Returns the number of batches that are ready to be proposed.
     pub(crate) fn ready(&self) -> usize {
         self.tables.ready.values().map(BTreeMap::len).sum()
     }
 
-    /// Batches that may be proposed: on disk here and, by their reports, at enough in all; neither committed
-    /// nor proposed. From each account in turn.
+    /// Picks up to `limit` batches for a proposal, round-robin over the accounts. Each is stored locally,
+    /// reported by enough validators, and neither proposed nor committed.
     pub(crate) fn choose(&self, limit: usize) -> Vec<Digest> {
         let mut queues: Vec<_> = self.tables.ready.values().map(BTreeMap::values).collect();
         let mut chosen = Vec::new();
@@ -215,56 +218,59 @@ impl Batches {
         }
     }
 
-    /// Batches that were committed up to a sequence.
+    /// Returns the batches committed at or below `up_to`.
     pub(crate) fn over(&self, up_to: Sequence) -> Vec<Digest> {
         self.tables.over.range(..=(up_to, u64::MAX)).map(|(_, digest)| *digest).collect()
     }
 
-    /// Forgets where late batches were committed, up to a stable checkpoint.
+    /// Prunes the commit sequences of late batches up to a stable checkpoint.
     pub(crate) fn is_stable(&mut self, up_to: Sequence) {
         self.late.retain(|_, sequence| *sequence > up_to);
     }
 
-    /// Batches on disk that are here only because they were proposed.
+    /// Returns the stored batches that were accepted over quota for a proposal.
     pub(crate) fn lent(&self) -> Vec<Digest> {
         let lent = self.tables.open.get(&Account::Lent).into_iter().flat_map(BTreeMap::values);
         lent.filter(|digest| self.has(digest)).copied().collect()
     }
 
-    /// Forgets one that was lent; the others may have it still.
+    /// Removes a batch but keeps the peers' reports, since they may still have it.
     pub(crate) fn give_back(&mut self, digest: &Digest) {
         if let Some(held) = self.held.remove(digest) {
             self.tables.moved(*digest, Some(&held), None);
         }
     }
 
-    /// Forgets one, and who has it.
+    /// Removes a batch and the peers' reports of it.
     pub(crate) fn remove(&mut self, digest: &Digest) {
         self.give_back(digest);
         self.reports.forget(digest);
     }
 
-    /// No batch is missing, or one of those has come: the next question goes to a single holder.
+    /// Makes the next fetch ask a single peer. Called when no batch is missing, or a missing one arrives.
     pub(crate) fn reset_tries(&mut self) {
         self.tries = 0;
     }
 
-    /// Something is missing. Returns how often in a row nothing came, and the number of this round. Holders
-    /// take turns by that, so one that is silent is passed over also while other batches come.
+    /// Starts a fetch round. Returns the number of consecutive fruitless rounds before it, and the round
+    /// number. The round number rotates the peer asked, so that an unresponsive peer is skipped even while
+    /// other batches arrive.
     pub(crate) fn lack_again(&mut self) -> (u32, usize) {
         let before = (self.tries, self.rounds);
         (self.tries, self.rounds) = (self.tries.saturating_add(1), self.rounds.wrapping_add(1));
         before
     }
 
-    /// Batches on disk that are not committed.
+    /// Returns the stored, uncommitted batches.
     pub(crate) fn waiting(&self) -> impl Iterator<Item = &Digest> {
         self.held.iter().filter(|(_, held)| held.waits()).map(|(digest, _)| digest)
     }
 
-    /// Batches that have waited too long, of each account in turn and its oldest first, so many in all; each
-    /// of these gets a new deadline. With each, whether it was the first of its account all that time: a
-    /// primary with much to do is not to blame for what has others before it.
+    /// Returns up to `most` overdue batches, round-robin over the accounts and oldest first, and moves their
+    /// deadline to `next`.
+    ///
+    /// The flag is true if a batch was the oldest in its account at this timeout and the previous one. A busy
+    /// primary is not at fault for a batch that has others ahead of it.
     pub(crate) fn overdue(&mut self, now: Time, next: Time, most: usize) -> Vec<(Digest, bool)> {
         if self.deadline().is_none_or(|first| first > now) {
             return Vec::new();
@@ -290,7 +296,7 @@ impl Batches {
         passed_over
     }
 
-    /// Seats are others now, and another number of them is enough.
+    /// Discards all reports, because validator indexes change with the epoch, and sets the new threshold.
     pub(crate) fn new_epoch(&mut self, enough: usize) {
         self.enough = enough;
         self.reports.clear();
@@ -298,7 +304,7 @@ impl Batches {
         ready.iter().for_each(|digest| self.change(digest, |held| held.free = false));
     }
 
-    /// Another primary has its turn: everything waits anew.
+    /// Restarts the timeout of every waiting batch for a new primary.
     pub(crate) fn begin_anew(&mut self, deadline: Time) {
         let waiting: Vec<Digest> = self.tables.due.values().copied().collect();
         for digest in waiting {
@@ -306,31 +312,31 @@ impl Batches {
         }
     }
 
-    /// When the next one will have waited too long.
+    /// Returns the earliest deadline of a waiting batch.
     pub(crate) fn deadline(&self) -> Option<Time> {
         self.tables.due.first_key_value().map(|((deadline, _), _)| *deadline)
     }
 
-    /// Everything here, for the bound on memory.
+    /// Returns the total number of entries, to check the memory bound.
     pub(crate) fn size(&self) -> usize {
         let open: usize = self.tables.open.values().map(|open| open.len() + 1).sum();
         self.held.len() + self.late.len() + open + self.reports.size()
     }
 
-    /// How many batches are held on a peer's accounts.
+    /// Returns the number of uncommitted batches charged to a peer's accounts.
     #[cfg(feature = "testing")]
     pub(crate) fn held_for(&self, key: &PublicKey) -> usize {
         let accounts = [Account::Made(*key), Account::Forwarded(*key)];
         accounts.iter().filter_map(|account| self.tables.open.get(account)).map(BTreeMap::len).sum()
     }
 
-    /// How many reports of a seat are remembered.
+    /// Returns the number of reports kept for a validator.
     #[cfg(feature = "testing")]
     pub(crate) fn reported_by(&self, seat: Seat) -> usize {
         self.reports.of(seat)
     }
 
-    /// Looks whether what is kept beside the batches is what a look at each of them finds.
+    /// Checks that the indexes match a full recomputation.
     #[cfg(feature = "testing")]
     pub(crate) fn recount(&self, is_taken: impl Fn(&Digest) -> bool) -> Result<(), String> {
         let mut tables = Tables::default();

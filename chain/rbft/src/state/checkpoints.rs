@@ -1,5 +1,5 @@
-//! Checkpoints above the stable one (PBFT section 4.3): votes for them, this replica's own states there, and
-//! the one that is certified and not reached yet.
+//! Checkpoints above the stable one (PBFT section 4.3): the votes for them, the local state digests, and the
+//! highest certified checkpoint that execution has not reached.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use crate::certificate::Certificate;
 use crate::ids::{Digest, Seat, Sequence};
 use crate::vote::SignedVote;
 
-/// All of them.
+/// State of the checkpoints that are not yet stable.
 #[derive(Debug, Default)]
 pub(crate) struct Checkpoints {
     votes: BTreeMap<Sequence, BTreeMap<Seat, SignedVote>>,
@@ -17,8 +17,10 @@ pub(crate) struct Checkpoints {
 }
 
 impl Checkpoints {
-    /// Adds a vote, and returns the first one of its seat there. Up to `high` all are held, and beyond it the
-    /// newest of each seat: that is enough to see that this replica is behind. None if a newer one is held.
+    /// Adds a vote, and returns the first vote from that validator at that sequence.
+    ///
+    /// Keeps all votes up to `high`. Above it, keeps only each validator's latest vote, which is enough to
+    /// detect that this replica is lagging, and returns `None` for an older one.
     pub(crate) fn add(&mut self, vote: SignedVote, high: Option<Sequence>) -> Option<SignedVote> {
         let (sequence, seat) = (vote.vote.sequence, vote.seat);
         if let Some(high) = high.filter(|high| sequence > *high) {
@@ -35,12 +37,12 @@ impl Checkpoints {
         Some(*self.votes.entry(sequence).or_default().entry(seat).or_insert(vote))
     }
 
-    /// Adds this replica's own vote, in the place of an earlier one.
+    /// Adds this replica's own vote, replacing an earlier one at the same sequence.
     pub(crate) fn add_own(&mut self, vote: SignedVote) {
         self.votes.entry(vote.vote.sequence).or_default().insert(vote.seat, vote);
     }
 
-    /// The certificate of so many votes that are alike, of `size` seats.
+    /// Builds a certificate from `quorum` matching votes at `sequence`, for a set of `size` validators.
     pub(crate) fn certificate(&self, sequence: Sequence, quorum: usize, size: usize) -> Option<Certificate> {
         let all: Vec<SignedVote> = self.votes.get(&sequence)?.values().copied().collect();
         all.iter().find_map(|vote| {
@@ -49,32 +51,32 @@ impl Checkpoints {
         })
     }
 
-    /// The votes at each sequence.
+    /// Iterates over the votes, grouped by sequence.
     pub(crate) fn votes(&self) -> impl Iterator<Item = &BTreeMap<Seat, SignedVote>> {
         self.votes.values()
     }
 
-    /// This replica's state at a boundary.
+    /// Records the local state digest at a checkpoint boundary.
     pub(crate) fn put_state(&mut self, sequence: Sequence, state: Digest) {
         self.states.insert(sequence, state);
     }
 
-    /// This replica's state at a boundary above the stable checkpoint.
+    /// Returns the local state digest at a boundary above the stable checkpoint.
     pub(crate) fn state_at(&self, sequence: Sequence) -> Option<Digest> {
         self.states.get(&sequence).copied()
     }
 
-    /// The newest of its states.
+    /// Returns the latest recorded state digest and its sequence.
     pub(crate) fn newest_state(&self) -> Option<(Sequence, Digest)> {
         self.states.last_key_value().map(|(sequence, state)| (*sequence, *state))
     }
 
-    /// Whether there is nothing above the stable checkpoint.
+    /// Whether there are no votes or state digests above the stable checkpoint.
     pub(crate) fn is_empty(&self) -> bool {
         self.votes.is_empty() && self.states.is_empty()
     }
 
-    /// A checkpoint is certified that this replica has not reached. The highest one counts.
+    /// Records a certified checkpoint that execution has not reached. Keeps only the highest.
     pub(crate) fn certified_ahead(&mut self, certificate: Certificate) {
         let sequence = certificate.vote.sequence;
         if self.ahead.as_ref().is_none_or(|known| known.vote.sequence < sequence) {
@@ -82,33 +84,34 @@ impl Checkpoints {
         }
     }
 
-    /// The highest certified checkpoint that is not reached.
+    /// Returns the highest certified checkpoint that execution has not reached.
     pub(crate) fn ahead(&self) -> Option<&Certificate> {
         self.ahead.as_ref()
     }
 
-    /// Takes it out if it is reached by now.
+    /// Removes and returns the pending certificate if execution has reached it.
     pub(crate) fn take_reached(&mut self, executed: Sequence) -> Option<Certificate> {
         self.ahead.take_if(|certificate| certificate.vote.sequence <= executed)
     }
 
-    /// A checkpoint is stable: what is up to it goes.
+    /// Discards the votes and state digests at or below a stable checkpoint.
     pub(crate) fn forget(&mut self, stable: Sequence) {
         self.votes = self.votes.split_off(&stable.next());
         self.states = self.states.split_off(&stable.next());
     }
 
-    /// Votes of an epoch that is over count for nothing.
+    /// Discards all votes at the end of an epoch.
     pub(crate) fn forget_votes(&mut self) {
         self.votes.clear();
     }
 
-    /// A quorum has another state than this replica. True the first time.
+    /// Records that a quorum certified a state that differs from the local one. Returns true on the first
+    /// call.
     pub(crate) fn diverge(&mut self) -> bool {
         !std::mem::replace(&mut self.diverged, true)
     }
 
-    /// Whether a quorum has had another state.
+    /// Whether a quorum has certified a state that differs from the local one.
     pub(crate) fn has_diverged(&self) -> bool {
         self.diverged
     }

@@ -1,8 +1,9 @@
-//! How far the chain has come here.
+//! Local execution progress.
 
 use crate::ids::Sequence;
 
-/// Blocks are handed out for execution one after the other, and come back executed in that order.
+/// The last sequences dispatched for execution and executed. Blocks are dispatched in order and finish in
+/// order.
 #[derive(Debug)]
 pub(crate) struct Execution {
     executed: Sequence,
@@ -10,17 +11,17 @@ pub(crate) struct Execution {
 }
 
 impl Execution {
-    /// The state is that behind this sequence.
+    /// Starts from the state after block `executed`.
     pub(crate) fn new(executed: Sequence) -> Self {
         Self { executed, handed_out: executed }
     }
 
-    /// The last sequence that was executed.
+    /// Returns the last executed sequence.
     pub(crate) fn executed(&self) -> Sequence {
         self.executed
     }
 
-    /// The last sequence that was handed out.
+    /// Returns the last sequence dispatched for execution.
     pub(crate) fn handed_out(&self) -> Sequence {
         self.handed_out
     }
@@ -30,12 +31,12 @@ impl Execution {
         self.handed_out > self.executed
     }
 
-    /// The next block is handed out.
+    /// Records that the next block was dispatched.
     pub(crate) fn hand_out(&mut self) {
         self.handed_out = self.handed_out.next();
     }
 
-    /// The state has come to this sequence: by execution, or since it was fetched.
+    /// Records that the state has reached `sequence`, by execution or by state transfer.
     pub(crate) fn reach(&mut self, sequence: Sequence) {
         self.executed = sequence;
         self.handed_out = self.handed_out.max(sequence);

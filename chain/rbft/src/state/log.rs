@@ -1,8 +1,7 @@
-//! The log of the present view: what was proposed at each sequence, who has voted for what there, and what of
-//! that is new.
+//! The message log of the current view: the proposal and the votes at each sequence.
 //!
-//! Owned by the core. It remembers which sequences were touched, so that an input costs what it changes and
-//! not what the window holds.
+//! The log tracks which sequences have changed, so the cost of an input depends on what it changes and not on
+//! the size of the window.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,10 +10,10 @@ use crate::listed::Listed;
 use crate::proposal::Proposal;
 use crate::vote::{SignedVote, VoteKind};
 
-/// Knowledge of a sequence in the present view.
+/// The proposal and votes at one sequence in the current view.
 #[derive(Debug, Default)]
 pub(crate) struct Slot {
-    /// The primary's proposal, or that of the new view.
+    /// The proposal from the primary's pre-prepare or from the `NewView`, with its digest.
     pub(crate) proposal: Option<(Digest, Proposal)>,
     pub(crate) prepares: BTreeMap<Seat, SignedVote>,
     pub(crate) commits: BTreeMap<Seat, SignedVote>,
@@ -22,12 +21,12 @@ pub(crate) struct Slot {
     pub(crate) committed: bool,
 }
 
-/// The log.
+/// The message log of the current view.
 #[derive(Debug, Default)]
 pub(crate) struct Log {
     slots: BTreeMap<Sequence, Slot>,
     listed: Listed,
-    /// Where something may have become possible.
+    /// Sequences that have changed and may be able to advance.
     touched: BTreeSet<Sequence>,
 }
 
@@ -36,17 +35,17 @@ impl Log {
         self.slots.get(&sequence)
     }
 
-    /// Lowest first.
+    /// Iterates over the sequences and their slots in ascending order.
     pub(crate) fn iter(&self) -> impl Iterator<Item = (Sequence, &Slot)> {
         self.slots.iter().map(|(sequence, slot)| (*sequence, slot))
     }
 
-    /// Lowest first.
+    /// Iterates over the slots in order of sequence.
     pub(crate) fn slots(&self) -> impl Iterator<Item = &Slot> {
         self.slots.values()
     }
 
-    /// Of all sequences, the lowest first.
+    /// Iterates over the proposals in order of sequence.
     pub(crate) fn proposals(&self) -> impl Iterator<Item = &Proposal> {
         self.slots().filter_map(|slot| slot.proposal.as_ref()).map(|(_, proposal)| proposal)
     }
@@ -55,18 +54,18 @@ impl Log {
         self.slots.len()
     }
 
-    /// Whether something here lists a batch.
+    /// Whether any proposal in the log lists the batch.
     pub(crate) fn lists(&self, digest: &Digest) -> bool {
         self.listed.lists(digest)
     }
 
-    /// Whether a sequence has its proposal.
+    /// Whether the log has a proposal at `sequence`.
     pub(crate) fn has_proposal(&self, sequence: Sequence) -> bool {
         self.get(sequence).is_some_and(|slot| slot.proposal.is_some())
     }
 
-    /// A proposal takes its place. Returns the one that was there: who has our key may have proposed in our
-    /// name.
+    /// Sets the proposal at its sequence, and returns the previous one. There may be one if another process
+    /// with this replica's key has proposed.
     pub(crate) fn put(&mut self, digest: Digest, proposal: Proposal) -> Option<Proposal> {
         let sequence = proposal.sequence;
         let slot = self.slots.entry(sequence).or_default();
@@ -78,7 +77,7 @@ impl Log {
         before
     }
 
-    /// Adds a vote. Returns what its seat has said there first.
+    /// Adds a vote. Returns the first vote of that kind from the same validator at that sequence.
     pub(crate) fn add(&mut self, vote: SignedVote) -> SignedVote {
         let sequence = vote.vote.sequence;
         let slot = self.slots.entry(sequence).or_default();
@@ -87,14 +86,14 @@ impl Log {
         *votes.entry(vote.seat).or_insert(vote)
     }
 
-    /// The commit vote for it is cast.
+    /// Marks a sequence as prepared, once this replica has cast its commit vote.
     pub(crate) fn is_prepared(&mut self, sequence: Sequence) {
         if let Some(slot) = self.slots.get_mut(&sequence) {
             slot.prepared = true;
         }
     }
 
-    /// It is decided, perhaps otherwise than here.
+    /// Marks a sequence as committed, possibly with a different proposal than the one logged.
     pub(crate) fn is_committed(&mut self, sequence: Sequence) {
         if let Some(slot) = self.slots.get_mut(&sequence) {
             slot.committed = true;
@@ -102,23 +101,23 @@ impl Log {
         }
     }
 
-    /// A batch is on disk: somebody may have waited for that.
+    /// Queues the sequences that list a newly stored batch, since they may have been waiting for it.
     pub(crate) fn is_stored(&mut self, digest: &Digest) {
         self.touched.extend(self.listed.at(digest));
     }
 
-    /// Everything is to be looked at.
+    /// Queues every sequence for processing.
     pub(crate) fn touch_all(&mut self) {
         self.touched.extend(self.slots.keys());
     }
 
-    /// Whether a sequence is still to be looked at.
+    /// Whether a sequence is queued for processing.
     #[cfg(feature = "testing")]
     pub(crate) fn is_touched(&self, sequence: Sequence) -> bool {
         self.touched.contains(&sequence)
     }
 
-    /// Looks whether what is listed is what a look at everything finds.
+    /// Checks that the batch index matches a full recomputation.
     #[cfg(feature = "testing")]
     pub(crate) fn recount(&self) -> bool {
         let mut listed = Listed::default();
@@ -126,12 +125,12 @@ impl Log {
         listed == self.listed
     }
 
-    /// Takes the sequences that were touched since the last call, lowest first.
+    /// Removes and returns the sequences that have changed since the last call.
     pub(crate) fn touched(&mut self) -> BTreeSet<Sequence> {
         std::mem::take(&mut self.touched)
     }
 
-    /// Forgets what is up to a sequence; returns the batches that were listed there.
+    /// Removes the slots at or below `up_to`, and returns the batches that they listed.
     pub(crate) fn forget(&mut self, up_to: Sequence) -> Vec<Digest> {
         let mut freed = Vec::new();
         while let Some(first) = self.slots.first_entry()

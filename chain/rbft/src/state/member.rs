@@ -1,6 +1,4 @@
-//! The replica as a member of its chain: who it is, what it has promised, and what it has to say.
-//!
-//! Every handler has it beside the parts that it changes.
+//! State that every handler needs: the replica's identity, configuration, durable state and pending outputs.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +12,7 @@ use crate::proposal::Proposal;
 use crate::signature::{PublicKey, Signature, Signer};
 use crate::vote::{SignedVote, Vote, VoteKind};
 
-/// Whether a bug is planted; never, in builds that are used.
+/// Whether the given bug is injected. Always false without the `testing` feature.
 macro_rules! injected {
     ($member:expr, $bug:ident) => {{
         #[cfg(feature = "testing")]
@@ -30,27 +28,27 @@ macro_rules! injected {
 }
 pub(crate) use injected;
 
-/// A member.
+/// The replica's identity, configuration, durable state and pending outputs.
 pub(crate) struct Member {
     chain: ChainId,
     config: Config,
     key: PublicKey,
     signer: Box<dyn Signer>,
-    /// The sum of what was persisted.
+    /// The result of applying all persisted records.
     durable: Durable,
-    /// Its seat in the present epoch, if it has one.
+    /// This replica's validator index, or `None` if it is not in the current validator set.
     seat: Option<Seat>,
     now: Time,
-    /// Seats that have said two things at once, each shown once an epoch.
+    /// Validators caught equivocating. Each is reported once per epoch.
     equivocators: BTreeMap<Seat, Evidence>,
-    /// The outputs of the present step, in order.
+    /// Outputs of the current step, in order.
     out: Vec<Output>,
     #[cfg(feature = "testing")]
     bug: Option<crate::bug::Bug>,
 }
 
 impl Member {
-    /// The holder of this key, with this memory.
+    /// Creates a member from its key and durable state.
     pub(crate) fn new(
         chain: ChainId,
         config: Config,
@@ -88,12 +86,12 @@ impl Member {
         self.key
     }
 
-    /// The sum of what was persisted.
+    /// Returns the result of applying all persisted records.
     pub(crate) fn durable(&self) -> &Durable {
         &self.durable
     }
 
-    /// Its seat in the present epoch, if it has one.
+    /// Returns this replica's validator index, or `None` if it is not in the current validator set.
     pub(crate) fn seat(&self) -> Option<Seat> {
         self.seat
     }
@@ -102,17 +100,17 @@ impl Member {
         self.now
     }
 
-    /// Time goes on. An earlier one counts as the last.
+    /// Advances the clock. An earlier time is ignored.
     pub(crate) fn advance_to(&mut self, now: Time) {
         self.now = self.now.max(now);
     }
 
-    /// Adds an output to those of the present step.
+    /// Appends an output to the current step.
     pub(crate) fn push(&mut self, output: Output) {
         self.out.push(output);
     }
 
-    /// Ends a step.
+    /// Removes and returns the outputs at the end of a step.
     pub(crate) fn take_outputs(&mut self) -> Vec<Output> {
         std::mem::take(&mut self.out)
     }
@@ -132,12 +130,12 @@ impl Member {
         self.bug == Some(bug)
     }
 
-    /// Remembers a record that is not persisted: as a replica with a fault would.
+    /// Applies a record without persisting it. Used only by an injected bug.
     pub(crate) fn remember(&mut self, record: &Record) {
         self.durable.apply(record);
     }
 
-    /// Persists, and remembers.
+    /// Applies a record, and emits the output that persists it.
     pub(crate) fn persist(&mut self, record: Record) {
         self.durable.apply(&record);
         self.out.push(Output::Persist(record));
@@ -151,7 +149,7 @@ impl Member {
         self.durable.set.epoch()
     }
 
-    /// The view that it is in, or wishes for.
+    /// Returns the current view. During a view change, this is the requested view.
     pub(crate) fn view(&self) -> View {
         self.durable.view
     }
@@ -164,18 +162,18 @@ impl Member {
         self.seat == Some(self.durable.set.primary(self.durable.view))
     }
 
-    /// Votes that make a quorum.
+    /// Returns the quorum size.
     pub(crate) fn quorum(&self) -> usize {
         let set = &self.durable.set;
         if injected!(self, SmallQuorum) { 2 * set.faulty() } else { set.quorum() }
     }
 
-    /// The end of the window (PBFT section 4.3: H). Votes beyond it are not held.
+    /// Returns the high water mark (H in PBFT section 4.3). Prepare and commit votes above it are discarded.
     pub(crate) fn window_end(&self) -> Sequence {
         self.durable.low().plus(self.config.window())
     }
 
-    /// Its vote; none without a seat.
+    /// Signs a vote. Returns `None` if this replica is not in the validator set.
     pub(crate) fn vote(
         &self,
         kind: VoteKind,
@@ -191,12 +189,14 @@ impl Member {
         self.signer.sign(bytes)
     }
 
-    /// Its vote at a sequence in this view, also one from before a restart.
+    /// Returns the proposal and prepare vote persisted for `sequence` in the current view, even from before a
+    /// restart.
     pub(crate) fn voted_before(&self, sequence: Sequence) -> Option<&(Proposal, SignedVote)> {
         self.durable.accepted.get(&sequence).filter(|(_, vote)| vote.vote.view == self.view())
     }
 
-    /// Two votes of a seat in one place: if they are for different things, that is shown, once for each seat.
+    /// Compares two votes of the same kind, view and sequence from one validator, and emits evidence if they
+    /// conflict. Reports each validator once per epoch.
     pub(crate) fn hold_against(&mut self, first: SignedVote, second: SignedVote) {
         let seat = first.seat;
         if first.vote != second.vote && !self.equivocators.contains_key(&seat) {
@@ -206,7 +206,7 @@ impl Member {
         }
     }
 
-    /// Seats are others now.
+    /// Looks up this replica's index in the new epoch's validator set, and clears the known equivocators.
     pub(crate) fn take_seat(&mut self) {
         self.seat = self.durable.set.seat_of(&self.key);
         self.equivocators.clear();

@@ -1,4 +1,4 @@
-//! The parts of a replica's memory: each has its own rules, and only its methods change it.
+//! The parts of a replica's state. Each maintains its own invariants, and only its methods change it.
 
 pub(crate) mod agenda;
 pub(crate) mod archive;

@@ -1,9 +1,9 @@
-//! The next proposal of this replica, whenever it is the primary.
+//! Assigns sequence numbers to proposals while this replica is the primary.
 
 use crate::config::Config;
 use crate::ids::{Sequence, Time};
 
-/// The next proposal.
+/// The next sequence to propose, and the time of the last proposal.
 #[derive(Debug)]
 pub(crate) struct Proposer {
     next: Sequence,
@@ -11,42 +11,42 @@ pub(crate) struct Proposer {
 }
 
 impl Proposer {
-    /// The next proposal is for this sequence.
+    /// Creates a proposer whose first proposal is for `next`.
     pub(crate) fn new(next: Sequence) -> Self {
         Self { next, last_at: Time(0) }
     }
 
-    /// The sequence that is proposed next.
+    /// Returns the sequence of the next proposal.
     pub(crate) fn next(&self) -> Sequence {
         self.next
     }
 
-    /// Whether all that was proposed is executed.
+    /// Whether every proposal so far has been executed.
     pub(crate) fn has_all_executed(&self, executed: Sequence) -> bool {
         executed.next() >= self.next
     }
 
-    /// Until when an idle primary proposes nothing.
+    /// Returns the earliest time at which an idle primary may propose an empty block.
     pub(crate) fn idle_until(&self, config: &Config) -> Time {
         self.last_at.plus(config.idle_ms)
     }
 
-    /// Proposals below this sequence are over.
+    /// Skips ahead to `sequence`, because lower sequences are decided.
     pub(crate) fn skip_to(&mut self, sequence: Sequence) {
         self.next = self.next.max(sequence);
     }
 
-    /// A view or an epoch begins, and its first new proposal is for this sequence.
+    /// Sets the sequence of the first new proposal in a view or epoch.
     pub(crate) fn begin_at(&mut self, sequence: Sequence) {
         self.next = sequence;
     }
 
-    /// The next sequence has its proposal again, from before a restart.
+    /// Advances past a proposal from before a restart that was resent.
     pub(crate) fn repeat(&mut self) {
         self.next = self.next.next();
     }
 
-    /// The next sequence has its proposal.
+    /// Advances past a new proposal, and records its time.
     pub(crate) fn propose(&mut self, now: Time) {
         self.last_at = now;
         self.next = self.next.next();

@@ -1,4 +1,4 @@
-//! Where a recovery is. Its steps are in `handle/recovery.rs`.
+//! State of an ongoing recovery. `handle/recovery.rs` implements the steps.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,22 +7,23 @@ use crate::ids::{Nonce, Seat, Sequence};
 use crate::message::NewView;
 use crate::signature::PublicKey;
 
-/// A step of it.
+/// A step of recovery.
 #[derive(Debug)]
 pub(crate) enum Step {
-    /// It asks which view it is.
+    /// Asking the peers for the current view.
     Negotiating { nonce: Nonce, answers: BTreeMap<PublicKey, Option<NewView>> },
-    /// It asks where the chain stands: at its start, or because nothing has happened for a while.
+    /// Asking the peers for their stable checkpoints, at startup (`first`) or after a period without
+    /// progress.
     Locating { first: bool, nonce: Nonce, answers: BTreeMap<PublicKey, Option<Certificate>> },
-    /// It waits for the state of a checkpoint.
+    /// Waiting for the state transfer of a checkpoint.
     Updating { sequence: Sequence },
 }
 
-/// A replica's recovery.
+/// A replica's recovery state.
 #[derive(Debug, Default)]
 pub(crate) struct Recovery {
     step: Option<Step>,
-    /// Nonces follow from it, and it is never sent.
+    /// Seed for nonces. It is never sent.
     secret: Nonce,
     nonces: u64,
     later: BTreeSet<Seat>,
@@ -30,12 +31,12 @@ pub(crate) struct Recovery {
 }
 
 impl Recovery {
-    /// Begins, with a random number that is never sent.
+    /// Sets the secret random seed for nonces.
     pub(crate) fn start(&mut self, secret: Nonce) {
         self.secret = secret;
     }
 
-    /// The next nonce. Others can't foresee it.
+    /// Returns a new nonce that peers cannot predict.
     pub(crate) fn nonce(&mut self) -> Nonce {
         self.nonces += 1;
         let mut hasher = blake3::Hasher::new();
@@ -46,7 +47,7 @@ impl Recovery {
         Nonce(hash.as_bytes().first_chunk().map_or(0, |bytes| u64::from_le_bytes(*bytes)))
     }
 
-    /// The present step, if there is one.
+    /// Returns the current step, if recovery is in progress.
     pub(crate) fn step(&self) -> Option<&Step> {
         self.step.as_ref()
     }
@@ -63,30 +64,30 @@ impl Recovery {
         self.step = None;
     }
 
-    /// Whether it does not know yet where the others are: then it promises nothing.
+    /// Whether the replica has yet to locate the chain after startup. It does not vote until then.
     pub(crate) fn is_lost(&self) -> bool {
         matches!(self.step, Some(Step::Negotiating { .. } | Step::Locating { first: true, .. }))
     }
 
-    /// Whether it waits for answers of the others.
+    /// Whether the replica is waiting for recovery responses.
     pub(crate) fn is_asking(&self) -> bool {
         matches!(self.step, Some(Step::Negotiating { .. } | Step::Locating { .. }))
     }
 
-    /// Whether it waits for the state of this sequence or of a later one.
+    /// Whether the replica is waiting for a state transfer to `sequence` or later.
     pub(crate) fn awaits(&self, sequence: Sequence) -> bool {
         matches!(&self.step, Some(Step::Updating { sequence: wanted }) if *wanted >= sequence)
     }
 
-    /// The state has come to this sequence.
+    /// Ends the wait for a state transfer if `sequence` has reached its target.
     pub(crate) fn has_reached(&mut self, sequence: Sequence) {
         if matches!(&self.step, Some(Step::Updating { sequence: wanted }) if *wanted <= sequence) {
             self.step = None;
         }
     }
 
-    /// A seat speaks of a later epoch. True if so many do, more than `faulty`, that one of them is correct;
-    /// then they are counted anew.
+    /// Records that a validator sent a message from a later epoch. Returns true, and resets the count, if
+    /// more than `faulty` have and no recovery request is pending.
     pub(crate) fn is_behind(&mut self, seat: Seat, faulty: usize) -> bool {
         self.later.insert(seat);
         let is_behind = !self.is_asking() && self.later.len() > faulty;
@@ -96,12 +97,13 @@ impl Recovery {
         is_behind
     }
 
-    /// The others are asked about a gap. False if that was done since something was executed.
+    /// Records that the peers are being asked about a gap. Returns false if they were already asked since the
+    /// last executed block.
     pub(crate) fn look(&mut self) -> bool {
         !std::mem::replace(&mut self.has_looked, true)
     }
 
-    /// A block was executed.
+    /// Allows the peers to be asked about a gap again, after a block was executed.
     pub(crate) fn has_progressed(&mut self) {
         self.has_looked = false;
     }

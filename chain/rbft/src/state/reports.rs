@@ -1,24 +1,26 @@
-//! Reports of seats that a batch is on their disk; also of batches that have not come here.
+//! Tracks which peers report having which batches on disk, including batches that this replica has not
+//! received.
 //!
-//! Owned by the batches. Of each seat so many are remembered, the newest.
+//! Only a bounded number of each peer's most recent reports is kept.
 
 use std::collections::BTreeMap;
 
 use crate::ids::{Digest, Seat};
 
-/// All reports.
+/// Peers' reports of stored batches, indexed by batch and by peer.
 #[derive(Debug, Default)]
 pub(crate) struct Reports {
-    /// Each seat's batches, with the report's place in the order of all reports.
+    /// For each batch, the peers that reported it, with each report's serial number.
     of_batch: BTreeMap<Digest, BTreeMap<Seat, u64>>,
-    /// Per seat, what it has, in that order.
+    /// For each peer, the batches that it reported, by serial number.
     of_seat: BTreeMap<Seat, BTreeMap<u64, Digest>>,
-    /// Reports that there have been.
+    /// Serial number of the latest report.
     count: u64,
 }
 
 impl Reports {
-    /// A seat says that it has one: what it says again is new. Returns how many have it now.
+    /// Records that a peer has a batch. A repeated report becomes the most recent one. Returns how many peers
+    /// have the batch.
     pub(crate) fn add(&mut self, seat: Seat, digest: Digest) -> usize {
         self.count += 1;
         let own = self.of_seat.entry(seat).or_default();
@@ -30,7 +32,7 @@ impl Reports {
         seats.len()
     }
 
-    /// Leaves a seat so many; returns of what it is forgotten now that this one has it.
+    /// Evicts a peer's oldest reports until `limit` remain. Returns the batches whose reports were evicted.
     pub(crate) fn trim(&mut self, seat: Seat, limit: usize) -> Vec<Digest> {
         let Some(own) = self.of_seat.get_mut(&seat) else { return Vec::new() };
         let many = own.len().saturating_sub(limit);
@@ -47,7 +49,7 @@ impl Reports {
         oldest
     }
 
-    /// Forgets all reports of a batch.
+    /// Removes all reports of a batch.
     pub(crate) fn forget(&mut self, digest: &Digest) {
         for (seat, order) in self.of_batch.remove(digest).unwrap_or_default() {
             if let Some(own) = self.of_seat.get_mut(&seat) {
@@ -56,35 +58,35 @@ impl Reports {
         }
     }
 
-    /// How many have it.
+    /// Returns how many peers have reported the batch.
     pub(crate) fn count(&self, digest: &Digest) -> usize {
         self.of_batch.get(digest).map_or(0, BTreeMap::len)
     }
 
-    /// Seats that have it.
+    /// Returns the peers that have reported the batch.
     pub(crate) fn seats(&self, digest: &Digest) -> impl Iterator<Item = Seat> + '_ {
         self.of_batch.get(digest).into_iter().flat_map(BTreeMap::keys).copied()
     }
 
-    /// Seats are others now.
+    /// Removes all reports.
     pub(crate) fn clear(&mut self) {
         self.of_batch.clear();
         self.of_seat.clear();
     }
 
-    /// Entries, for the bound on memory.
+    /// Returns the number of entries, to check the memory bound.
     pub(crate) fn size(&self) -> usize {
         let all: usize = self.of_seat.values().map(BTreeMap::len).sum();
         all.max(self.of_batch.len())
     }
 
-    /// How many reports of a seat are remembered.
+    /// Returns the number of reports kept for a peer.
     #[cfg(feature = "testing")]
     pub(crate) fn of(&self, seat: Seat) -> usize {
         self.of_seat.get(&seat).map_or(0, BTreeMap::len)
     }
 
-    /// Looks whether both sides say the same.
+    /// Checks that the two indexes agree.
     #[cfg(feature = "testing")]
     pub(crate) fn recount(&self) -> Result<(), String> {
         let by_batch = self

@@ -1,67 +1,67 @@
-//! By when what is to be done, as long as nothing else happens.
+//! The replica's timers.
 
 use crate::ids::Time;
 
-/// A time by which something is due; or none.
+/// An optional deadline.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Timer(Option<Time>);
 
 impl Timer {
-    /// Due at once.
+    /// A timer that has already expired.
     pub(crate) const DUE: Self = Self(Some(Time(0)));
-    /// Not running.
+    /// A timer that is not running.
     pub(crate) const OFF: Self = Self(None);
 
-    /// When it is due.
+    /// Returns the deadline, if the timer is running.
     pub(crate) fn at(self) -> Option<Time> {
         self.0
     }
 
-    /// Whether it is due by now.
+    /// Whether the timer has expired at `now`.
     pub(crate) fn is_due(self, now: Time) -> bool {
         self.0.is_some_and(|at| at <= now)
     }
 
-    /// Due at this time, whatever it was before.
+    /// Sets the deadline, replacing any previous one.
     pub(crate) fn set(&mut self, at: Time) {
         self.0 = Some(at);
     }
 
-    /// Due at this time or before, as it was.
+    /// Sets the deadline to `at`, unless an earlier one is set.
     pub(crate) fn set_by(&mut self, at: Time) {
         self.0 = Some(self.0.map_or(at, |known| known.min(at)));
     }
 
-    /// Due at this time, unless it runs already.
+    /// Sets the deadline, unless the timer is already running.
     pub(crate) fn start(&mut self, at: Time) {
         self.0.get_or_insert(at);
     }
 
-    /// Runs no more.
+    /// Stops the timer.
     pub(crate) fn stop(&mut self) {
         self.0 = None;
     }
 }
 
-/// All of a replica's but those of its batches and of a view change.
+/// All timers of a replica, except the per-batch deadlines and the view-change timer.
 #[derive(Debug)]
 pub(crate) struct Timers {
-    /// Messages that may have been lost are repeated.
+    /// When to retransmit messages that may have been lost.
     pub(crate) resend: Timer,
-    /// Batches may be asked for again.
+    /// When missing batches may be requested again.
     pub(crate) fetch: Timer,
-    /// Batches may be forwarded again.
+    /// When overdue batches may be forwarded again.
     pub(crate) forward: Timer,
-    /// Something must have been executed, if something is due.
+    /// Deadline for executing the next block, if one is expected.
     pub(crate) progress: Timer,
-    /// The others are asked where they are, unless something is executed before.
+    /// When to ask the peers for their checkpoints, unless a block is executed first.
     pub(crate) look: Timer,
-    /// Rejoining is asked for again.
+    /// When to repeat the request to rejoin.
     pub(crate) rejoin: Timer,
 }
 
 impl Timers {
-    /// The timers of a replica that begins.
+    /// Returns the timers for startup: all expired, except `progress`, which is stopped.
     pub(crate) fn new() -> Self {
         let (due, progress) = (Timer::DUE, Timer::OFF);
         Self { resend: due, fetch: due, forward: due, progress, look: due, rejoin: due }

@@ -1,4 +1,4 @@
-//! The present view: whether it has begun, or who wishes for it.
+//! State of the current view: whether it is active, and which validators have requested a view change.
 
 use crate::config::Config;
 use crate::ids::{Sequence, Time, View};
@@ -6,42 +6,43 @@ use crate::state::member::{Member, injected};
 use crate::state::view_changes::ViewChanges;
 use crate::vote::SignedVote;
 
-/// A wish of too few seats to be believed is followed after so many timeouts. They vote in no earlier view
-/// again, and would be missing until the next view change.
+/// Number of request timeouts after which a replica joins a view change that fewer than F + 1 validators
+/// request. Those validators no longer vote in earlier views, and would otherwise be missing until the next
+/// view change.
 const PATIENCE: u64 = 5;
-/// The patience doubles with each such wish that was followed lately, so many times: else a hostile seat
-/// could have its way again and again.
+/// Maximum number of times that the patience doubles. It doubles for each such view change joined recently,
+/// so that one faulty validator cannot force frequent view changes.
 const DOUBLINGS: u32 = 5;
-/// After so many timeouts without one, all of them are forgotten: twice the longest patience, so that a seat
-/// which never stops wishing gains nothing.
+/// Number of request timeouts without such a view change after which the patience resets. Twice the maximum
+/// patience, so that a validator gains nothing by requesting view changes continuously.
 const FORGIVEN: u64 = 2 * (PATIENCE << DOUBLINGS);
-/// Timeouts double no more often than this.
+/// Maximum number of times that the view timeout doubles.
 const MOST_FAILED: u32 = 5;
 
-/// Where a replica is with its view.
+/// Whether a replica is in normal operation or in a view change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Phase {
-    /// It has begun.
+    /// The view has started.
     Active,
-    /// It is wished for. Once a quorum wishes it, there is a time by which it must begin.
+    /// A view change is in progress. The deadline for the `NewView` is set once a quorum has requested it.
     Changing { deadline: Option<Time> },
 }
 
-/// The view that a replica is in, or wishes for.
+/// The view that a replica is in or is changing to.
 #[derive(Debug)]
 pub(crate) struct PresentView {
     phase: Phase,
     changes: ViewChanges,
     begun_at: Sequence,
     failed: u32,
-    /// When somebody was first heard to wish for a later view than this one, which has begun.
+    /// When the first `ViewChange` for a later view arrived while this view was active.
     wished_away: Option<Time>,
-    /// Wishes of too few seats that this replica has followed lately, and when the last of them.
+    /// Number of minority view changes joined recently, and the time of the last one.
     followed: (u32, Time),
 }
 
 impl PresentView {
-    /// As it is on disk. There are no votes of it up to `begun_at`.
+    /// Restores the view from durable state. The view has no votes at or below `begun_at`.
     pub(crate) fn new(view: View, is_active: bool, begun_at: Sequence) -> Self {
         let phase = if is_active { Phase::Active } else { Phase::Changing { deadline: None } };
         let (failed, wished_away, followed) = (0, None, (0, Time(0)));
@@ -52,19 +53,19 @@ impl PresentView {
         self.phase
     }
 
-    /// Whether it has begun.
+    /// Whether the view has started.
     pub(crate) fn is_active(&self) -> bool {
         self.phase == Phase::Active
     }
 
-    /// How long a view has to bring something, in milliseconds: the longer, the more have brought nothing.
+    /// Returns the time that a view has to make progress, in milliseconds. It doubles with each failed view.
     pub(crate) fn timeout(&self, config: &Config) -> u64 {
         let doubled = config.request_timeout_ms.checked_shl(self.failed.min(32));
         doubled.unwrap_or(u64::MAX).min(config.max_timeout_ms)
     }
 
-    /// Whether a vote is of this epoch and view, and within the window. Correct replicas cast no votes of a
-    /// view below its beginning.
+    /// Whether a vote is for the current epoch and active view, and between the water marks. Correct replicas
+    /// do not vote at or below the checkpoint that a view starts from.
     pub(crate) fn has_room_for(&self, vote: &SignedVote, member: &Member) -> bool {
         let low = member.durable().low().max(self.begun_at);
         let epoch = vote.vote.epoch == member.epoch() || injected!(member, EpochNotInVote);
@@ -74,25 +75,24 @@ impl PresentView {
         epoch && vote.vote.view == member.view() && self.is_active() && within
     }
 
-    /// The newest wish of each seat.
+    /// Returns the latest `ViewChange` from each validator.
     pub(crate) fn changes(&self) -> &ViewChanges {
         &self.changes
     }
 
-    /// A seat has another wish.
+    /// Records a validator's `ViewChange`, replacing its previous one.
     pub(crate) fn wish(&mut self, change: crate::message::ViewChange) {
         self.changes.insert(change);
     }
 
-    /// Somebody wishes for a view in place of this one, or says so again.
+    /// Starts the patience timer on the first `ViewChange` that arrives while the view is active.
     pub(crate) fn hear_a_wish(&mut self, now: Time) {
         if self.is_active() {
             self.wished_away.get_or_insert(now);
         }
     }
 
-    /// Whether some have wished for a later view for so long that this replica follows them, though they are
-    /// too few to be believed.
+    /// Whether a minority has been requesting a later view for so long that this replica should join it.
     pub(crate) fn has_patience_ended(&self, config: &Config, now: Time) -> bool {
         let patience = PATIENCE << self.followed_lately(config, now);
         let patience = config.request_timeout_ms.saturating_mul(patience);
@@ -105,12 +105,12 @@ impl PresentView {
         if forgotten <= now { 0 } else { count.min(DOUBLINGS) }
     }
 
-    /// This replica follows such a wish.
+    /// Records that this replica joined a minority view change, which doubles its patience.
     pub(crate) fn follow_a_wish(&mut self, config: &Config, now: Time) {
         self.followed = (self.followed_lately(config, now).saturating_add(1), now);
     }
 
-    /// Another view is wished for: the one before has brought nothing.
+    /// Starts a view change to `view`, and doubles the timeout because the previous view failed.
     pub(crate) fn turn_to(&mut self, view: View) {
         self.phase = Phase::Changing { deadline: None };
         self.wished_away = None;
@@ -118,13 +118,13 @@ impl PresentView {
         self.failed = self.failed.saturating_add(1).min(MOST_FAILED);
     }
 
-    /// A quorum wishes for the view: it must begin by this time.
+    /// Starts the view-change timer, once a quorum has requested the view.
     pub(crate) fn must_begin_by(&mut self, deadline: Time) {
         self.phase = Phase::Changing { deadline: Some(deadline) };
     }
 
-    /// The view has begun. It has as long as at those who have turned to it: one that came back meanwhile
-    /// would else be alone in giving it up.
+    /// Marks the view as active. Doubles the timeout at least once, like the replicas that took part in the
+    /// view change. Otherwise a replica that missed the view change would time out alone.
     pub(crate) fn begin(&mut self, view: View) {
         self.failed = self.failed.max(1);
         self.phase = Phase::Active;
@@ -132,18 +132,18 @@ impl PresentView {
         self.changes.begun(view);
     }
 
-    /// The proposals of the view begin behind this sequence.
+    /// Sets the sequence after which the view's proposals start.
     pub(crate) fn begin_at(&mut self, sequence: Sequence) {
         self.begun_at = sequence;
     }
 
-    /// The first view of an epoch.
+    /// Resets to view 0 of a new epoch.
     pub(crate) fn begin_epoch(&mut self, base: Sequence) {
         *self = Self { followed: self.followed, ..Self::new(View(0), true, base) };
     }
 
-    /// A block was executed: views bring something. On machines that need longer for a block than the first
-    /// timeout allows, one block is no sign that the next will be faster.
+    /// Undoes one doubling of the timeout after a block was executed. It is not reset fully, because on slow
+    /// machines the next block may again take longer than the initial timeout.
     pub(crate) fn has_progressed(&mut self) {
         self.failed = self.failed.saturating_sub(1);
     }

@@ -1,26 +1,26 @@
-//! The newest wish of each seat for another view, and the batches that the view which is waited for may
-//! bring.
+//! The latest `ViewChange` from each validator, and the batches that the pending view may propose again.
 //!
-//! Owned by the core. The batches that may be brought are told without a look at all view changes: each may
-//! prove a window full of proposals, and every batch that comes asks.
+//! Those batches are indexed, because each message may prove a full window of proposals and every incoming
+//! batch is looked up among them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::ids::{Digest, Seat, View};
 use crate::message::ViewChange;
 
-/// The wishes.
+/// The latest `ViewChange` from each validator.
 #[derive(Debug)]
 pub(crate) struct ViewChanges {
     of: BTreeMap<Seat, ViewChange>,
-    /// The view that is waited for.
+    /// The view that this replica is changing to.
     view: View,
-    /// Batches of what wishes for that view have proven. Perhaps some of what newer wishes have left out.
+    /// Batches of the prepared proposals in the messages for that view. May include some from messages that
+    /// were since replaced.
     brings: BTreeSet<Digest>,
 }
 
 impl ViewChanges {
-    /// None yet.
+    /// Creates an empty collection for `view`.
     pub(crate) fn new(view: View) -> Self {
         Self { of: BTreeMap::new(), view, brings: BTreeSet::new() }
     }
@@ -37,7 +37,7 @@ impl ViewChanges {
         self.of.len()
     }
 
-    /// A wish, in place of the one before.
+    /// Adds a `ViewChange`, replacing the previous one from the same validator.
     pub(crate) fn insert(&mut self, change: ViewChange) {
         if change.view == self.view {
             self.brings.extend(batches(&change));
@@ -45,19 +45,19 @@ impl ViewChanges {
         self.of.insert(change.seat, change);
     }
 
-    /// It is this view now that is waited for.
+    /// Sets the pending view, and rebuilds the batch index for it.
     pub(crate) fn turn_to(&mut self, view: View) {
         self.view = view;
         self.brings = self.of.values().filter(|change| change.view == view).flat_map(batches).collect();
     }
 
-    /// A view has begun: wishes up to it are over.
+    /// Discards the messages for `view` and earlier views, once it has started.
     pub(crate) fn begun(&mut self, view: View) {
         self.of.retain(|_, change| change.view > view);
         self.brings.clear();
     }
 
-    /// Whether the view that is waited for may bring a batch.
+    /// Whether the pending view may propose the batch again.
     pub(crate) fn bring(&self, batch: &Digest) -> bool {
         self.brings.contains(batch)
     }

@@ -1,4 +1,4 @@
-//! Batches in memory: on whose account, and for how long.
+//! Tests of batch quotas, timeouts and reports.
 
 use crate::ids::{Digest, Epoch, Seat, Sequence, Time};
 use crate::proposal::Proposal;
@@ -11,30 +11,30 @@ fn a_batch_is_held_on_the_account_of_who_sent_it() {
     let mut batches = Batches::new(2);
     let digest = |n: u8| Digest([n; 32]);
     let offer = |batches: &mut Batches, n, account| batches.offer(digest(n), account, 2);
-    // Batches of a that b repeats take nothing from a.
+    // Batches that b forwards for a do not count against a's quota.
     assert_eq!(offer(&mut batches, 0, Account::Forwarded(b)), Offered::New);
     assert_eq!(offer(&mut batches, 1, Account::Forwarded(b)), Offered::New);
     assert_eq!(offer(&mut batches, 2, Account::Forwarded(b)), Offered::Full);
     assert_eq!(offer(&mut batches, 3, Account::Made(a)), Offered::New);
     assert_eq!(offer(&mut batches, 4, Account::Made(b)), Offered::New);
-    // Proposed batches are taken all the same, until the view is over.
+    // A proposed batch is accepted over quota, and kept until the view ends.
     batches.lend(digest(2));
     assert_eq!(batches.lent(), [], "it is not on disk");
     batches.stored(&digest(2), Time(0), Time(1));
     assert_eq!(batches.lent(), [digest(2)]);
     batches.give_back(&digest(2));
-    // Committed batches make room.
+    // A committed batch frees its quota.
     batches.is_in_the_state(&digest(0), Sequence(1));
     assert_eq!(offer(&mut batches, 2, Account::Forwarded(b)), Offered::New);
-    // A batch taken only for a proposal stays once a validator answers for it.
+    // A batch accepted only for a proposal stays once it is charged to a validator's account.
     batches.lend(digest(5));
     batches.stored(&digest(5), Time(0), Time(1));
     assert_eq!(offer(&mut batches, 5, Account::Made(a)), Offered::Known);
     assert_eq!(batches.lent(), []);
 }
 
-/// A primary takes from each account in turn: what has others before it there waits for them and not for the
-/// primary.
+/// The primary serves the accounts round-robin, so it is not at fault for a batch that has others ahead of it
+/// in its account.
 #[test]
 fn only_what_stays_the_first_of_its_account_is_passed_over() {
     let (a, b) = ([1; 32], [2; 32]);
@@ -49,19 +49,19 @@ fn only_what_stays_the_first_of_its_account_is_passed_over() {
         all.into_iter().map(|(digest, passed_over)| (digest.0[0], passed_over)).collect()
     };
     assert_eq!(overdue(&mut batches, 9, 9), []);
-    // Of each account in turn, and the rest the next time.
+    // Round-robin over the accounts; the rest follow in the next call.
     assert_eq!(overdue(&mut batches, 10, 3), [(0, false), (3, false), (1, false)]);
     assert_eq!(overdue(&mut batches, 10, 3), [(2, false)]);
     batches.is_in_the_state(&digest(0), Sequence(1));
-    // The second is the first now, and was not before; b's is so still.
+    // a's second batch has only just become the oldest. b's batch was the oldest both times.
     assert_eq!(overdue(&mut batches, 20, 9), [(1, false), (3, true), (2, false)]);
     assert_eq!(overdue(&mut batches, 30, 9), [(1, true), (3, true), (2, false)]);
-    // In another view everything waits anew.
+    // A new view restarts all timeouts.
     batches.begin_anew(Time(40));
     assert_eq!(overdue(&mut batches, 40, 9), [(1, false), (3, false), (2, false)]);
 }
 
-/// Reports are remembered as long as they matter, and the newest of them.
+/// Only the most recent reports are kept, and only for uncommitted batches.
 #[test]
 fn what_is_committed_takes_no_room_among_the_reports() {
     let mut batches = Batches::new(2);
@@ -75,13 +75,12 @@ fn what_is_committed_takes_no_room_among_the_reports() {
     batches.is_in_the_state(&digest(0), Sequence(1));
     batches.report(Seat(1), &[digest(0)], 2);
     assert_eq!(known(&batches), [0, 1, 0, 1], "nobody cares for what is committed");
-    // One's own counts as soon as it is on disk, also after a restart.
+    // This replica counts itself as soon as the batch is on disk, also after a restart.
     batches.found(digest(2), None, Time(0), Time(1));
     assert_eq!(known(&batches), [0, 1, 1, 1]);
 }
 
-/// The state has it from its block on, and says so with each block behind that: a batch is over when its
-/// block is.
+/// Every later block may report the batch as executed again. The first report decides when it can be pruned.
 #[test]
 fn what_the_state_has_is_over_when_it_first_had_it() {
     let mut batches = Batches::new(2);
@@ -91,7 +90,7 @@ fn what_the_state_has_is_over_when_it_first_had_it() {
         batches.is_in_the_state(&digest, Sequence(at));
     }
     assert_eq!((batches.over(Sequence(6)), batches.over(Sequence(7))), (vec![], vec![digest]));
-    // Unless somebody has it committed once more.
+    // Unless the batch is committed again in a later block.
     batches.committed(&Proposal { batches: vec![digest], ..Proposal::null(Epoch(0), Sequence(12)) });
     assert_eq!((batches.over(Sequence(11)), batches.over(Sequence(12))), (vec![], vec![digest]));
 }

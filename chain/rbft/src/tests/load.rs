@@ -2,7 +2,8 @@
 
 use super::*;
 
-/// A block costs as many votes with one batch as with all. Only a full proposal is worth a longer pipeline.
+/// A block costs the same number of votes however many batches it has. Only a full proposal may exceed the
+/// pipeline depth.
 #[test]
 fn batches_share_a_block_while_the_pipeline_is_full() {
     for (max_batches, wanted) in [(64, vec![1, 1, 7]), (3, vec![1, 1, 3, 3, 1])] {
@@ -16,7 +17,7 @@ fn batches_share_a_block_while_the_pipeline_is_full() {
     }
 }
 
-/// Each holder that is asked sends the whole batch, so more of them are asked only as long as nothing comes.
+/// Each peer that is asked sends the whole batch, so the fan-out grows only while no batch arrives.
 #[test]
 fn a_replica_that_is_behind_asks_one_holder_after_the_other_while_batches_come() {
     let mut replica = alone(2, Durable::new(set(4)), None);

@@ -1,9 +1,9 @@
-//! The way to another view, and its beginning.
+//! Tests of view changes.
 
 use super::*;
 
-/// The primary of view 3, and wishes for that: one of them proves that a batch was prepared that is nowhere
-/// else.
+/// The primary of view 3 receives `ViewChange` messages. One proves a prepared proposal whose batch no other
+/// replica has.
 #[test]
 fn a_view_begins_only_with_what_its_primary_has() {
     let key = *set(4).key(Seat(1)).unwrap();
@@ -30,18 +30,18 @@ fn a_view_begins_only_with_what_its_primary_has() {
         let new_view = replica.member.durable().new_view.as_ref()?;
         Some(new_view.changes.iter().map(|c| c.seat.0).collect())
     };
-    // Another quorum does without it.
+    // Another quorum does not need the batch.
     let mut replica = waits();
     replica.take_view_change(&key, wish(2, Vec::new()));
     assert_eq!((begun(&replica), replica.present.is_active()), (Some(vec![1, 2, 3]), true));
     assert_eq!(replica.log.len(), 0);
-    // The furthest come first, and all stand in the order of their seats; otherwise no replica would believe
-    // it.
+    // Messages with the latest checkpoint are preferred. They must be sorted by validator index, or the
+    // backups would reject the `NewView`.
     let mut replica = waits();
     let further = ViewChange { stable: Some(checkpoint(1)), ..wish(2, Vec::new()) };
     replica.take_view_change(&key, further);
     assert_eq!(begun(&replica), Some(vec![0, 1, 2]), "what is below the checkpoint nobody needs");
-    // Or somebody has it after all, and it is taken although its sender's account is full.
+    // Or the batch does arrive, and is accepted although its sender's account is full.
     let mut replica = waits();
     replica.member.config_mut().batches_per_seat = 0;
     replica.batch_handler().take(key, digest, batch);
@@ -51,8 +51,8 @@ fn a_view_begins_only_with_what_its_primary_has() {
     assert!(replica.batches.has_all(&proposal) && replica.batch_handler().is_listed(&digest));
 }
 
-/// A view begins behind a checkpoint that this one does not have yet: what is cast below that in this view
-/// nobody correct has cast, and it would fill a second window.
+/// The view starts after a checkpoint that this replica has not reached. No correct replica votes below it in
+/// this view, and storing such votes would fill a second window.
 #[test]
 fn a_view_has_no_votes_below_where_it_begins() {
     let mut replica = alone(10, Durable::new(set(4)), None);
@@ -79,9 +79,9 @@ fn a_view_has_no_votes_below_where_it_begins() {
     assert_eq!(replica.log.len(), 0);
 }
 
-/// A replica that has turned to a later view alone, by mistake, votes in no earlier one again. The others
-/// follow it after a while, so that it is not missing until the next primary fails. They are patient for
-/// longer with the next such wish, unless it comes much later.
+/// A replica that mistakenly moves to a later view alone never votes in an earlier view again. The others
+/// join it after a while, so that it is not missing until the next primary fails. They wait longer the next
+/// time, unless that is much later.
 #[test]
 fn a_wish_of_one_alone_is_followed_after_a_while() {
     let mut cluster = Cluster::new();
