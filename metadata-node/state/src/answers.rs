@@ -89,7 +89,7 @@ impl Answers {
         if self.bytes <= self.max_bytes + reserve {
             return Ok(());
         }
-        let reason = format!("the answers to requests of late take {} bytes", self.bytes);
+        let reason = format!("the cache of responses to recent requests is full ({} bytes)", self.bytes);
         Err(RpcError::new(ErrorCode::Busy, reason).hint("try again in a few seconds"))
     }
 
@@ -138,22 +138,25 @@ pub(crate) fn check_birth(request: &RequestId, from_ms: u64, clock: Clock) -> Re
     let born_ms = request.born_ms();
     if born_ms < from_ms {
         let reason = format!(
-            "the request was born {} ms ago, and answers to requests of the last {} ms are kept: whether an \
-             earlier try took effect is not known any more",
+            "the request was created {} ms ago, but responses are cached for only {} ms, so it is unknown \
+             whether an earlier attempt took effect",
             clock.now_ms.saturating_sub(born_ms),
             clock.now_ms.saturating_sub(from_ms),
         );
-        return Err(RpcError::new(ErrorCode::RequestExpired, reason)
-            .hint("this try changed nothing; look whether an earlier one did, and else ask anew"));
+        return Err(RpcError::new(ErrorCode::RequestExpired, reason).hint(
+            "this attempt changed nothing; check whether an earlier one took effect, and if not, send \
+                 a new request",
+        ));
     }
     // In a new cluster and after a restore the clock has yet to begin.
     if !clock.may_jump && born_ms > clock.now_ms.saturating_add(REQUEST_SKEW_MS) {
         let reason = format!(
-            "the request is born {} ms ahead of the cluster's clock; {REQUEST_SKEW_MS} at most",
+            "the request's timestamp is {} ms ahead of the cluster clock; the limit is {REQUEST_SKEW_MS} \
+             ms",
             born_ms - clock.now_ms
         );
         return Err(RpcError::new(ErrorCode::Busy, reason)
-            .hint("ask by the cluster's clock, which comes with the map"));
+            .hint("timestamp requests with the cluster clock, which is returned with the cluster map"));
     }
     Ok(())
 }

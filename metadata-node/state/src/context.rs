@@ -99,5 +99,5 @@ impl<'a> Context<'a> {
 
 /// The refusal of something that is there already.
 pub(crate) fn exists(what: String) -> RpcError {
-    RpcError::new(ErrorCode::AlreadyExists, format!("there is {what} already"))
+    RpcError::new(ErrorCode::AlreadyExists, format!("{what} already exists"))
 }

@@ -156,7 +156,7 @@ impl Derived {
     pub(crate) fn load(store: &dyn Store) -> Result<Self, StoreError> {
         let applied = match store.get(keys::APPLIED)? {
             Some(bytes) => serde_json::from_slice(&bytes)
-                .map_err(|e| StoreError(format!("the applied position is damaged: {e}")))?,
+                .map_err(|e| StoreError(format!("the stored Raft log position is corrupt: {e}")))?,
             None => Applied::default(),
         };
         let counters: Counters =
@@ -195,7 +195,8 @@ impl Derived {
         })?;
         let mut starts = BTreeMap::new();
         each(store, keys::STARTS, |key, value| {
-            let node = keys::parse_starts(key).ok_or_else(|| StoreError("a node without a name".into()))?;
+            let node = keys::parse_starts(key)
+                .ok_or_else(|| StoreError("a data node's start record has an invalid node name".into()))?;
             starts.insert(node, decode::<NodeStarts>(value)?);
             Ok(())
         })?;

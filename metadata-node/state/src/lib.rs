@@ -98,7 +98,7 @@ impl State {
     /// anew.
     fn condemn(&self, error: &StoreError) {
         if self.damaged.set(error.clone()).is_ok() {
-            tracing::error!(%error, "the view is damaged");
+            tracing::error!(%error, "the state database is corrupt");
             self.store.distrust();
         }
     }
@@ -290,6 +290,6 @@ pub enum DumpError {
     #[error(transparent)]
     Store(#[from] StoreError),
     /// The receiver's error.
-    #[error("the dump could not be written")]
+    #[error("cannot write the state dump")]
     Io(#[from] std::io::Error),
 }

@@ -74,7 +74,7 @@ pub struct Auditor {
 impl Auditor {
     /// Notes a pair.
     pub fn take(&mut self, key: &[u8], value: &[u8]) -> Result<(), StoreError> {
-        let bad = || StoreError("a key is damaged".into());
+        let bad = || StoreError("a key in the state database is corrupt".into());
         let digest = |at: usize| key.get(at..at + 32).and_then(|d| d.try_into().ok()).ok_or_else(bad);
         let number =
             |at: usize| key.get(at..).and_then(|n| n.try_into().ok()).map(u64::from_be_bytes).ok_or_else(bad);
@@ -143,40 +143,44 @@ impl Auditor {
         let mut troubles = Vec::new();
         let mut check = |what: &str, says: u64, counted: u64| {
             if says != counted && troubles.len() < MAX_TROUBLES {
-                troubles.push(format!("{what}: {says} on record, {counted} by a recount"));
+                troubles.push(format!("{what}: expected {says}, but counted {counted}"));
             }
         };
         let c = &self.counters;
         check("files", c.files, self.files.len() as u64);
         check("objects", c.objects, self.contents.values().map(|c| c.objects).sum());
-        check("former versions", c.trash, self.contents.values().map(|c| c.trash).sum());
-        check("condemned chunks", c.condemned.chunks, self.condemned);
-        check("chunks by group", self.groups, self.chunks.len() as u64);
+        check("noncurrent versions", c.trash, self.contents.values().map(|c| c.trash).sum());
+        check("chunks queued for deletion", c.condemned.chunks, self.condemned);
+        check("chunks in all placement groups", self.groups, self.chunks.len() as u64);
         for (disk, count) in &c.tickets {
-            check(&format!("tickets of {disk}"), *count, self.tickets.get(disk).copied().unwrap_or(0));
+            check(&format!("repair tickets of {disk}"), *count, self.tickets.get(disk).copied().unwrap_or(0));
         }
-        check("lines of the event log", c.events.min(wmall_proto::event::MAX_EVENTS), self.events);
-        check("lines of the audit log", c.acts, self.acts.len() as u64);
+        check("event log records", c.events.min(wmall_proto::event::MAX_EVENTS), self.events);
+        check("audit log records", c.acts, self.acts.len() as u64);
         let mut last = [0; 32];
         let broken =
             self.acts.values().filter(|(hash, before)| std::mem::replace(&mut last, *hash) != *before);
-        check("lines of the audit log that do not follow from the one before", 0, broken.count() as u64);
-        check("whether the audit log ends as it should", 1, u64::from(last == c.last_act));
+        check("audit log records that break the hash chain", 0, broken.count() as u64);
+        check("last audit record matches the stored hash (1 = yes)", 1, u64::from(last == c.last_act));
         self.check_pools(&mut check);
         self.check_references(&mut check);
         let unknown = |name: &&String| !self.buckets.contains_key(*name);
-        check("names in buckets that are not there", 0, self.contents.keys().filter(unknown).count() as u64);
+        check(
+            "nonexistent buckets that contain objects",
+            0,
+            self.contents.keys().filter(unknown).count() as u64,
+        );
         for (name, bucket) in &self.buckets {
             let counted = self.contents.get(name).copied().unwrap_or_default();
-            check(&format!("objects of bucket {name}"), bucket.objects, counted.objects);
-            check(&format!("bytes of bucket {name}"), bucket.bytes, counted.bytes);
-            check(&format!("former versions in bucket {name}"), bucket.trash, counted.trash);
-            check(&format!("bytes of former versions in {name}"), bucket.trash_bytes, counted.trash_bytes);
+            check(&format!("objects in bucket {name}"), bucket.objects, counted.objects);
+            check(&format!("bytes in bucket {name}"), bucket.bytes, counted.bytes);
+            check(&format!("noncurrent versions in bucket {name}"), bucket.trash, counted.trash);
+            check(&format!("noncurrent bytes in bucket {name}"), bucket.trash_bytes, counted.trash_bytes);
             let meant = |part: &StagedPart| {
                 part.bucket.as_ref().is_some_and(|(b, made)| b.as_str() == name && *made == bucket.made_at)
             };
             let staged = self.parts.iter().filter(|(_, part)| meant(part)).map(|(_, part)| part.bytes());
-            check(&format!("bytes of parts for bucket {name}"), bucket.staged_bytes, staged.sum());
+            check(&format!("staged upload bytes in bucket {name}"), bucket.staged_bytes, staged.sum());
         }
         Audit {
             files: self.files.len() as u64,
@@ -201,14 +205,14 @@ impl Auditor {
         }
         for (pool, says) in &self.counters.pools {
             let counted = pools.get(pool).copied().unwrap_or_default();
-            check(&format!("chunks of pool {}", pool.0), says.chunks, counted.chunks);
-            check(&format!("bytes of pool {}", pool.0), says.bytes, counted.bytes);
+            check(&format!("chunks in pool {}", pool.0), says.chunks, counted.chunks);
+            check(&format!("bytes in pool {}", pool.0), says.bytes, counted.bytes);
             let digests = says.chunks * self.striped.get(pool).copied().unwrap_or(0);
             let there = self.digests.get(pool).copied().unwrap_or(0);
-            check(&format!("digests of pieces of pool {}", pool.0), digests, there);
+            check(&format!("shard digests in pool {}", pool.0), digests, there);
         }
-        check("chunks marked as condemned", self.counters.condemned.chunks, condemned.chunks);
-        check("bytes of condemned chunks", self.counters.condemned.bytes, condemned.bytes);
+        check("chunks marked for deletion", self.counters.condemned.chunks, condemned.chunks);
+        check("bytes of chunks marked for deletion", self.counters.condemned.bytes, condemned.bytes);
     }
 
     /// Names against files, lists against chunks.
@@ -224,35 +228,43 @@ impl Auditor {
         };
         for (id, StoredFile { record, lists }) in &self.files {
             let names = self.names.get(id).copied().unwrap_or(0);
-            check(&format!("names of file {id}"), record.references, names);
+            check(&format!("names that point to file {id}"), record.references, names);
             let held = u64::from(names > 0 || record.pin != Pin::None);
-            check(&format!("whether something holds file {id}"), 1, held);
+            check(&format!("file {id} is referenced or pinned (1 = yes)"), 1, held);
             let lengths: Vec<u64> = list_lengths(record).collect();
-            check(&format!("lists of file {id}"), lengths.len() as u64, lists.len() as u64);
+            check(&format!("chunk lists of file {id}"), lengths.len() as u64, lists.len() as u64);
             for (&list, length) in lists.iter().zip(lengths) {
                 let counted = count(list, &record.pools).unwrap_or(0);
-                check(&format!("chunks and blocks in list {list} of file {id}"), length, counted);
+                check(&format!("chunks and manifest blocks in list {list} of file {id}"), length, counted);
             }
         }
         for (pool, part) in &self.parts {
             let counted = count(part.list, &[*pool]).unwrap_or(0);
-            let what = format!("chunks of a part, in list {}", part.list);
+            let what = format!("chunks in list {} of a staged part", part.list);
             check(&what, MAX_PIECES_PER_COMMIT as u64, counted);
         }
         for (&list, release) in &self.releases {
             let counted = count(list, &release.pools).unwrap_or(0);
-            check(&format!("chunks of list {list}, which goes"), release.chunks, counted);
+            check(&format!("chunks in list {list}, which is queued for release"), release.chunks, counted);
         }
         let stray = self.lists.keys().filter(|list| !owned.contains(list)).count();
-        check("lists that nothing has", 0, stray as u64);
+        check("chunk lists without an owner", 0, stray as u64);
         for (key, record) in &self.chunks {
             let counted = wanted.remove(key).unwrap_or(0);
-            check(&format!("references of chunk {}", key.1), record.references, counted);
+            check(&format!("references to chunk {}", key.1), record.references, counted);
             let condemned = u64::from(record.condemned.is_some());
-            check(&format!("whether chunk {} is condemned", key.1), condemned, u64::from(counted == 0));
+            check(
+                &format!("chunk {} is unreferenced (1 = yes; expected if marked for deletion)", key.1),
+                condemned,
+                u64::from(counted == 0),
+            );
         }
         let unknown = |id: &&FileId| !self.files.contains_key(*id);
-        check("names that point to no file", 0, self.names.keys().filter(unknown).count() as u64);
-        check("chunks that files have and that have no record", 0, wanted.len() as u64);
+        check(
+            "files that a name points to but that have no record",
+            0,
+            self.names.keys().filter(unknown).count() as u64,
+        );
+        check("chunks that are referenced but have no record", 0, wanted.len() as u64);
     }
 }

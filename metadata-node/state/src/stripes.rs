@@ -27,7 +27,7 @@ impl Context<'_> {
         let wanted = if scheme.is_striped() { scheme.width() } else { 0 };
         if digests.len() != wanted {
             let reason =
-                format!("chunk {chunk} comes with {} digests of pieces, not {wanted}", digests.len());
+                format!("chunk {chunk} has {} shard digests, but {wanted} are required", digests.len());
             return Err(RpcError::new(ErrorCode::BadRequest, reason).into());
         }
         if wanted == 0 {
@@ -40,7 +40,8 @@ impl Context<'_> {
             digests[slot] == UNKNOWN_DIGEST || known.is_some_and(|known| *known != digests[slot])
         };
         if let Some(slot) = held.iter().find(differs) {
-            let reason = format!("slot {slot} of chunk {chunk} is committed with another piece than this");
+            let reason =
+                format!("the digest for slot {slot} of chunk {chunk} does not match the committed shard");
             return Err(RpcError::new(ErrorCode::BadReceipt, reason).into());
         }
         Ok(())

@@ -147,7 +147,7 @@ impl<'a> Txn<'a> {
 
 /// Decodes a stored value; one that does not decode means a damaged view.
 pub(crate) fn decode<T: Decode<()>>(bytes: &[u8]) -> Result<T, StoreError> {
-    codec::decode(bytes).map_err(|e| StoreError(format!("a stored value is damaged: {e}")))
+    codec::decode(bytes).map_err(|e| StoreError(format!("a value in the state database is corrupt: {e}")))
 }
 
 /// Visits every pair under a prefix, a page at a time.

@@ -53,7 +53,7 @@ impl WaitingParts {
     pub(crate) fn load(store: &dyn Store) -> Result<Self, StoreError> {
         let mut waiting = Self::default();
         each(store, keys::PART_OWNERS, |key, value| {
-            let damaged = || StoreError("a part without an upload".into());
+            let damaged = || StoreError("the key of a staged part's owner record is corrupt".into());
             let (upload, pool, _) = keys::parse_upload_part(key).ok_or_else(damaged)?;
             waiting.add((upload, pool), &decode(value)?);
             Ok(())
@@ -75,9 +75,8 @@ impl WaitingParts {
     ) -> Result<PartOwner, RpcError> {
         let uploads = self.holders.get(owner).map(|own| &own.uploads);
         if uploads.is_some_and(|u| u.len() >= MAX_UPLOADS && !u.contains_key(&upload)) {
-            let reason = format!(
-                "{owner} has {MAX_UPLOADS} uploads whose parts wait; that is as many as one may have"
-            );
+            let reason =
+                format!("{owner} has reached the limit of {MAX_UPLOADS} unfinished multi-part uploads");
             return Err(RpcError::new(ErrorCode::OutOfBounds, reason).hint(HINT));
         }
         let part = WAITING.admit(self.standing(owner), owner.role.is_privileged(), bytes);
@@ -87,13 +86,19 @@ impl WaitingParts {
                 Ok(PartOwner { owner: owner.clone(), bytes, reserved })
             }
             Err(Refusal::Own) => {
-                let reason =
-                    format!("the waiting parts of {owner} would be more than {} bytes", WAITING.most);
+                let reason = format!(
+                    "the unfinished uploads of {owner} would exceed the per-user limit of {} bytes of \
+                         metadata",
+                    WAITING.most
+                );
                 Err(RpcError::new(ErrorCode::OutOfBounds, reason).hint(HINT))
             }
             Err(Refusal::All) => {
-                let reason =
-                    format!("the waiting parts of all uploads would be more than {} bytes", WAITING.room);
+                let reason = format!(
+                    "too many unfinished uploads: the cluster's budget of {} bytes for their metadata \
+                         is nearly used up",
+                    WAITING.room
+                );
                 Err(RpcError::new(ErrorCode::Busy, reason).hint("try again later"))
             }
         }
@@ -125,7 +130,7 @@ impl WaitingParts {
 
 /// Advice for somebody who has too much waiting.
 const HINT: &str =
-    "commit the files that the parts belong to, choose larger chunks, or wait until the uploads are fenced";
+    "finish the pending uploads, use a larger chunk size, or wait until abandoned uploads expire";
 
 #[cfg(test)]
 mod tests {

@@ -84,25 +84,26 @@ pub(crate) fn zone_changes_rows(node: &NodeName, zone: &ZoneName, topology: &Top
 pub(crate) fn check_disks(registration: &Registration, topology: &Topology) -> Result<(), RpcError> {
     let refused = |reason: String| Err(RpcError::new(ErrorCode::OutOfBounds, reason));
     if registration.disks.is_empty() {
-        return refused(format!("a node registers 1 to {MAX_DISKS_PER_NODE} disks"));
+        return refused(format!("a node must register 1 to {MAX_DISKS_PER_NODE} disks"));
     }
     let known: BTreeSet<&str> = of_node(topology, &registration.node).map(|d| d.name.as_str()).collect();
     let named: BTreeSet<&str> = registration.disks.iter().map(|d| d.name.as_str()).collect();
     if named.len() < registration.disks.len() {
-        return refused("two disks of one name".into());
+        return refused("two of the node's disks have the same name".into());
     }
     let new = named.difference(&known).count();
     let (of_node, all) = (known.len() + new, topology.disks.len() + new);
     if of_node > MAX_DISKS_PER_NODE {
         return refused(format!(
-            "{} would have {of_node} disks; {MAX_DISKS_PER_NODE} at most",
+            "node {} would have {of_node} disks; the limit is {MAX_DISKS_PER_NODE}",
             registration.node
         ))
-        .map_err(|e: RpcError| e.hint("let go of those that are gone: `wmall disk rm NODE/DISK`"));
+        .map_err(|e: RpcError| e.hint("remove disks that no longer exist with `wmall disk rm NODE/DISK`"));
     }
     if new > 0 && all > MAX_DISKS {
-        return refused(format!("the cluster would have {all} disks; {MAX_DISKS} at most"))
-            .map_err(|e: RpcError| e.hint("let go of those that are gone: `wmall disk rm NODE/DISK`"));
+        return refused(format!("the cluster would have {all} disks; the limit is {MAX_DISKS}")).map_err(
+            |e: RpcError| e.hint("remove disks that no longer exist with `wmall disk rm NODE/DISK`"),
+        );
     }
     Ok(())
 }

@@ -34,8 +34,9 @@ impl Context<'_> {
         match self.txn.get::<Bucket>(&key)? {
             Some(there) if there.removing => {
                 let (name, left) = (&bucket.name, there.trash);
-                let reason =
-                    format!("a removed bucket named {name} has {left} removed objects to let go yet");
+                let reason = format!(
+                    "bucket {name} is still being removed: {left} removed objects remain to be purged"
+                );
                 return Err(RpcError::new(ErrorCode::Busy, reason).hint("try again").into());
             }
             Some(_) => return Err(exists(format!("a bucket named {}", bucket.name)).into()),
@@ -48,7 +49,7 @@ impl Context<'_> {
     pub(crate) fn bucket(&self, name: &BucketName) -> Result<Bucket, Refusal> {
         let missing = || {
             RpcError::not_found(format!("bucket named {name}"))
-                .hint(format!("`wmall bucket create {name}` makes it"))
+                .hint(format!("create it with `wmall bucket create {name}`"))
         };
         let bucket: Option<Bucket> = self.txn.get(&keys::bucket(name))?;
         Ok(bucket.filter(|b| !b.removing).ok_or_else(missing)?)
@@ -69,7 +70,7 @@ impl Context<'_> {
         let mut bucket = self.bucket(name)?;
         let rules = &mut bucket.rules;
         if change.retention_ms.is_some_and(|ms| ms < rules.retention_ms) {
-            let reason = format!("the retention of bucket {name} can be lengthened and never shortened");
+            let reason = format!("the retention period of bucket {name} can be extended but not shortened");
             return Err(RpcError::new(ErrorCode::Locked, reason).into());
         }
         rules.retention_ms = change.retention_ms.unwrap_or(rules.retention_ms);
@@ -85,15 +86,16 @@ impl Context<'_> {
     pub(crate) fn remove_bucket(&mut self, name: &BucketName, purge: bool) -> Outcome {
         let bucket = self.bucket(name)?;
         if bucket.objects > 0 {
-            let reason = format!("bucket {name} holds {} objects", bucket.objects);
+            let reason = format!("bucket {name} still contains {} objects", bucket.objects);
             return Err(RpcError::new(ErrorCode::NotEmpty, reason)
-                .hint("remove them first: `wmall ls` lists them, `wmall rm` removes one")
+                .hint("list them with `wmall ls` and remove them with `wmall rm` first")
                 .into());
         }
         if bucket.trash > 0 && !purge {
-            let reason = format!("bucket {name} holds {} removed objects that can be had back", bucket.trash);
+            let reason =
+                format!("bucket {name} still contains {} removed objects that can be restored", bucket.trash);
             return Err(RpcError::new(ErrorCode::NotEmpty, reason)
-                .hint(format!("`wmall bucket rm {name} --purge` removes them for good"))
+                .hint(format!("delete them permanently with `wmall bucket rm {name} --purge`"))
                 .into());
         }
         self.txn.put(keys::due(self.now_ms, &Due::Bucket(name.clone())), &());
@@ -126,12 +128,12 @@ pub(crate) fn over_quota(
     match quota {
         Some(quota) if wanted > quota => {
             let reason = format!(
-                "bucket {bucket} would hold {wanted} {what}, with removed objects and parts of uploads; its \
-                 quota is {quota}"
+                "bucket {bucket} would hold {wanted} {what}, counting removed objects and unfinished \
+                 uploads; its quota is {quota}"
             );
             Err(RpcError::new(ErrorCode::QuotaExceeded, reason).hint(
-                "`wmall bucket set` changes quotas; removed objects make room when their grace is over, and \
-                     `wmall ls --removed` lists them",
+                "raise the quota with `wmall bucket set`, or wait for removed objects to expire; `wmall ls \
+                 --removed` lists them",
             ))
         }
         _ => Ok(()),

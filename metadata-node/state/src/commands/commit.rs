@@ -95,14 +95,15 @@ impl Context<'_> {
     /// Pieces promised to a fenced upload may be gone, and its receipts are void.
     pub(crate) fn check_fence(&self, upload: &UploadId) -> Result<(), Refusal> {
         if self.derived.counters.feed_epoch == NO_EPOCH {
-            let reason = "the metadata nodes come out of a restore";
+            let reason = "the metadata nodes are still recovering from a restore";
             return Err(RpcError::new(ErrorCode::Busy, reason).hint("try again").into());
         }
         if upload.started_ms() >= self.derived.counters.fenced_before_ms {
             return Ok(());
         }
-        let reason = format!("upload {upload} began too long ago; what it brought may be gone");
-        Err(RpcError::new(ErrorCode::UploadFenced, reason).hint("put the file again").into())
+        let reason =
+            format!("upload {upload} started too long ago to commit; its data may have been deleted");
+        Err(RpcError::new(ErrorCode::UploadFenced, reason).hint("upload the file again").into())
     }
 
     /// Judges each chunk once, however many places it has.
@@ -176,7 +177,7 @@ impl Context<'_> {
             .ok_or_else(|| RpcError::not_found(format!("pool number {}", pool.0)))?;
         let (group, row) = topology
             .row_of(pool, &chunk.id)
-            .ok_or_else(|| RpcError::internal("a pool without the row of a chunk"))?;
+            .ok_or_else(|| RpcError::internal("the pool has no replica set for the chunk"))?;
         let promised = |slot: u8, disk: DiskId| {
             chunk.promises.iter().any(|p| {
                 p.slot == slot
@@ -215,7 +216,8 @@ impl Context<'_> {
             Promised::count(topology, row, rule, counted.iter().copied());
         if counted.len() < disks_needed || zones < zones_needed {
             let reason = format!(
-                "chunk {} has {} of {disks_needed} receipts, in {zones} of {zones_needed} zones",
+                "chunk {} has {} of the {disks_needed} receipts required, from {zones} of the \
+                 {zones_needed} zones required",
                 chunk.id,
                 counted.len(),
             );
@@ -223,7 +225,10 @@ impl Context<'_> {
         }
         let stored: Option<ChunkRecord> = self.txn.get(&keys::chunk(pool, &chunk.id))?;
         if stored.is_some_and(|record| record.length != chunk.length) {
-            let reason = format!("chunk {} has another length than {}", chunk.id, chunk.length);
+            let reason = format!(
+                "chunk {} is already stored with a length other than {} bytes",
+                chunk.id, chunk.length
+            );
             return Err(RpcError::new(ErrorCode::BadRequest, reason).into());
         }
         // A digest without a receipt is the client's word alone, and is not bound: the disk that makes the
@@ -392,10 +397,10 @@ fn check_manifest(
     if let Some(i) = (0..rest.len()).find(|&i| outline.rest_length(i) != rest[i].length) {
         let (wanted, found) = (outline.rest_length(i), rest[i].length);
         let number = parts.len() * MAX_CHUNKS_PER_COMMIT + i;
-        return Err(bad(format!("chunk {number} of this file has {wanted} bytes, not {found}")));
+        return Err(bad(format!("chunk {number} of the file should be {wanted} bytes long, but is {found}")));
     }
     if blocks != outline.root_block() {
-        return Err(bad("the blocks of the manifest are not those of this file".into()));
+        return Err(bad("the manifest blocks in the commit do not match the file".into()));
     }
     Ok(*outline.root())
 }
@@ -411,7 +416,10 @@ fn distinct(chunks: &[PromisedChunk]) -> Result<Vec<(&PromisedChunk, u64)>, RpcE
             continue;
         };
         if best.length != chunk.length {
-            let reason = format!("chunk {} has {} bytes, and {}", chunk.id, best.length, chunk.length);
+            let reason = format!(
+                "chunk {} is listed with two different lengths: {} and {} bytes",
+                chunk.id, best.length, chunk.length
+            );
             return Err(RpcError::new(ErrorCode::BadRequest, reason));
         }
         let weight =

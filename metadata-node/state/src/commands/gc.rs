@@ -81,7 +81,7 @@ impl Context<'_> {
     ) -> Result<(), StoreError> {
         let key = keys::chunk(pool, chunk);
         let Some(mut record) = self.txn.get::<ChunkRecord>(&key)? else {
-            tracing::error!(%chunk, "a file's chunk has no record");
+            tracing::error!(%chunk, "a file refers to a chunk that has no record");
             return Ok(());
         };
         lower(&mut record.references, places);

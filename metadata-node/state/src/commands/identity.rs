@@ -21,15 +21,17 @@ const MAX_TOKENS: usize = 1024;
 impl Context<'_> {
     pub(crate) fn create_token(&mut self, token: TokenRecord) -> Outcome {
         if self.derived.join_tokens.contains_key(&token.id) {
-            return Err(RpcError::new(ErrorCode::AlreadyExists, "there is such a token already").into());
+            return Err(
+                RpcError::new(ErrorCode::AlreadyExists, "a join token with this ID already exists").into()
+            );
         }
         let now = self.now_ms;
         let expired = self.derived.join_tokens.values().filter(|t| t.expires_ms <= now).map(|t| t.id);
         let expired: Vec<TokenId> = expired.collect();
         if self.derived.join_tokens.len() - expired.len() >= MAX_TOKENS {
-            let reason = format!("there are {MAX_TOKENS} tokens that have not expired");
+            let reason = format!("the limit of {MAX_TOKENS} unexpired join tokens has been reached");
             return Err(RpcError::new(ErrorCode::OutOfBounds, reason)
-                .hint("`wmall node token rm` makes one void")
+                .hint("remove one with `wmall node token rm`")
                 .into());
         }
         for id in expired {
@@ -47,7 +49,9 @@ impl Context<'_> {
 
     pub(crate) fn drop_token(&mut self, id: TokenId) -> Outcome {
         if !self.derived.join_tokens.contains_key(&id) {
-            return Err(RpcError::not_found(format!("token {id}")).hint("`wmall node token ls`").into());
+            return Err(RpcError::not_found(format!("token {id}"))
+                .hint("`wmall node token ls` lists the tokens")
+                .into());
         }
         self.remove_token(id);
         Ok(Response::Done)
@@ -57,7 +61,7 @@ impl Context<'_> {
     pub(crate) fn use_token(&mut self, id: TokenId, name: NodeName, key: [u8; 32]) -> Outcome {
         let bad = |why: String| {
             RpcError::new(ErrorCode::BadToken, why)
-                .hint("ask an operator for a new one: `wmall node token create`")
+                .hint("ask an operator to create a new token with `wmall node token create`")
         };
         let token = self.derived.join_tokens.get(&id).filter(|t| t.expires_ms > self.now_ms);
         let Some(token) = token.cloned() else {
@@ -65,17 +69,20 @@ impl Context<'_> {
         };
         match &token.used {
             Some(used) if *used == (name.clone(), key) => return Ok(Response::Done),
-            Some((by, _)) => return Err(bad(format!("the token was used, by {by}")).into()),
+            Some((by, _)) => return Err(bad(format!("the token was already used by {by}")).into()),
             None => {}
         }
         match &token.name {
             Some(bound) if *bound != name => {
-                return Err(bad(format!("the token is for {bound}, not for {name}")).into());
+                return Err(bad(format!("the token was issued for {bound}, not for {name}")).into());
             }
             None if self.is_taken(&name) => {
-                let reason = format!("somebody goes by the name {name} already");
+                let reason = format!("the name {name} is already in use");
                 return Err(RpcError::new(ErrorCode::AlreadyExists, reason)
-                    .hint("choose another name; a node that is to come back needs a token made for its name")
+                    .hint(
+                        "choose another name; to rejoin under the same name, use a token created for that \
+                         name",
+                    )
                     .into());
             }
             _ => {}
@@ -146,16 +153,17 @@ impl Context<'_> {
     fn only_role_of(&self, name: &NodeName) -> Result<Role, Refusal> {
         match self.roles_of(name)?.as_slice() {
             [role] => Ok(*role),
-            [] => Err(RpcError::not_found(format!("{name} among the nodes, users and operators that are known"))
+            [] => Err(RpcError::not_found(format!("known node, user or operator named {name}"))
                 .hint(
-                    "`wmall node ls`, `wmall user ls`, `wmall meta member ls` and `wmall audit` show names; for a \
-                     certificate that was issued offline say the role: --role",
+                    "look up the name with `wmall node ls`, `wmall user ls`, `wmall meta member ls` or \
+                     `wmall audit`; for a certificate issued offline, specify --role",
                 )
                 .into()),
             several => {
                 let roles: Vec<&str> = several.iter().map(|r| r.as_str()).collect();
-                let reason = format!("{name} may be a certificate of these roles: {}", roles.join(", "));
-                Err(RpcError::new(ErrorCode::BadRequest, reason).hint("say which one: --role").into())
+                let reason =
+                    format!("{name} is ambiguous; it may have any of these roles: {}", roles.join(", "));
+                Err(RpcError::new(ErrorCode::BadRequest, reason).hint("specify the role with --role").into())
             }
         }
     }
@@ -170,15 +178,21 @@ impl Context<'_> {
         };
         let actor = Actor { role, name };
         if by.as_ref() == Some(&actor) {
-            let reason = "nobody revokes their own certificate";
+            let reason = "you cannot revoke your own certificate";
             return Err(RpcError::new(ErrorCode::BadRequest, reason)
-                .hint("let another operator do it")
+                .hint("ask another operator to revoke it")
                 .into());
         }
         if actor.role == Role::Metadata && self.is_member(&actor.name) {
-            let reason = format!("{} is a member; the others would lose it", actor.name);
+            let reason = format!(
+                "{} is still a metadata member; revoking it would cut it off from the other members",
+                actor.name
+            );
             return Err(RpcError::new(ErrorCode::Locked, reason)
-                .hint("let it go first: `wmall meta member ls`, `wmall meta member rm ID`")
+                .hint(
+                    "remove it first: find its ID with `wmall meta member ls`, then run `wmall meta member \
+                     rm ID`",
+                )
                 .into());
         }
         let known = self.derived.topology.revoked.iter().any(|r| r.actor == actor);
@@ -188,9 +202,12 @@ impl Context<'_> {
         let revoked = &self.derived.topology.revoked;
         let expired: Vec<Actor> = revoked.iter().filter(|r| ended(r)).map(|r| r.actor.clone()).collect();
         if !known && revoked.len() - expired.len() >= MAX_REVOKED {
-            let reason = format!("{MAX_REVOKED} holders are refused already");
+            let reason = format!("the revocation list is full ({MAX_REVOKED} entries)");
             return Err(RpcError::new(ErrorCode::OutOfBounds, reason)
-                .hint("entries go 400 days after their revocation; until then, a new CA refuses everybody")
+                .hint(
+                    "entries expire 400 days after the revocation; if you cannot wait, replace the cluster \
+                     CA, which invalidates all certificates",
+                )
                 .into());
         }
         expired.iter().for_each(|actor| self.txn.remove(keys::revoked(actor)));
@@ -215,7 +232,7 @@ impl Context<'_> {
             0 => self.txn.remove(keys::user(&user.name)),
             1..=MAX_SCOPES => self.txn.put(keys::user(&user.name), &user),
             many => {
-                let reason = format!("{many} scopes for one user; {MAX_SCOPES} at most");
+                let reason = format!("{many} scopes exceed the limit of {MAX_SCOPES} per user");
                 return Err(RpcError::new(ErrorCode::OutOfBounds, reason).into());
             }
         }

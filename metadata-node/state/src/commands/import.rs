@@ -24,8 +24,10 @@ impl Context<'_> {
                 let place = (bucket, name);
                 self.check_point(&place, Condition::Absent, (&file, size), (0, 0))?;
                 if rules.retention_ms > 0 {
-                    let reason =
-                        format!("bucket {} has a retention, so it accepts no imported objects", place.0);
+                    let reason = format!(
+                        "cannot import objects into bucket {} because it has a retention period",
+                        place.0
+                    );
                     return Err(RpcError::new(ErrorCode::Locked, reason).into());
                 }
                 self.point(&place, file, size)?;

@@ -12,7 +12,7 @@ impl Context<'_> {
     pub(crate) fn check_release(&self, registration: &Registration) -> Result<(), RpcError> {
         let Registration { node, release, .. } = registration;
         if release.version.len() > Release::MAX_VERSION {
-            return Err(RpcError::new(ErrorCode::OutOfBounds, "the name of a release has at most 32 bytes"));
+            return Err(RpcError::new(ErrorCode::OutOfBounds, "the release version is longer than 32 bytes"));
         }
         match self.derived.counters.feature_level {
             0 => Ok(()),
@@ -27,7 +27,7 @@ impl Context<'_> {
             return Ok(Response::Done);
         }
         if level < present {
-            let reason = format!("the cluster is at feature level {present}, which never goes down");
+            let reason = format!("the cluster is at feature level {present}, which cannot be lowered");
             return Err(RpcError::new(ErrorCode::PreconditionFailed, reason).into());
         }
         for node in self.derived.topology.nodes.keys() {
@@ -35,10 +35,10 @@ impl Context<'_> {
             let reason = match release.map(|release| release.lacks(node, level)) {
                 Some(None) => continue,
                 Some(Some(reason)) => reason,
-                None => format!("{node} has not said its release since the metadata were restored"),
+                None => format!("{node} has not reported its release since the metadata was restored"),
             };
             return Err(RpcError::new(ErrorCode::Unsafe, reason)
-                .hint("replace it by the new release first; `wmall upgrade status` lists all")
+                .hint("upgrade the node first; `wmall upgrade status` lists each node's release")
                 .into());
         }
         self.derived.counters.feature_level = level;
@@ -52,7 +52,7 @@ fn name_release(refused: RpcError, known: &Derived, level: u32) -> RpcError {
     let fits = |release: &&Release| (release.oldest_level..=release.newest_level).contains(&level);
     match releases.filter(fits).map(|release| &release.version).min() {
         Some(version) => {
-            refused.hint(format!("install release {version}, which other nodes run at this level"))
+            refused.hint(format!("install release {version}, which other nodes run at this feature level"))
         }
         None => refused,
     }
@@ -97,9 +97,10 @@ impl State {
         if level >= needed {
             return Ok(());
         }
-        let reason = format!("{features} come with feature level {needed}; the cluster is at level {level}");
+        let reason =
+            format!("{features} require feature level {needed}, but the cluster is at level {level}");
         Err(RpcError::new(ErrorCode::Unsupported, reason)
-            .hint("`wmall upgrade finalize`, once every process is of the new release"))
+            .hint("upgrade every process to the new release, then run `wmall upgrade finalize`"))
     }
 
     /// The release of a data node, as it registered last.

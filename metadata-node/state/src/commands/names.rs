@@ -145,12 +145,12 @@ impl Context<'_> {
     fn restore_name(&mut self, bucket: &BucketName, name: &ObjectName, version: Option<u64>) -> Outcome {
         self.bucket(bucket)?;
         if self.txn.get::<ObjectRecord>(&keys::object(bucket, name))?.is_some() {
-            let reason = format!("{bucket}/{name} points to something; remove it first");
+            let reason = format!("object {bucket}/{name} already exists; remove it first");
             return Err(RpcError::new(ErrorCode::AlreadyExists, reason).into());
         }
         let missing = || {
             RpcError::not_found(format!("removed object {bucket}/{name}"))
-                .hint("`wmall ls --removed` lists what can be had back")
+                .hint("`wmall ls --removed` lists the objects that can be restored")
         };
         let version = match version {
             Some(version) => version,
@@ -213,7 +213,10 @@ impl Context<'_> {
             Pin::Held => {}
             Pin::Until(_) if purge => {}
             Pin::None | Pin::Until(_) => {
-                let reason = format!("file {id} is held by {} names and by nothing else", file.references);
+                let reason = format!(
+                    "file {id} cannot be removed by ID because it is not pinned; {} names refer to it",
+                    file.references
+                );
                 return Err(RpcError::new(ErrorCode::NotFound, reason)
                     .hint("remove the names that point to it")
                     .into());
@@ -272,8 +275,8 @@ fn check_condition(
         return Ok(());
     }
     let reason = match now {
-        Some(object) => format!("{bucket}/{name} points to {}", object.file),
-        None => format!("{bucket}/{name} points to nothing"),
+        Some(object) => format!("{bucket}/{name} currently points to file {}", object.file),
+        None => format!("{bucket}/{name} does not exist"),
     };
     Err(RpcError::new(ErrorCode::PreconditionFailed, reason))
 }
@@ -289,12 +292,12 @@ fn check_retention(
         return Ok(());
     }
     if bucket.rules.retention_ms == wmall_proto::pool::RETAIN_FOREVER_MS {
-        let reason = format!("{}/{name} is locked forever by the bucket's retention", bucket.name);
+        let reason = format!("{}/{name} is locked forever by the bucket's retention rule", bucket.name);
         return Err(RpcError::new(ErrorCode::Locked, reason));
     }
     let left = std::time::Duration::from_millis(until - now_ms);
     let reason = format!(
-        "{}/{name} is locked by the bucket's retention for another {} s",
+        "{}/{name} is locked by the bucket's retention rule for another {} s",
         bucket.name,
         left.as_secs().max(1)
     );

@@ -39,7 +39,7 @@ impl Context<'_> {
         let runs =
             self.derived.starts.get(&registration.node).map(|s| s.process).filter(|p| *p != NO_PROCESS);
         if runs != replaces {
-            let reason = format!("another process of {} registered meanwhile", registration.node);
+            let reason = format!("another process registered as node {} at the same time", registration.node);
             return Err(RpcError::new(ErrorCode::Busy, reason).into());
         }
         let Registration { node, zone, address, process, release, disks } = registration;

@@ -41,7 +41,7 @@ impl Context<'_> {
     pub(crate) fn operate(&mut self, operate: Operate) -> Outcome {
         match operate {
             Operate::StartJob { based_on, .. } if based_on != self.derived.counters.jobs => {
-                let reason = "another job began while this one was planned";
+                let reason = "another job started while this one was being planned";
                 Err(RpcError::new(ErrorCode::Busy, reason).hint("try again").into())
             }
             Operate::StartJob { kind, what, disks, successor, slots, bytes, .. } => {
@@ -91,9 +91,9 @@ impl Context<'_> {
         for disk in job.disks.iter().chain(&job.successor) {
             self.known_disk(*disk)?;
             if let Some(other) = self.active_job_of(*disk) {
-                let reason = format!("job {} is about {} already", other.number, other.what);
+                let reason = format!("job {} is already active on {}", other.number, other.what);
                 return Err(RpcError::new(ErrorCode::AlreadyExists, reason)
-                    .hint(format!("`wmall job show {}`, or cancel it first", other.number))
+                    .hint(format!("inspect it with `wmall job show {}`, or cancel it first", other.number))
                     .into());
             }
         }
@@ -138,9 +138,12 @@ impl Context<'_> {
         let active: Vec<&Job> =
             self.derived.jobs.values().filter(|j| !j.state.has_ended()).filter(touches).collect();
         if let Some(wider) = active.iter().find(|job| !within(job)) {
-            let reason = format!("job {} empties all of {}", wider.number, wider.what);
+            let reason = format!(
+                "job {} is draining all of {}, so it cannot be undone for only some of the disks",
+                wider.number, wider.what
+            );
             return Err(RpcError::new(ErrorCode::AlreadyExists, reason)
-                .hint(format!("`wmall job cancel {}`", wider.number))
+                .hint(format!("cancel the whole job with `wmall job cancel {}`", wider.number))
                 .into());
         }
         let cancelled: Vec<Job> = active.into_iter().cloned().collect();
@@ -160,10 +163,10 @@ impl Context<'_> {
     }
 
     fn change_job(&mut self, number: u64, change: JobChange) -> Outcome {
-        let missing = || RpcError::not_found(format!("job {number}")).hint("`wmall job ls` lists them");
+        let missing = || RpcError::not_found(format!("job {number}")).hint("`wmall job ls` lists the jobs");
         let mut job = self.derived.jobs.get(&number).ok_or_else(missing)?.clone();
         if job.state.has_ended() {
-            let reason = format!("job {number} has ended: it is {}", job.state.as_str());
+            let reason = format!("job {number} has already ended (state: {})", job.state.as_str());
             return Err(RpcError::new(ErrorCode::PreconditionFailed, reason).into());
         }
         match change {
@@ -221,9 +224,9 @@ impl Context<'_> {
         let known = self.known_disk(disk)?;
         let (present, waits) = (known.weight, known.weight_waits);
         if !is_weight(weight) {
-            let reason = format!("a weight of {weight}; it is 1 to {MAX_WEIGHT}");
+            let reason = format!("weight {weight} is out of range; it must be between 1 and {MAX_WEIGHT}");
             return Err(RpcError::new(ErrorCode::OutOfBounds, reason)
-                .hint("to empty a disk: `wmall disk drain NODE/DISK`")
+                .hint("to empty a disk, use `wmall disk drain NODE/DISK`")
                 .into());
         }
         let mut draft = self.derived.draft.clone();
@@ -241,15 +244,15 @@ impl Context<'_> {
     fn stage_waiting(&mut self, node: &NodeName) -> Outcome {
         let topology = &self.derived.topology;
         let info = topology.nodes.get(node).ok_or_else(|| {
-            RpcError::not_found(format!("data node named {node}")).hint("`wmall node ls` lists them")
+            RpcError::not_found(format!("data node named {node}")).hint("`wmall node ls` lists the nodes")
         })?;
         let mut draft = self.derived.draft.clone();
         let disks: Vec<(DiskId, u32)> =
             of_node(topology, node).filter(|d| d.weight_waits).map(|d| (d.id, d.configured_weight)).collect();
         if disks.is_empty() && info.waiting_zone.is_none() {
-            let reason = format!("nothing of {node} waits");
+            let reason = format!("node {node} has no pending weight or zone change");
             return Err(RpcError::new(ErrorCode::PreconditionFailed, reason)
-                .hint("`wmall layout show` says what waits")
+                .hint("`wmall layout show` lists the pending changes")
                 .into());
         }
         draft.weights.retain(|(disk, _)| disks.iter().all(|(waits, _)| waits != disk));
@@ -274,15 +277,15 @@ impl Context<'_> {
     fn apply_layout(&mut self, version: u64) -> Outcome {
         let draft = self.derived.draft.clone();
         if draft.is_empty() {
-            let reason = "no change of the layout is staged";
+            let reason = "no layout changes are staged";
             return Err(RpcError::new(ErrorCode::PreconditionFailed, reason)
-                .hint("`wmall layout stage NODE/DISK --weight N`")
+                .hint("stage one with `wmall layout stage NODE/DISK --weight N`")
                 .into());
         }
         if draft.version != version {
-            let reason = format!("the draft is of version {} by now, not {version}", draft.version);
+            let reason = format!("the layout draft is at version {}, not {version}", draft.version);
             return Err(RpcError::new(ErrorCode::PreconditionFailed, reason)
-                .hint("look at it again: `wmall layout show`")
+                .hint("review it again with `wmall layout show`")
                 .into());
         }
         for (disk, weight) in draft.weights {
@@ -320,11 +323,14 @@ impl Context<'_> {
         self.known_disk(disk)?;
         if is_in_use(&self.derived.topology, disk) {
             let slots = slots_and_sources(&self.derived.topology, disk);
-            let reason = format!("{disk} has {} slots, and {} that are leaving it", slots.0, slots.1);
-            return Err(RpcError::new(ErrorCode::Unsafe, reason).hint("drain it first").into());
+            let reason = format!(
+                "{disk} still holds {} slots, and {} more are still being moved off it",
+                slots.0, slots.1
+            );
+            return Err(RpcError::new(ErrorCode::Unsafe, reason).hint("drain the disk first").into());
         }
         if let Some(job) = self.active_job_of(disk) {
-            let reason = format!("job {} is about it", job.number);
+            let reason = format!("the disk is part of job {}, which has not ended", job.number);
             return Err(RpcError::new(ErrorCode::Unsafe, reason).into());
         }
         let groups: Vec<_> =

@@ -81,12 +81,12 @@ impl Context<'_> {
             let missing = || RpcError::not_found(format!("part {number} of upload {}", file.upload));
             let part = stored.ok_or_else(missing)?;
             if part.bucket.as_ref().map(|(name, _)| name) != bucket {
-                let reason = format!("part {number} was announced for another bucket than the file's");
+                let reason = format!("part {number} was committed for a different bucket than the file");
                 return Err(RpcError::new(ErrorCode::BadRequest, reason).into());
             }
             if part.chunk_size != file.chunk_size {
                 let reason = format!(
-                    "chunks of part {number} have {} bytes, not {}",
+                    "part {number} has a chunk size of {} bytes, but the file has {}",
                     part.chunk_size, file.chunk_size
                 );
                 return Err(RpcError::new(ErrorCode::BadRequest, reason).into());
@@ -136,26 +136,31 @@ impl Context<'_> {
 fn sums(number: u32, chunks: &[PromisedChunk]) -> Result<StagedPart, RpcError> {
     let bad = |reason: String| Err(RpcError::new(ErrorCode::BadRequest, reason));
     if number >= MAX_PARTS {
-        let reason = format!("part {number}; an upload has at most {MAX_PARTS}");
-        return Err(RpcError::new(ErrorCode::OutOfBounds, reason).hint("choose larger chunks"));
+        let reason =
+            format!("part number {number} is out of range; an upload can have at most {MAX_PARTS} parts");
+        return Err(RpcError::new(ErrorCode::OutOfBounds, reason).hint("use a larger chunk size"));
     }
     let (block, chunks) = match chunks.split_last() {
         Some((block, rest)) if rest.len() == MAX_CHUNKS_PER_COMMIT => (block, rest),
         _ => {
             let found = chunks.len();
             return bad(format!(
-                "a part has exactly {MAX_CHUNKS_PER_COMMIT} chunks and their block, not {found}"
+                "a part must have exactly {MAX_CHUNKS_PER_COMMIT} chunks plus one manifest block, but has \
+                 {found} in total"
             ));
         }
     };
     let chunk_size = chunks.first().map_or(0, |chunk| chunk.length);
     if let Some(other) = chunks.iter().find(|chunk| chunk.length != chunk_size) {
-        return bad(format!("a part has chunks of {chunk_size} and of {} bytes", other.length));
+        return bad(format!(
+            "all chunks of a part must have the same length, but found {chunk_size} and {} bytes",
+            other.length
+        ));
     }
     let ids: Vec<ChunkId> = chunks.iter().map(|chunk| chunk.id).collect();
     let root = merkle_root(&ids);
     if ChunkId::of(&Block::Part(ids).encode()) != block.id {
-        return bad("the block of a part is not that of its chunks".into());
+        return bad("the part's manifest block does not match its chunks".into());
     }
     Ok(StagedPart { list: 0, bucket: None, chunk_size, root, block: block.id, rows_from: 0 })
 }

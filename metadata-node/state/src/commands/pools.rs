@@ -26,11 +26,11 @@ impl Context<'_> {
             return Err(exists(format!("a pool named {name}")).into());
         }
         if topology.pools.len() >= MAX_POOLS {
-            let reason = format!("a cluster has at most {MAX_POOLS} pools");
+            let reason = format!("a cluster can have at most {MAX_POOLS} pools");
             return Err(RpcError::new(ErrorCode::OutOfBounds, reason).into());
         }
         if topology.version != based_on {
-            let reason = "nodes or disks changed while the rows were made";
+            let reason = "the cluster map changed while the pool's placement was being computed";
             return Err(RpcError::new(ErrorCode::Busy, reason).hint("try again").into());
         }
         self.derived.counters.next_pool += 1;

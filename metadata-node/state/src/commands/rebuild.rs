@@ -59,7 +59,7 @@ impl There<'_> {
             let length = lengths.get(&chunk).copied().unwrap_or(0);
             let (digests, slots) = (self.digests(pool, &chunk), self.slots(pool, &chunk));
             let found = context.judge_found(pool, chunk, length, digests, &slots);
-            let unknown = || StoreError(format!("the map has no pool number {}", pool.0));
+            let unknown = || StoreError(format!("the cluster map has no pool number {}", pool.0));
             judged.push(found.ok_or_else(unknown)?.in_places(count));
         }
         Ok(judged)

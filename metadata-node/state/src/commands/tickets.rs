@@ -134,7 +134,7 @@ impl Context<'_> {
         let known = self.derived.topology.disks.get(&disk);
         let info = known.ok_or_else(|| RpcError::not_found(disk))?;
         if life.is_some_and(|l| l != info.incarnation) {
-            let reason = format!("{disk} has been formatted since; what it promised before is void");
+            let reason = format!("{disk} has been reformatted, so its earlier receipts are invalid");
             return Err(RpcError::new(ErrorCode::BadReceipt, reason).into());
         }
         Ok(())

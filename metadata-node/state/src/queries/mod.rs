@@ -123,7 +123,8 @@ impl State {
             | Query::Layout
             | Query::Grades(_)
             | Query::Groups { .. } => {
-                Err(RpcError::new(wmall_proto::ErrorCode::NotLeader, "only the leader makes plans").into())
+                Err(RpcError::new(wmall_proto::ErrorCode::NotLeader, "only the leader can answer this query")
+                    .into())
             }
             Query::Known { pool, chunk } => {
                 let record = self.chunk_record(*pool, chunk)?;
@@ -232,7 +233,7 @@ impl State {
         let (pairs, more) = self.page(&start, after.as_deref(), limit)?;
         let mut entries = Vec::with_capacity(pairs.len());
         for (key, value) in pairs {
-            let damaged = || StoreError("a key of the trash is damaged".into());
+            let damaged = || StoreError("the key of a noncurrent version is corrupt".into());
             let (_, name, version) = keys::parse_trash(&key).ok_or_else(damaged)?;
             entries.push(TrashEntry { name, version, record: decode(&value)? });
         }
