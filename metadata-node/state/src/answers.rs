@@ -1,11 +1,12 @@
-//! Answers that are kept for callers who ask again, and which requests may not be judged any more.
+//! Caches responses by request ID, so that a retried request takes effect at most once.
 //!
-//! Kept in memory, in the order in which the requests were born, and in the map as one page for each entry. A
-//! number in the counters says which births are forgotten: a request from before it is refused without
-//! effect, since an earlier try of it may have taken effect. The number rises with the cluster's clock, and
-//! earlier where [`MAX_BYTES`] are full, but never into the last [`SPARED_MS`]: one writer with long answers
-//! must not have the first tries of others refused. Where that leaves no room, new requests wait. So a
-//! request takes effect at most once, whatever is forgotten.
+//! Responses are held in memory in order of request creation time, and stored in the database as one page per
+//! Raft entry. Those for requests created before `Counters::answers_from_ms` are evicted. Such a request is
+//! rejected without effect, because an earlier attempt may have succeeded.
+//!
+//! That cutoff advances with the cluster clock, and sooner when the cache exceeds [`MAX_BYTES`]. It never
+//! enters the last [`SPARED_MS`], so that one writer with large responses cannot cause other callers' first
+//! attempts to expire. If the cache is still full, new requests are rejected as busy.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,29 +16,30 @@ use wmall_proto::{ErrorCode, RequestId, RpcError};
 
 use crate::clock::Clock;
 
-/// Bytes that the kept answers may take in memory.
+/// Memory budget of the response cache, in bytes.
 const MAX_BYTES: usize = 64 << 20;
-/// Part of the bound that is kept for acts of operators, so that they can revoke a holder who fills the rest.
+/// Operators may exceed the budget by `1 / RESERVE` of it, so that they can revoke a principal that fills the
+/// cache.
 const RESERVE: usize = 8;
-/// Requests of the last so many milliseconds are judged, however full it is: what a request takes to get
-/// here, and as much as its caller's clock may be behind.
+/// Requests younger than this many milliseconds never expire, however full the cache is. Covers network delay
+/// and the lag of the caller's clock.
 const SPARED_MS: u64 = 15_000;
-/// Bytes that an answer takes beside its own: its key, its places in the maps, its allocation.
+/// Estimated memory overhead per cached response, in bytes: key, map nodes and allocation.
 const OVERHEAD: usize = 96;
 
-/// The answers of one entry, as stored.
+/// Stored form of the encoded responses of one Raft entry.
 pub(crate) type AnswerPage = Vec<(RequestId, Vec<u8>)>;
 
 struct Kept {
-    /// Index of the entry that gave it.
+    /// Raft index of the entry that produced the response.
     index: u64,
     answer: Arc<[u8]>,
 }
 
-/// The kept answers.
+/// The response cache.
 pub(crate) struct Answers {
     by_request: BTreeMap<RequestId, Kept>,
-    /// How many of each entry's answers are kept still.
+    /// Number of responses still cached, by Raft index.
     pages: BTreeMap<u64, usize>,
     bytes: usize,
     max_bytes: usize,
@@ -61,7 +63,7 @@ impl Answers {
         self.by_request.get(request).map(|kept| kept.answer.clone())
     }
 
-    /// Keeps an answer that the entry at `index` gave.
+    /// Caches a response produced by the entry at `index`.
     pub(crate) fn insert(&mut self, index: u64, request: RequestId, answer: &[u8]) {
         let kept = Kept { index, answer: answer.into() };
         self.bytes += answer.len() + OVERHEAD;
@@ -71,8 +73,8 @@ impl Answers {
         }
     }
 
-    /// Forgets the answers to requests that were born before this time. Returns the entries whose pages may
-    /// go from the map.
+    /// Evicts the responses to requests created before `from_ms`. Returns the Raft indexes whose pages can be
+    /// removed from the database.
     pub(crate) fn forget_before(&mut self, from_ms: u64) -> Vec<u64> {
         let first = RequestId::new(from_ms, [0; 10]);
         let mut gone = Vec::new();
@@ -83,7 +85,7 @@ impl Answers {
         gone
     }
 
-    /// Refuses a request whose answer there is no room for.
+    /// Returns a `Busy` error if the cache is over its memory budget.
     pub(crate) fn check_room(&self, of_operator: bool) -> Result<(), RpcError> {
         let reserve = if of_operator { self.max_bytes / RESERVE } else { 0 };
         if self.bytes <= self.max_bytes + reserve {
@@ -93,7 +95,8 @@ impl Answers {
         Err(RpcError::new(ErrorCode::Busy, reason).hint("try again in a few seconds"))
     }
 
-    /// The earliest birth that fits within the bound, if not all do. Requests of late are spared.
+    /// If the cache is over budget, returns the creation time before which responses should be evicted. Never
+    /// evicts within the last `spared_ms`.
     pub(crate) fn overflows_until(&self, now_ms: u64) -> Option<u64> {
         let spared_from_ms = now_ms.saturating_sub(self.spared_ms);
         let mut over = self.bytes.checked_sub(self.max_bytes).filter(|over| *over > 0)?;
@@ -128,12 +131,13 @@ impl Answers {
     }
 }
 
-/// The earliest birth whose answers are kept at this time.
+/// Returns the oldest request creation time for which responses are still cached at `now_ms`.
 pub(crate) fn kept_from(now_ms: u64) -> u64 {
     now_ms.saturating_sub(ANSWERS_KEPT_MS)
 }
 
-/// Refuses a request of which an earlier try may be forgotten, and one that would be remembered for too long.
+/// Validates a request's creation time. Rejects a request so old that its response may have been evicted, or
+/// so far in the future that its response would stay cached for too long.
 pub(crate) fn check_birth(request: &RequestId, from_ms: u64, clock: Clock) -> Result<(), RpcError> {
     let born_ms = request.born_ms();
     if born_ms < from_ms {
@@ -148,7 +152,7 @@ pub(crate) fn check_birth(request: &RequestId, from_ms: u64, clock: Clock) -> Re
                  a new request",
         ));
     }
-    // In a new cluster and after a restore the clock has yet to begin.
+    // In a new cluster or after a restore, the cluster clock has not been set yet.
     if !clock.may_jump && born_ms > clock.now_ms.saturating_add(REQUEST_SKEW_MS) {
         let reason = format!(
             "the request's timestamp is {} ms ahead of the cluster clock; the limit is {REQUEST_SKEW_MS} \

@@ -1,4 +1,4 @@
-//! Applying entries: one atomic batch of changes for all entries that openraft hands over at once.
+//! Applies Raft entries. All entries that openraft delivers in one call are written as one atomic batch.
 
 use wmall_kv::StoreError;
 use wmall_proto::pg::PgKey;
@@ -14,24 +14,25 @@ use crate::position::{LogId, Membership, StoredMembership};
 use crate::recent::ChangedPart;
 use crate::{State, keys};
 
-/// An entry as the Raft adapter hands it over.
+/// Payload of a Raft log entry, as delivered by the Raft adapter.
 pub enum Entry {
-    /// An entry that only takes its place in the log.
+    /// A no-op entry.
     Blank,
     /// An encoded [`Batch`].
     Commands(bytes::Bytes),
-    /// A change of the members.
+    /// A change of the Raft membership.
     Membership(Membership),
 }
 
 impl State {
-    /// Applies entries in order and returns, for each, the encoded answers of its commands.
+    /// Applies entries in order and returns, for each entry, the encoded responses to its commands.
     pub fn apply(&self, entries: Vec<(LogId, Entry)>) -> Result<Vec<bytes::Bytes>, StoreError> {
         self.apply_all(entries).inspect_err(|error| self.condemn(error))
     }
 
     fn apply_all(&self, entries: Vec<(LogId, Entry)>) -> Result<Vec<bytes::Bytes>, StoreError> {
-        // Changed in place: a store that fails ends the process, so memory need not go back.
+        // The in-memory state is modified in place. A database error ends the process, so no rollback is
+        // needed.
         let _still = self.changing();
         self.walks.wait_for_room();
         let mut derived = self.write();
@@ -75,7 +76,7 @@ impl<'a> Context<'a> {
 
     fn apply_batch(&mut self, bytes: &[u8]) -> Result<Vec<Vec<u8>>, StoreError> {
         let batch: Batch = crate::txn::decode(bytes)?;
-        // The clock only rises, whatever a leader of before has proposed.
+        // The clock never goes back, even if a previous leader proposed an earlier time.
         let clock = &mut self.derived.counters.clock;
         let may_jump = clock.may_jump && batch.now_ms <= clock.now_ms;
         *clock = Clock { now_ms: clock.now_ms.max(batch.now_ms), may_jump };
@@ -124,7 +125,7 @@ impl<'a> Context<'a> {
                 self.record_act(item.by, act, answer.as_ref().err().map(|e| e.code));
                 self.txn.keep();
             }
-            // A refusal that may pass has changed nothing, so the next try is judged anew.
+            // Transient errors are not cached: the command changed nothing, so a retry can run it again.
             let passing = answer.as_ref().is_err_and(|e| e.code.is_transient());
             let answer = codec::encode(&answer);
             if let Some(request) = item.request.filter(|_| !passing) {
@@ -141,14 +142,14 @@ impl<'a> Context<'a> {
         Ok(answers)
     }
 
-    /// Forgets as many of the oldest answers as are too many, as long as they are not of late.
+    /// Evicts the oldest responses until the cache fits its budget, sparing those to recent requests.
     fn forget_overflow(&mut self) {
         if let Some(until_ms) = self.derived.answers.overflows_until(self.now_ms) {
             self.forget_answers(until_ms);
         }
     }
 
-    /// Forgets answers to requests that were born before this time, and judges none of these any more.
+    /// Evicts the responses to requests created before `from_ms`. Such requests are rejected from then on.
     fn forget_answers(&mut self, from_ms: u64) {
         let counters = &mut self.derived.counters;
         counters.answers_from_ms = counters.answers_from_ms.max(from_ms);
@@ -210,7 +211,7 @@ impl<'a> Context<'a> {
     }
 }
 
-/// The groups that a disk has a slot in.
+/// Returns the placement groups in which `disk` has a slot.
 pub(crate) fn groups_of(topology: &Topology, disk: DiskId) -> Vec<PgKey> {
     let mut groups = Vec::new();
     for (&pool, table) in &topology.pools {

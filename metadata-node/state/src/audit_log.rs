@@ -1,5 +1,7 @@
-//! The audit log: a line for every act of an operator, done or refused, each with the hash of the one before.
-//! Lines are added by the entry that carries the act, and never changed or removed.
+//! The audit log: one record per operator action, whether it succeeded or was rejected.
+//!
+//! Each record contains the hash of the previous one. It is written by the Raft entry that carries the
+//! action, and is never changed or removed.
 
 use wmall_proto::ErrorCode;
 use wmall_proto::identity::{Actor, AuditRecord};
@@ -11,7 +13,7 @@ use crate::context::Context;
 use crate::keys;
 
 impl Context<'_> {
-    /// Adds a line, if the command is an act of somebody's.
+    /// Appends a record to the audit log. `refused` is the error code if the action was rejected.
     pub(crate) fn record_act(&mut self, by: Option<Actor>, act: String, refused: Option<ErrorCode>) {
         let counters = &mut self.derived.counters;
         counters.acts += 1;
@@ -28,7 +30,8 @@ impl Context<'_> {
     }
 }
 
-/// A bucket's rules, spelled by hand: these words are hashed, on members of two versions alike.
+/// Formats bucket rules as command-line options. The text is hashed into the audit log, so it is spelled out
+/// here and must be identical across releases.
 fn rule_words(
     retention_ms: Option<u64>,
     undelete_ms: Option<u64>,
@@ -69,7 +72,8 @@ fn operation(operate: &Operate) -> Option<String> {
     })
 }
 
-/// The act of a command, in the words of the command line; none for commands that are no operator's act.
+/// Formats a command as the equivalent command line for the audit log. Returns `None` if it is not an
+/// operator action.
 pub(crate) fn act_of(command: &Command) -> Option<String> {
     let act = match command {
         Command::Operate(operate) => return operation(operate),
@@ -107,7 +111,7 @@ pub(crate) fn act_of(command: &Command) -> Option<String> {
         }
         Command::DropToken(id) => format!("node token rm {id}"),
         Command::Revoke { name, role: Some(role), .. } => format!("node revoke {role} {name}"),
-        // Once it is done, the role that was found stands in the line.
+        // If the command succeeds, `apply_batch` adds the resolved role to this text.
         Command::Revoke { name, role: None, .. } => format!("node revoke {name}"),
         Command::SetScopes(user) => {
             let scopes: Vec<String> = user.scopes.iter().map(ToString::to_string).collect();

@@ -1,13 +1,13 @@
-//! The cluster's clock, as the log has it.
+//! The cluster clock, which is replicated through the Raft log.
 
 use bincode::{Decode, Encode};
 
-/// The cluster's clock as of the last entry.
+/// The cluster clock as of the last applied entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub struct Clock {
     /// Milliseconds since the Unix epoch.
     pub now_ms: u64,
-    /// Whether its next reading may be any later time: in a new cluster, and after a restore.
+    /// Whether the clock may next jump forward by any amount. True in a new cluster and after a restore.
     pub may_jump: bool,
 }
 

@@ -1,5 +1,5 @@
-//! Commands, as they go through the Raft log. Signatures and clocks were checked by the leader before it
-//! proposed; applying a command uses neither.
+//! The commands stored in the Raft log. The leader checks signatures and reads clocks before it proposes a
+//! command; applying one does neither.
 
 use bincode::{Decode, Encode};
 use wmall_placement::{PlannedMove, Reason};
@@ -15,111 +15,108 @@ use wmall_proto::{
     RequestId, Role, Scheme, UploadId,
 };
 
-/// The payload of a Raft entry: commands of several callers, applied in order.
+/// Payload of a Raft entry: commands from one or more callers, applied in order.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct Batch {
-    /// The cluster's clock when it was proposed, in milliseconds since the Unix epoch.
+    /// Cluster time at which the batch was proposed, in milliseconds since the Unix epoch.
     pub now_ms: u64,
-    /// The commands.
     pub items: Vec<Envelope>,
 }
 
-/// A command and the id under which its answer is kept.
+/// A command with its request ID and the principal that issued it.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct Envelope {
-    /// None for commands that are safe to apply twice.
+    /// ID under which the response is cached. `None` for commands that are safe to apply twice.
     pub request: Option<RequestId>,
-    /// Whose act it is, for the audit log; none for what no operator does.
+    /// Principal to record in the audit log. `None` for commands that the cluster issues itself.
     pub by: Option<Actor>,
-    /// The command.
     pub command: Command,
 }
 
-/// A disk's promise whose signature the leader has verified.
+/// A disk's receipt for a piece, without the signature, which the leader has already verified.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub struct Promise {
-    /// The slot.
+    /// Slot that the piece belongs to.
     pub slot: u8,
-    /// The disk.
+    /// Disk that signed the receipt.
     pub disk: DiskId,
-    /// The life in which it promised.
+    /// Incarnation of the disk when it signed.
     pub incarnation: Incarnation,
 }
 
-/// The claims of a commit about a part of a file.
+/// Metadata for committing one part of a large file.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct PartCommit {
-    /// The user it belongs to.
+    /// User who is uploading the part.
     pub owner: Actor,
-    /// The upload.
+    /// Upload that the part belongs to.
     pub upload: UploadId,
-    /// Where its chunks live.
+    /// Pool that stores the part's chunks.
     pub pool: PoolId,
-    /// Its number.
+    /// Index of the part within the file, from 0.
     pub part: u32,
-    /// The bucket that the file is meant for, if it is to have a name.
+    /// Bucket that the file will be stored in, or `None` if the file will have no name.
     pub bucket: Option<BucketName>,
-    /// When each chunk counts as durable.
+    /// Durability that each chunk must have reached.
     pub ack: Ack,
 }
 
-/// The claims of a commit about its file.
+/// Metadata for committing a file.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct FileCommit {
-    /// The upload.
+    /// Upload that wrote the file's chunks.
     pub upload: UploadId,
-    /// Where its chunks live.
+    /// Pool that stores the file's chunks.
     pub pool: PoolId,
-    /// The file.
+    /// Content-derived ID of the file.
     pub id: FileId,
-    /// Bytes.
+    /// Size of the file in bytes.
     pub size: u64,
-    /// Bytes of every chunk but the last.
+    /// Size in bytes of every chunk except the last.
     pub chunk_size: u32,
-    /// The name to point to it.
+    /// Bucket and object name to point at the file, if any.
     pub object: Option<(BucketName, ObjectName)>,
-    /// The condition on that name.
+    /// Precondition on the current target of that name.
     pub condition: Condition,
-    /// Parts that went before.
+    /// Number of parts committed earlier for this file.
     pub parts: u32,
-    /// When each chunk counts as durable.
+    /// Durability that each chunk must have reached.
     pub ack: Ack,
 }
 
-/// Something whose grace ends at a known time.
+/// An item that is scheduled to expire at a known time.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub enum Due {
-    /// A former version of a name.
+    /// A noncurrent object version: bucket, object name and version number.
     Trash(BucketName, ObjectName, u64),
-    /// A file that was put without a name and let go.
+    /// The pin of a file that was uploaded without a name and then removed.
     Pin(FileId),
-    /// The rest of a bucket that was removed with its former versions.
+    /// A purged bucket that still has noncurrent versions to delete.
     Bucket(BucketName),
 }
 
-/// A chunk to delete, if it is still condemned as of this entry.
+/// An unreferenced chunk to delete, provided that it is still condemned by the same Raft entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub struct CondemnedChunk {
-    /// Its pool.
+    /// Pool that stores the chunk.
     pub pool: PoolId,
-    /// Its id.
     pub chunk: ChunkId,
-    /// [`wmall_proto::chunk::Condemned::at`] that the leader saw.
+    /// The value of [`wmall_proto::chunk::Condemned::at`] that the leader saw.
     pub at: u64,
 }
 
-/// A slot to be given to another disk, if its row is still as it was when that was planned.
+/// A planned move of a slot to another disk. Skipped if the replica set has changed since it was planned.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub struct SlotMove {
-    /// The group.
+    /// Placement group that the slot belongs to.
     pub group: PgKey,
-    /// The slot.
+    /// Index of the slot in the replica set.
     pub slot: u8,
-    /// Its new disk.
+    /// Destination disk.
     pub to: DiskId,
-    /// Version of the row that it was planned for.
+    /// Version of the replica set that the move was planned against.
     pub row_version: u64,
-    /// The reason.
+    /// Why the slot is being moved.
     pub reason: Reason,
 }
 
@@ -130,314 +127,309 @@ impl From<&PlannedMove> for SlotMove {
     }
 }
 
-/// A piece that a disk has fetched and signed for.
+/// A piece that a disk has backfilled and signed a receipt for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub struct FetchedPiece {
-    /// The chunk's pool.
+    /// Pool that stores the chunk.
     pub pool: PoolId,
-    /// The chunk.
+    /// Chunk that the piece belongs to.
     pub chunk: ChunkId,
-    /// The slot whose piece it is.
+    /// Slot that the piece belongs to.
     pub slot: u8,
-    /// Its digest.
+    /// Hash of the piece's contents.
     pub digest: PieceDigest,
 }
 
-/// A chunk of a commit with its promises.
+/// One chunk of a commit, with its verified receipts.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct PromisedChunk {
-    /// The chunk.
     pub id: ChunkId,
-    /// Its bytes.
+    /// Length of the chunk in bytes.
     pub length: u32,
-    /// The row version that the promises were given under.
+    /// Replica set version under which the receipts were issued.
     pub row_version: u64,
-    /// The digest of each slot's piece where pieces are shards; empty where they are copies.
+    /// Digest of each slot's shard in an erasure-coded pool. Empty in a replicated pool.
     pub digests: Vec<PieceDigest>,
-    /// The promises of disks; empty if it is claimed to be committed already.
+    /// The disks' receipts. Empty if the client claims that the chunk is already committed.
     pub promises: Vec<Promise>,
 }
 
-/// Changes that concern nodes and disks. Names are in the words of the command line, for the audit log.
+/// An administrative operation on nodes and disks. The `what` fields name the target as on the command line,
+/// for the audit log.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub enum Operate {
-    /// Begins a job that empties disks.
+    /// Starts a job that moves all data off some disks.
     StartJob {
-        /// Its kind.
+        /// Whether to drain or to replace the disks.
         kind: JobKind,
-        /// To what.
+        /// Name of the target node or disk.
         what: String,
-        /// The disks.
+        /// Disks to empty.
         disks: Vec<DiskId>,
-        /// Where to, if that was said.
+        /// Replacement disk, if one was specified.
         successor: Option<DiskId>,
-        /// Slots that the disks have.
+        /// Number of slots on the disks.
         slots: u64,
-        /// Bytes of these, about.
+        /// Estimated size of those slots in bytes.
         bytes: u64,
-        /// Jobs that there had been when it was planned; it is applied to no other state of affairs.
+        /// Value of the job counter when the job was planned. The command is rejected if the counter has
+        /// changed.
         based_on: u64,
     },
-    /// Disks keep what they have, and take pieces again; jobs that empty them end.
+    /// Returns draining disks to service, and cancels the jobs that drain them.
     Undrain {
-        /// Their new state.
+        /// Name of the target node or disk.
         what: String,
-        /// The disks.
+        /// Disks to return to service.
         disks: Vec<DiskId>,
     },
-    /// Changes a job.
+    /// Pauses, resumes or cancels a job.
     ChangeJob {
-        /// Its number.
+        /// Number of the job.
         number: u64,
-        /// The change.
         change: JobChange,
     },
-    /// Jobs whose disks the leader saw to be empty.
+    /// Completes the jobs with these numbers, whose disks the leader found empty.
     EndJobs(Vec<u64>),
-    /// A node's silence is expected until then, or no more.
+    /// Starts or ends maintenance of a node, during which it is expected to be unresponsive.
     SetMaintenance {
-        /// The node.
+        /// Name of the data node.
         node: NodeName,
-        /// Until when, in milliseconds since the Unix epoch.
+        /// End of the maintenance, in milliseconds since the Unix epoch. `None` ends it immediately.
         until_ms: Option<u64>,
     },
-    /// Gives a disk another weight, in the draft.
+    /// Stages a new weight for a disk in the layout draft.
     StageWeight {
-        /// The disk.
         disk: DiskId,
-        /// Its weight.
+        /// New placement weight.
         weight: u32,
     },
-    /// Takes into the draft what waits of a node.
+    /// Stages a node's pending weights and zone in the layout draft.
     StageWaiting {
-        /// The node.
+        /// Name of the data node.
         node: NodeName,
     },
-    /// Makes the draft the layout, if it is of this version.
+    /// Applies the layout draft.
     ApplyLayout {
-        /// The version.
+        /// Expected version of the draft. The command is rejected if it differs.
         version: u64,
     },
-    /// Drops the draft.
+    /// Discards the layout draft.
     RevertLayout,
-    /// Leaves a finding out of what health is judged by, until then, or no more.
+    /// Mutes or unmutes a health finding. A muted finding does not affect the cluster's health status.
     Mute {
-        /// Its code.
+        /// Code of the finding.
         code: String,
-        /// Until when, in milliseconds since the Unix epoch.
+        /// End of the mute, in milliseconds since the Unix epoch. `None` unmutes.
         until_ms: Option<u64>,
     },
-    /// Forgets a disk.
+    /// Removes an empty disk from the cluster map.
     Forget {
-        /// The job.
+        /// Name of the disk.
         what: String,
-        /// The disk.
         disk: DiskId,
     },
-    /// Lets a disk out of quarantine.
+    /// Releases a disk from quarantine.
     Release {
-        /// The job.
+        /// Name of the disk.
         what: String,
-        /// The disk.
         disk: DiskId,
     },
-    /// Raises the feature level. The leader saw that the metadata nodes know it.
+    /// Raises the feature level. The leader has checked that the metadata nodes support it.
     RaiseFeatureLevel(u32),
 }
 
-/// Every mutation there is.
+/// A mutation of the replicated state.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub enum Command {
-    /// A pool with the rows that the leader proposes for the topology that it saw.
+    /// Creates a pool with the replica sets that the leader computed.
     CreatePool {
-        /// Its name.
+        /// Name of the pool.
         name: PoolName,
-        /// Its scheme.
+        /// Replication or erasure-coding scheme.
         scheme: Scheme,
-        /// Its table has `1 << pg_bits` rows.
+        /// The pool has `1 << pg_bits` placement groups.
         pg_bits: u8,
-        /// The rows.
+        /// Replica set of each placement group.
         rows: Vec<Vec<DiskId>>,
-        /// Version of the topology they were made for; applied to no other.
+        /// Cluster map version that `rows` was computed for. The command is rejected if the map has changed.
         based_on: u64,
     },
-    /// A bucket.
+    /// Creates a bucket.
     CreateBucket {
-        /// Its name.
+        /// Name of the bucket.
         name: BucketName,
-        /// Its pool.
+        /// Pool that will store the bucket's objects.
         pool: PoolName,
-        /// The rules, as its owner sets them.
+        /// Retention, undelete period and quotas.
         rules: BucketRules,
     },
     /// Changes a bucket's rules.
     ChangeBucket {
-        /// Its name.
+        /// Name of the bucket.
         name: BucketName,
-        /// The changes.
+        /// Rules to change.
         change: BucketChange,
     },
-    /// A user's change of the namespace.
+    /// Changes the namespace: removes, restores, purges or imports objects and pins.
     Name(NameCommand),
-    /// Lets go of what has fallen due.
+    /// Removes expired items. Each is given with its expiry time in milliseconds since the Unix epoch.
     Expire(Vec<(u64, Due)>),
-    /// Deletes condemned chunks whose grace is over.
+    /// Deletes condemned chunks whose grace period has expired.
     DeleteChunks(Vec<CondemnedChunk>),
-    /// Voids uploads that began before this time, in milliseconds since the Unix epoch: none of them will
-    /// ever commit.
+    /// Advances the upload fence. An upload that started before the fence can never commit.
     FenceUploads {
-        /// The time.
+        /// The new fence, in milliseconds since the Unix epoch.
         before_ms: u64,
     },
-    /// Drops parts of uploads that were fenced.
+    /// Drops the staged parts of fenced uploads.
     DropParts(Vec<(UploadId, PoolId, u32)>),
-    /// Releases lists of chunks that nothing has any more, by their numbers.
+    /// Releases the references held by orphaned chunk lists, given by list number.
     ReleaseLists(Vec<u64>),
-    /// Begins a new life of metadata that were restored: no data node's place in the feed counts any more,
-    /// and no receipt that was given before.
+    /// Starts a new metadata incarnation after a restore. Invalidates all feed positions and all earlier
+    /// receipts.
     BeginEpoch {
-        /// The life; no other has had it.
+        /// Feed epoch of the new incarnation. Must be unique.
         epoch: u64,
-        /// A version that no row of a former life has reached: rows go on from there.
+        /// New version of every replica set. Must be higher than any version used in an earlier incarnation.
         rows_from: u64,
     },
-    /// Lets data be deleted again after a restore. A new epoch has every data node look through what it
-    /// holds, since what it was not allowed to delete until now is asked about no more otherwise.
+    /// Resumes deletion after a restore. Also starts a new feed epoch, which makes every data node recheck
+    /// all its pieces. Otherwise a node would never ask again about pieces that it had to keep in the
+    /// meantime.
     AllowDeletion {
-        /// The epoch.
+        /// The new feed epoch.
         epoch: u64,
     },
-    /// Removes a bucket without objects.
+    /// Removes a bucket that has no current objects.
     RemoveBucket {
-        /// Its name.
+        /// Name of the bucket.
         name: BucketName,
-        /// And its former versions; without this, a bucket that has some stays.
+        /// Whether to delete its noncurrent versions too. If false, a bucket that has any is not removed.
         purge: bool,
     },
-    /// A part of a large file.
+    /// Commits one part of a large file.
     CommitPart {
-        /// The part.
         part: PartCommit,
-        /// Its chunks, and behind them the block with their ids.
+        /// The part's chunks, followed by the manifest block that lists their IDs.
         chunks: Vec<PromisedChunk>,
     },
-    /// A file, or the last part of one.
+    /// Commits a file and makes it visible. For a large file, this follows its `CommitPart` commands.
     CommitFile {
-        /// The file.
         file: FileCommit,
-        /// Its chunks, or those that no part has brought.
+        /// The chunks that no earlier part contained, followed by the root manifest block if the file has
+        /// one.
         chunks: Vec<PromisedChunk>,
     },
-    /// A data node and its disks.
+    /// Registers a data node and its disks.
     Register {
-        /// They say so.
+        /// The node's description of itself and its disks.
         registration: Registration,
-        /// The process that this one takes the place of, as the leader saw it; of two at once the later one
-        /// is refused.
+        /// ID of the process that the leader saw registered under this name. If two processes register
+        /// concurrently, the second no longer matches and is rejected.
         replaces: Option<[u8; 16]>,
-        /// Disks that the leader has heard further on in the same life.
+        /// Disks that are stale copies: the leader has seen a later journal position for the same
+        /// incarnation.
         older: Vec<DiskId>,
     },
-    /// A disk holds again what it had missed.
+    /// Records that a disk has backfilled pieces: closes their repair tickets and clears dirty marks.
     CloseTickets {
-        /// The disk.
         disk: DiskId,
-        /// The life in which it says so.
+        /// Incarnation of the disk that did the backfill.
         incarnation: Incarnation,
-        /// The pieces, by receipts that the leader verified.
+        /// The backfilled pieces. The leader has verified their receipts.
         pieces: Vec<FetchedPiece>,
-        /// Groups whose listing it has worked off.
+        /// Placement groups for which the disk has fetched every piece listed as missing.
         clean: Vec<(PoolId, PgId)>,
-        /// Raft index of the first page of that listing.
+        /// Raft index at which the first page of that listing was read.
         as_of: u64,
     },
-    /// A join token.
+    /// Creates a join token.
     CreateToken(TokenRecord),
-    /// Makes a token void.
+    /// Deletes a join token.
     DropToken(TokenId),
-    /// Uses a token up.
+    /// Redeems a single-use join token.
     UseToken {
-        /// The token.
         id: TokenId,
-        /// The name that its holder will have.
+        /// Name that the joining principal will have.
         name: NodeName,
-        /// BLAKE3 of the holder's public key.
+        /// BLAKE3 hash of the principal's public key.
         key: [u8; 32],
     },
-    /// Has everybody refuse a holder's certificates of before now.
+    /// Revokes all certificates issued to a principal so far.
     Revoke {
-        /// The holder's name.
+        /// Name of the principal.
         name: NodeName,
-        /// Their role; none for the one in which that name is known.
+        /// Role of the principal. If `None`, the name must be known in exactly one role.
         role: Option<Role>,
-        /// The operator who asks for it, and can't ask for their own.
+        /// The requesting operator, who may not revoke their own certificate.
         by: Option<Actor>,
     },
-    /// Says what a user may do.
+    /// Sets a user's access scopes.
     SetScopes(User),
-    /// An act that leaves no trace in the map, for the audit log.
+    /// Records an action in the audit log and changes nothing else.
     Note {
-        /// The act.
+        /// Text of the audit record.
         act: String,
     },
-    /// Only the clock that every entry carries: the next start should not go on from long ago.
+    /// Only advances the cluster clock, so that it does not resume from a stale time after a restart.
     Tick,
-    /// Gives slots to other disks, as planned.
+    /// Moves slots to other disks, as planned by the leader.
     MoveSlots(Vec<SlotMove>),
-    /// The leader's observations, for the event log.
+    /// Reports cluster conditions that the leader observed, for the event log.
     RecordConditions {
         /// How full the cluster is.
         level: CapacityLevel,
-        /// The ratio in millionths.
+        /// Completeness ratio (bytes needed at full redundancy over usable bytes), in parts per million.
         ratio_ppm: u64,
-        /// Disks that vanished together, and disks in use, if repairs are halted.
+        /// If repairs are halted, the number of disks that went down together and the number of disks in use.
         halted: Option<(u64, u64)>,
-        /// Whether slots move, or wait to.
+        /// Whether any slots are moving or waiting to move.
         moving: bool,
     },
-    /// Disks that the leader found to be down, and disks that are back.
+    /// Records disks that the leader found to be down or up again.
     RecordDisks {
-        /// Down.
+        /// Disks that went down.
         down: Vec<DiskId>,
-        /// Back.
+        /// Disks that came back up.
         back: Vec<DiskId>,
     },
-    /// A decision of an operator about nodes and disks, checked by the leader as far as that takes more than
-    /// the map.
+    /// Runs an administrative operation. The leader has already made the checks that need more than the
+    /// replicated state.
     Operate(Operate),
-    /// The cluster's present need, for the forecast.
+    /// Records a usage sample for the capacity forecast.
     RecordUsage(UsageSample),
-    /// A disk failed challenges.
+    /// Quarantines a disk that failed storage challenges.
     Quarantine {
-        /// The disk.
         disk: DiskId,
-        /// The life in which it did.
+        /// Incarnation of the disk that failed the challenges.
         incarnation: Incarnation,
-        /// The reason, in words.
+        /// Human-readable reason, for the event log.
         why: String,
     },
-    /// A disk can't tell what it has lost: nothing of it is vouched for any more.
+    /// Marks all slots of a disk dirty, because the disk cannot tell which pieces it has lost.
     MarkDirty(DiskId),
-    /// A disk failed: what it holds may well be there, and does not count before it has been looked through.
+    /// Marks the clean slots of a failed disk as unverified. Its pieces may be intact, but do not count until
+    /// the disk has re-verified them.
     MarkUnverified(DiskId),
-    /// A disk's own pieces are missing or rotten.
+    /// Reports missing or corrupt pieces on a disk, and opens repair tickets for them.
     ReportBad {
-        /// The disk.
         disk: DiskId,
-        /// The chunks.
+        /// Chunks whose pieces are missing or corrupt.
         chunks: Vec<(PoolId, ChunkId)>,
     },
-    /// A second process of a data node was refused.
+    /// Records that a duplicate process of a data node was rejected.
     RecordClone {
-        /// The name of both.
+        /// Node name that both processes use.
         node: NodeName,
-        /// Its address; none if it was the node's process until another one took its place.
+        /// Address of the rejected process. `None` if it was the registered process until another replaced
+        /// it.
         address: Option<Address>,
     },
 }
 
 impl PromisedChunk {
-    /// Drops the signatures, which have been verified.
+    /// Converts a chunk of a commit request, dropping the receipt signatures, which must already be verified.
     pub fn from_commit(chunk: ChunkCommit) -> Self {
         let ChunkCommit { id, length, row_version, digests, receipts } = chunk;
         let promises = receipts
@@ -449,9 +441,9 @@ impl PromisedChunk {
 }
 
 impl Command {
-    /// True if it makes the metadata grow for somebody who asks: refused while there is no room for that.
-    /// Deletes, revocations, decisions of operators about nodes, disks and tokens, and the cluster's own acts
-    /// go on.
+    /// Returns whether the command adds metadata at a client's request. Such commands are rejected while the
+    /// metadata nodes are out of space. Deletions, revocations, operations on nodes, disks and tokens, and
+    /// the cluster's own commands are still accepted.
     pub fn grows(&self) -> bool {
         match self {
             Self::CreatePool { .. }
@@ -460,7 +452,7 @@ impl Command {
             | Self::CommitFile { .. }
             | Self::Name(NameCommand::Restore { .. } | NameCommand::Repin(_) | NameCommand::Import { .. }) => true,
             Self::Name(NameCommand::Remove { .. } | NameCommand::Unpin { .. } | NameCommand::Purge { .. })
-            // Shorter graces and smaller quotas make room.
+            // A shorter undelete period or a smaller quota helps to free space.
             | Self::ChangeBucket { .. }
             | Self::RemoveBucket { .. }
             | Self::Expire(_)
@@ -472,7 +464,7 @@ impl Command {
             | Self::AllowDeletion { .. }
             | Self::Register { .. }
             | Self::CloseTickets { .. }
-            // A new disk or member may be what makes room.
+            // Adding a disk or a metadata node may be the way to get more space.
             | Self::CreateToken(_)
             | Self::DropToken(_)
             | Self::UseToken { .. }
@@ -493,7 +485,7 @@ impl Command {
         }
     }
 
-    /// The command that a client's commit becomes.
+    /// Converts a client's commit request into a command.
     pub fn from_commit(owner: Actor, commit: CommitRequest) -> Self {
         let strip = |chunks: Vec<ChunkCommit>| chunks.into_iter().map(PromisedChunk::from_commit).collect();
         match commit {

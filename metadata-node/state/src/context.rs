@@ -1,5 +1,5 @@
-//! The working set of a command, and its possible ends. The commands themselves are methods of [`Context`],
-//! by what they change.
+//! The execution context and result types of commands. The handlers are methods of [`Context`], grouped by
+//! subject in `commands/`.
 
 use std::sync::Arc;
 
@@ -14,8 +14,8 @@ use crate::keys;
 use crate::recent::ChangedPart;
 use crate::txn::Txn;
 
-/// Why a command changed nothing: the map failed, which stops the process, or it was judged and refused,
-/// which is its answer.
+/// Why a command failed: a database error, which stops the process, or a rejection, which is returned to the
+/// caller.
 pub(crate) enum Refusal {
     Store(StoreError),
     Answer(RpcError),
@@ -35,13 +35,13 @@ impl From<RpcError> for Refusal {
 
 pub(crate) type Outcome = Result<Response, Refusal>;
 
-/// The working set of a command. A command judges first and changes afterwards, so a refusal leaves the
-/// derived half as it was; what it wrote to the transaction is discarded.
+/// The state that a command reads and modifies. A handler must validate before it modifies `derived`, because
+/// a rejection rolls back only the writes to `txn`.
 pub(crate) struct Context<'a> {
     pub(crate) txn: Txn<'a>,
     pub(crate) derived: &'a mut Derived,
     pub(crate) index: u64,
-    /// Place of the command in its entry.
+    /// Index of the command within its Raft entry.
     pub(crate) step: u64,
     pub(crate) now_ms: u64,
     pub(crate) feed: Vec<FeedItem>,
@@ -54,32 +54,33 @@ impl<'a> Context<'a> {
         Self { txn, derived, index, step: 0, now_ms: 0, feed, topology_changed: false }
     }
 
-    /// The row of a group, to be changed.
+    /// Returns a placement group's replica set for modification, and bumps the cluster map version.
     pub(crate) fn change_row(&mut self, (pool, pg): PgKey) -> Option<&mut PgRow> {
         let table = self.change_topology(ChangedPart::Row((pool, pg))).pools.get_mut(&pool);
         table.and_then(|t| t.rows.get_mut(pg.0 as usize))
     }
 
-    /// The map of the cluster, to be changed in a part. The new version is this entry's index.
+    /// Returns the cluster map for modification of `part`, and bumps its version.
     pub(crate) fn change_topology(&mut self, part: ChangedPart) -> &mut Topology {
         self.topology_changed = true;
         self.derived.encoded = Arc::default();
         let topology = Arc::make_mut(&mut self.derived.topology);
-        // Usually the index. After a restore it is ahead of it, so that no node holds a newer map than this
-        // one.
+        // The version is usually the Raft index. After a restore it runs ahead of the index, so that no node
+        // holds a newer map than this one.
         topology.version = self.index.max(topology.version + 1);
         self.derived.counters.topology_version = topology.version;
         self.derived.recent.push(topology.version, part);
         topology
     }
 
-    /// Sets or clears the dirty mark of this disk's slot in a group.
+    /// Sets or clears the dirty mark of the disk's slot in a placement group.
     pub(crate) fn set_dirty(&mut self, group: PgKey, disk: DiskId, at: Option<u64>) {
         let Some(row) = self.change_row(group) else { return };
         let Some(slot) = row.slot_of(disk) else { return };
         row.dirty_at[usize::from(slot)] = at;
         if at.is_some() {
-            // Pieces that came since a move began were on this disk alone, and may be the missing ones.
+            // The sources cannot stand in: pieces written since the move started were only on this disk, and
+            // may be the missing ones.
             row.sources[usize::from(slot)].iter_mut().for_each(|s| s.vouched = false);
         }
         let row = row.clone();
@@ -97,7 +98,7 @@ impl<'a> Context<'a> {
     }
 }
 
-/// The refusal of something that is there already.
+/// Builds an `AlreadyExists` error for `what`, such as "a bucket named b".
 pub(crate) fn exists(what: String) -> RpcError {
     RpcError::new(ErrorCode::AlreadyExists, format!("{what} already exists"))
 }

@@ -1,4 +1,4 @@
-//! The small half of the state: read on every call, kept in memory, rebuilt from the map at start.
+//! The in-memory part of the state: small data that every call needs, rebuilt from the database at startup.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, OnceLock};
@@ -24,114 +24,115 @@ use crate::txn::{decode, each};
 use crate::waiting::WaitingParts;
 use crate::{Applied, keys};
 
-/// Exact counters, kept as the commands go by.
+/// Exact counters and other small values that commands update. Stored as one record.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
 pub struct Counters {
-    /// Committed files.
+    /// Number of committed files.
     pub files: u64,
-    /// Objects in all buckets.
+    /// Number of objects in all buckets.
     pub objects: u64,
-    /// Committed chunks and their bytes, by pool.
+    /// Number and size of committed chunks, by pool.
     pub pools: BTreeMap<PoolId, PoolCounters>,
-    /// Open tickets, by disk.
+    /// Number of open repair tickets, by disk.
     pub tickets: BTreeMap<DiskId, u64>,
-    /// The number that the next disk gets.
+    /// The last disk ID assigned.
     pub next_disk: u32,
-    /// The number that the next pool gets.
+    /// The last pool ID assigned.
     pub next_pool: u16,
-    /// Version of the topology: Raft index of its last change.
+    /// Version of the cluster map. Usually the Raft index of its last change.
     pub topology_version: u64,
-    /// Former versions of names that can still be had back.
+    /// Number of noncurrent versions that can still be restored.
     pub trash: u64,
-    /// Condemned chunks and their bytes; they are still part of their pools' counters.
+    /// Number and size of the chunks marked for deletion. They are still included in `pools`.
     pub condemned: PoolCounters,
-    /// No upload that began before this time may commit.
+    /// The upload fence. An upload that started before this time cannot commit.
     pub fenced_before_ms: u64,
-    /// The cluster's clock.
+    /// The cluster clock.
     pub clock: Clock,
-    /// All deletion is held back.
+    /// Whether deletion is suspended, as it is after a restore until an operator allows it.
     pub deletion_held: bool,
-    /// The life of the metadata that indices of the feed belong to.
+    /// Current epoch of the commit feed. A feed position is valid only within its epoch.
     pub feed_epoch: u64,
-    /// Receipts by rows below this version are of a former life of the metadata, and void.
+    /// First replica set version of this metadata incarnation. Receipts for lower versions are invalid.
     pub rows_from: u64,
-    /// Lines of the audit log.
+    /// Number of records in the audit log.
     pub acts: u64,
-    /// Hash of its last line.
+    /// Hash of the last audit record.
     pub last_act: [u8; 32],
-    /// Lines that the event log has had.
+    /// Number of events ever logged, including pruned ones.
     pub events: u64,
-    /// Jobs that there have been.
+    /// Number of jobs ever started.
     pub jobs: u64,
-    /// How full the cluster was when that was last noted.
+    /// Capacity level that the leader last reported.
     pub level: CapacityLevel,
-    /// Whether repairs were halted then.
+    /// Whether repairs were halted in the leader's last report.
     pub halted: bool,
-    /// Moves that the event log has yet to tell of.
+    /// Slot moves not yet reported in the event log.
     pub moves: PendingMoveEvents,
-    /// By disk: when its last line about bad pieces was written, and pieces that no line has told of since.
+    /// By disk: the time of its last `PiecesBad` event, and the number of bad pieces not yet reported in one.
     pub bad_pieces: BTreeMap<DiskId, (u64, u64)>,
-    /// Answers to requests that were born before this time may be forgotten.
+    /// Responses to requests created before this time are evicted, and such requests are rejected.
     pub answers_from_ms: u64,
-    /// Lists of chunks that there have been.
+    /// The last chunk list number assigned.
     pub next_list: u64,
-    /// The cluster's feature level; 0 before the first leader has said it.
+    /// The cluster's feature level, or 0 until the first leader sets it.
     pub feature_level: u32,
 }
 
-/// Moves that have no line in the event log yet: a plan a second would fill it with lines that say little.
+/// Slot moves not yet reported in the event log. They are aggregated, since one event per plan would flood
+/// the log.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
 pub struct PendingMoveEvents {
-    /// By reason, when the last line was written and how many slots have moved since.
+    /// By reason: the time of the last event, and the number of slots moved since.
     pub since_line: BTreeMap<Reason, (u64, u64)>,
-    /// Slots that have arrived since all was at rest, by the disk that has them.
+    /// Number of moves completed since the cluster last had none in progress, by destination disk.
     pub arrived: BTreeMap<DiskId, u64>,
 }
 
-/// The epoch of metadata that came out of a snapshot file and has no life of its own yet: the first leader
-/// draws one.
+/// Feed epoch of state that was restored from a snapshot file. The first leader replaces it with a newly
+/// generated epoch.
 pub const NO_EPOCH: u64 = u64::MAX;
 
-/// The contents of a pool.
+/// Number and total size of a set of chunks.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode)]
 pub struct PoolCounters {
-    /// Chunks.
+    /// Number of chunks.
     pub chunks: u64,
-    /// Their bytes, once each.
+    /// Total size in bytes, without redundancy.
     pub bytes: u64,
 }
 
-/// The small half.
+/// The in-memory part of the state, derived from the database.
 pub struct Derived {
     pub(crate) applied: Applied,
     pub(crate) topology: Arc<Topology>,
-    /// The map as it travels, encoded for the first caller that asks for this version.
+    /// The cluster map in wire format, encoded on first use for each version.
     pub(crate) encoded: Arc<OnceLock<EncodedMap>>,
-    /// Its recent changes.
+    /// Recent changes to the cluster map.
     pub(crate) recent: RecentDeltas,
     pub(crate) counters: Counters,
-    /// Chunks a group.
+    /// Number of chunks in each placement group.
     pub(crate) groups: BTreeMap<PgKey, u64>,
-    /// Tickets a disk and group, for the bound.
+    /// Number of repair tickets by disk and placement group, used to enforce the per-slot limit.
     pub(crate) tickets: BTreeMap<(DiskId, PgKey), u32>,
     pub(crate) answers: Answers,
     pub(crate) feed: FeedRing,
     pub(crate) join_tokens: BTreeMap<TokenId, TokenRecord>,
-    /// The processes of data nodes, and the starts of their disks.
+    /// Each data node's registered process and the start counts of its disks.
     pub(crate) starts: BTreeMap<NodeName, NodeStarts>,
-    /// At most [`wmall_proto::job::MAX_JOBS`], and those under way.
+    /// Jobs by number. Ended jobs are pruned beyond [`wmall_proto::job::MAX_JOBS`]; active jobs never are.
     pub(crate) jobs: BTreeMap<u64, Job>,
     pub(crate) draft: LayoutDraft,
-    /// By code; bounded by the codes that there are.
+    /// Muted health findings by code. Bounded, since there is a fixed set of codes.
     pub(crate) mutes: BTreeMap<String, Mute>,
-    /// By time.
+    /// Usage samples, oldest first.
     pub(crate) samples: VecDeque<UsageSample>,
-    /// Parts that wait for their files.
+    /// Totals of the staged parts whose files are not committed yet.
     pub(crate) waiting: WaitingParts,
 }
 
 impl Derived {
-    /// As much of it as operations on nodes and disks go by and change, to try one.
+    /// Copies the parts of the state that administrative operations read and modify, for a dry run.
     pub(crate) fn copy_for_operations(&self) -> Self {
         Self {
             applied: Applied::default(),
@@ -170,7 +171,7 @@ impl Derived {
         each(store, keys::ANSWERS, |key, value| {
             let index = key.get(1..).and_then(|k| k.first_chunk()).map_or(0, |k| u64::from_be_bytes(*k));
             let page: AnswerPage = decode(value)?;
-            // A page stays as long as one of its answers is kept.
+            // A page stays until all its responses are evicted, so it may contain evicted ones.
             let kept = page.iter().filter(|(request, _)| request.born_ms() >= counters.answers_from_ms);
             kept.for_each(|(request, answer)| answers.insert(index, *request, answer));
             Ok(())
@@ -241,7 +242,7 @@ impl Derived {
         })
     }
 
-    /// The index of the last applied entry.
+    /// Returns the Raft index of the last applied entry.
     pub(crate) fn index(&self) -> u64 {
         self.applied.index()
     }

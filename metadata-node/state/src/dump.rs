@@ -1,23 +1,24 @@
-//! A dump of the whole map as of one index, while entries go on being applied.
+//! Dumps the whole database as of one Raft index while entries continue to be applied.
 //!
-//! The walk goes over the keys in their order, a page at a time. Keys that an entry changes behind the walk
-//! have been dumped already. Of keys that it changes ahead of the walk, the value of before is put aside
-//! first, and dumped in the place of the new one. Of a key that is new, only the key is kept. [`MOST`] says
-//! how much may be aside; then applying waits until the walk has come further.
+//! The dump scans the keys in order, a page at a time. Keys that the scan has passed can change freely.
+//! Before an entry changes a key ahead of the scan, the old value is saved, to be dumped instead of the new
+//! one. For a newly created key, only the key is saved, so that the scan can skip it. When the saved data
+//! reaches [`MOST`], applying blocks until the scan has advanced.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 
 use wmall_kv::{Changes, Pair, Store, StoreError};
 
-/// Pairs and bytes that are read in one step, which applying waits for; the last pair may go beyond.
+/// Maximum pairs and bytes per page of the scan. Applying blocks while a page is read. The last pair may
+/// exceed the byte limit.
 const PAGE: usize = 1024;
 const PAGE_BYTES: usize = 1 << 20;
 
-/// Bytes that may be aside: a bound for former values and one for new keys, so that entries which only add do
-/// not wait for a long walk.
+/// Memory limits in bytes for the saved data. Old values and new keys have separate limits, so that entries
+/// that only insert do not wait for a long scan.
 const MOST: Bounds = Bounds { former: 128 << 20, new: 256 << 20 };
-/// Bytes that a former value takes beside its key and itself, and a new key beside itself.
+/// Estimated memory overhead in bytes per saved old value and per saved new key.
 const FORMER_OVERHEAD: usize = 64;
 const NEW_OVERHEAD: usize = 32;
 
@@ -27,21 +28,21 @@ struct Bounds {
     new: usize,
 }
 
-/// How far a walk has come.
+/// Progress of a scan.
 enum WalkPosition {
     Start,
-    /// Up to this key and including it.
+    /// All keys up to and including this one have been read.
     After(Vec<u8>),
     End,
 }
 
-/// Values that were put aside.
+/// Data saved to undo the changes ahead of the scan.
 #[derive(Default)]
 struct Aside {
-    /// Values that keys ahead had when the walk began and have no more.
+    /// Original values of the keys that have changed since the scan started.
     former: BTreeMap<Vec<u8>, Vec<u8>>,
     former_bytes: usize,
-    /// Keys ahead that were not there when the walk began.
+    /// Keys that did not exist when the scan started.
     new: BTreeSet<Vec<u8>>,
     new_bytes: usize,
 }
@@ -68,8 +69,8 @@ impl Aside {
         self.former_bytes >= most.former || self.new_bytes >= most.new
     }
 
-    /// Makes a page that was read now, and reaches up to `last` or to the end, what it was when the walk
-    /// began.
+    /// Reverts a page to its contents at the start of the scan, and frees the saved data for its range. The
+    /// range ends at `last`, or at the end of the database if `last` is `None`.
     fn restore(&mut self, page: Vec<Pair>, last: Option<&[u8]>) -> Vec<Pair> {
         let is_here = |key: &[u8]| last.is_none_or(|last| key <= last);
         let mut pairs: Option<BTreeMap<Vec<u8>, Vec<u8>>> = None;
@@ -92,7 +93,7 @@ impl Aside {
     }
 }
 
-/// A walk under way.
+/// A scan in progress.
 struct Walk {
     place: WalkPosition,
     aside: Aside,
@@ -108,7 +109,7 @@ impl Walk {
         }
     }
 
-    /// Puts aside what these changes are about to overwrite.
+    /// Saves what `changes` is about to overwrite ahead of the scan.
     fn put_aside(&mut self, store: &dyn Store, changes: &Changes) -> Result<(), StoreError> {
         for key in changes.keys() {
             if self.is_ahead(key) && !self.aside.knows(key) {
@@ -118,7 +119,7 @@ impl Walk {
         Ok(())
     }
 
-    /// The next pairs as they were when the walk began; none at the end.
+    /// Returns the next page of pairs as of the start of the scan, or `None` at the end.
     fn page(&mut self, store: &dyn Store) -> Result<Option<Vec<Pair>>, StoreError> {
         let after = match &self.place {
             WalkPosition::Start => None,
@@ -126,7 +127,7 @@ impl Walk {
             WalkPosition::End => return Ok(None),
         };
         let page = store.scan_within(b"", after.as_deref(), (PAGE, PAGE_BYTES))?;
-        // A page may be short for its bytes, so that only an empty one is the end.
+        // The byte limit can shorten any page, so only an empty page marks the end.
         let last = page.last().map(|(key, _)| key.clone());
         let pairs = self.aside.restore(page, last.as_deref());
         self.place = last.map_or(WalkPosition::End, WalkPosition::After);
@@ -134,12 +135,12 @@ impl Walk {
     }
 }
 
-/// The walk under way, if there is one.
+/// Coordinates writers with the scan in progress, if there is one.
 #[derive(Default)]
 pub(crate) struct Walks {
     walk: Mutex<Option<Walk>>,
     room: Condvar,
-    /// Held during a walk, and by operations that exclude one.
+    /// Held during a scan, and by operations that must not overlap with one.
     one: Mutex<()>,
 }
 
@@ -148,12 +149,12 @@ impl Walks {
         self.walk.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Waits for the walk that is under way; no other begins before this is dropped.
+    /// Waits for any scan in progress to end. No other scan can start while the guard is held.
     pub(crate) fn none(&self) -> MutexGuard<'_, ()> {
         self.one.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Begins a walk; the map must stand still meanwhile.
+    /// Starts a scan. The database must not change during this call.
     pub(crate) fn begin<'a>(&'a self, alone: MutexGuard<'a, ()>) -> Walking<'a> {
         self.begin_within(alone, MOST)
     }
@@ -164,13 +165,13 @@ impl Walks {
         Walking { walks: self, _alone: alone }
     }
 
-    /// Waits until more may be put aside.
+    /// Blocks until the saved data is below its memory limits.
     pub(crate) fn wait_for_room(&self) {
         let is_full = |walk: &mut Option<Walk>| walk.as_ref().is_some_and(|w| w.aside.is_full(w.most));
         drop(self.room.wait_while(self.lock(), is_full).unwrap_or_else(PoisonError::into_inner));
     }
 
-    /// Applies changes to the map that is walked over.
+    /// Writes `changes` to the database, first saving the old values that a scan in progress still needs.
     pub(crate) fn change(&self, store: &dyn Store, changes: Changes) -> Result<(), StoreError> {
         let mut walk = self.lock();
         if let Some(walk) = &mut *walk {
@@ -180,14 +181,14 @@ impl Walks {
     }
 }
 
-/// A walk, which ends with this value.
+/// Handle to a scan in progress. Dropping it ends the scan.
 pub(crate) struct Walking<'a> {
     walks: &'a Walks,
     _alone: MutexGuard<'a, ()>,
 }
 
 impl Walking<'_> {
-    /// The next pairs as they were when the walk began; none at the end.
+    /// Returns the next page of pairs as of the start of the scan, or `None` at the end.
     pub(crate) fn page(&self, store: &dyn Store) -> Result<Option<Vec<Pair>>, StoreError> {
         let page = self.walks.lock().as_mut().map(|walk| walk.page(store));
         self.walks.room.notify_all();
@@ -217,7 +218,7 @@ mod tests {
 
     proptest::proptest! {
         #![proptest_config(proptest::prelude::ProptestConfig::with_cases(100))]
-        /// The dump is the map as it was when the walk began, whatever is written between the pages.
+        /// The dump equals the database at the start of the scan, whatever is written between pages.
         #[test]
         fn a_dump_is_of_its_beginning(
             there in proptest::collection::btree_map(0u64..6000, 0u8..255, 0..4000),
@@ -271,7 +272,7 @@ mod tests {
         let walking = walks.begin_within(walks.none(), Bounds { former: 100, new: 1000 });
         let is_full = || walks.lock().as_ref().is_some_and(|w| w.aside.is_full(w.most));
         let put = |n: u64| walks.change(&store, Changes::from([(key(n), Some(vec![1; 9000]))])).unwrap();
-        // Six bytes each and 32 beside: the 27th is the one that is too much.
+        // Each key takes 6 bytes plus 32 of overhead, so the 27th exceeds the limit.
         (100..126).for_each(put);
         assert!(!is_full(), "former values would have waited");
         put(126);
@@ -292,7 +293,7 @@ mod tests {
         while let Some(page) = walking.page(&store).unwrap() {
             pages.push(page.len());
         }
-        // Eight values are a little less than a mebibyte.
+        // Eight values are just under 1 MiB.
         assert_eq!(pages, [9, 9, 9, 9, 4, 0]);
     }
 }

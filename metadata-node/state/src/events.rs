@@ -1,5 +1,5 @@
-//! The event log: what the cluster did by itself, in the entry that did it. The last [`MAX_EVENTS`] lines are
-//! kept.
+//! The event log, which records what the cluster does on its own. Each event is written by the Raft entry
+//! that causes it. The last [`MAX_EVENTS`] events are kept.
 
 use wmall_placement::Reason;
 use wmall_proto::DiskId;
@@ -11,26 +11,27 @@ use crate::context::{Context, Outcome};
 use crate::derived::PendingMoveEvents;
 use crate::keys;
 
-/// At least so long, in milliseconds, between two lines about slots that move for the same reason.
+/// Minimum interval in milliseconds between two rate-limited events of one kind: slot moves per reason, bad
+/// pieces per disk.
 const LINE_MS: u64 = 60_000;
 
-/// Judges a line that is written once in a while, after `more` of what it tells. Returns when it was written
-/// last and how much it has not told, and how much it tells now if it is due.
+/// Adds `more` occurrences to a rate-limited event. `before` is the time of the last event and the count not
+/// yet reported. Returns the updated pair, and the count to report if an event is due.
 fn line_due(before: Option<(u64, u64)>, more: u64, now_ms: u64) -> ((u64, u64), Option<u64>) {
     let (last_ms, unreported) = before.unzip();
     let unreported = unreported.unwrap_or(0) + more;
-    // A leader whose clock was ahead does not silence the next one.
+    // A timestamp from a leader whose clock was ahead must not suppress the next leader's events.
     let is_due = last_ms.is_none_or(|last| now_ms >= last.saturating_add(LINE_MS) || now_ms < last);
     if !is_due {
         return ((last_ms.unwrap_or(0), unreported), None);
     }
-    // An empty line leaves the time as it was, so that the next one is written at once.
+    // With nothing to report, keep the old time, so that the next occurrence is reported immediately.
     let written = if unreported > 0 { now_ms } else { last_ms.unwrap_or(0) };
     ((written, 0), Some(unreported))
 }
 
 impl Context<'_> {
-    /// Adds a line.
+    /// Appends an event to the log, and prunes the oldest one if the log is full.
     pub(crate) fn emit(&mut self, what: EventKind) {
         let counters = &mut self.derived.counters;
         counters.events += 1;
@@ -41,8 +42,8 @@ impl Context<'_> {
         self.txn.put(keys::event(event.number), &event);
     }
 
-    /// Slots were given to other disks. The first line comes at once; what follows within [`LINE_MS`] is told
-    /// together.
+    /// Logs slot moves. The first event is written immediately; further moves within [`LINE_MS`] are
+    /// aggregated into one event.
     pub(crate) fn emit_moves(&mut self, reason: Reason, slots: u64) {
         let moves = &mut self.derived.counters.moves.since_line;
         let (line, told) = line_due(moves.get(&reason).copied(), slots, self.now_ms);
@@ -52,7 +53,8 @@ impl Context<'_> {
         }
     }
 
-    /// Pieces of a disk are bad. The first line comes at once, and one a minute at most is written of a disk.
+    /// Logs bad pieces on a disk. The first event is written immediately, then at most one per minute for
+    /// each disk.
     pub(crate) fn emit_bad(&mut self, disk: DiskId, pieces: u64) {
         let bad = &mut self.derived.counters.bad_pieces;
         let (line, told) = line_due(bad.get(&disk).copied(), pieces, self.now_ms);
@@ -62,8 +64,8 @@ impl Context<'_> {
         }
     }
 
-    /// Tells of bad pieces that have no line yet and have waited long enough. Disks that have none are
-    /// forgotten.
+    /// Logs the unreported bad pieces whose interval has elapsed, and drops the rate-limit state that is no
+    /// longer needed.
     fn emit_late_bad(&mut self) {
         let disks: Vec<DiskId> = self.derived.counters.bad_pieces.keys().copied().collect();
         for disk in disks {
@@ -75,12 +77,12 @@ impl Context<'_> {
         self.derived.counters.bad_pieces.retain(|_, line| is_recent(line));
     }
 
-    /// A slot has arrived.
+    /// Counts a completed slot move to `disk`, for a later `MovesArrived` event.
     pub(crate) fn record_arrival(&mut self, disk: DiskId) {
         *self.derived.counters.moves.arrived.entry(disk).or_default() += 1;
     }
 
-    /// All is at rest: what has no line yet gets one.
+    /// Logs all unreported slot moves. Called when no moves are in progress or pending.
     fn emit_rest(&mut self) {
         let PendingMoveEvents { since_line, arrived } = std::mem::take(&mut self.derived.counters.moves);
         for (reason, (_, slots)) in since_line.into_iter().filter(|(_, (_, slots))| *slots > 0) {
@@ -91,8 +93,9 @@ impl Context<'_> {
         }
     }
 
-    /// Observations of the leader that no command has: how full the cluster is, whether repairs are halted,
-    /// and whether slots move. A line is written only when they change, also under a new leader.
+    /// Records the conditions that only the leader observes: the capacity level, whether repairs are halted,
+    /// and whether slots are moving. Logs an event only when a condition changes, even across a change of
+    /// leader.
     pub(crate) fn record_conditions(
         &mut self,
         (level, ratio_ppm): (CapacityLevel, u64),

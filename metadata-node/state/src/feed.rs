@@ -1,15 +1,17 @@
-//! The last stretch of what became of chunks, for the data nodes' heartbeats.
+//! The commit feed: a ring buffer of recent chunk commits, deletions, slot releases and fence changes. Data
+//! nodes follow it through their heartbeats.
 
 use std::collections::VecDeque;
 
 use wmall_proto::feed::{FeedItem, FeedPage};
 
-/// Items that are held; a node further behind asks about its pieces instead.
+/// Capacity of the ring, in items. A node that falls further behind has to ask about each of its pieces
+/// instead.
 const MAX_ITEMS: usize = 131_072;
-/// Items that one page carries.
+/// Number of items per page. A page may exceed it to end on an entry boundary.
 const PAGE: usize = 8192;
 
-/// Complete for every index above `base`.
+/// Ring buffer that holds every feed item with a Raft index above `base`.
 pub(crate) struct FeedRing {
     base: u64,
     last: u64,
@@ -25,18 +27,19 @@ impl FeedRing {
         self.last = index;
         self.entries.extend(items.into_iter().map(|item| (index, item)));
         while self.entries.len() > MAX_ITEMS {
-            // A whole entry goes at once, so that `base` never splits one.
+            // Evict all items of a Raft entry together, so that `base` never splits an entry.
             let Some(oldest) = self.entries.front().map(|e| e.0) else { break };
             while self.entries.front().is_some_and(|e| e.0 == oldest) {
                 self.entries.pop_front();
             }
             self.base = oldest;
         }
-        // A ring touches all of its memory in time, and has doubled it to go beyond the bound.
+        // Exceeding the limit doubles the capacity, and a ring eventually touches all of it. Give the excess
+        // back.
         self.entries.shrink_to(MAX_ITEMS + PAGE);
     }
 
-    /// The items behind `position`; none if they are not known: it is too long ago, or yet to come.
+    /// Returns the items after `position`, or `None` if `position` has been evicted or is in the future.
     pub(crate) fn items_behind(&self, position: u64) -> Option<impl Iterator<Item = &FeedItem>> {
         if position < self.base || position > self.last {
             return None;
@@ -45,9 +48,10 @@ impl FeedRing {
         Some(self.entries.range(start..).map(|(_, item)| item))
     }
 
-    /// The items behind `position` that concern the asking node.
+    /// Returns a page of the items after `position` for which `concerns` is true.
     pub(crate) fn page(&self, position: u64, concerns: impl Fn(&FeedItem) -> bool) -> FeedPage {
-        // A position ahead of this member's is one of a leader that knew more; it has missed nothing.
+        // A position ahead of ours came from a leader that had applied more entries. That caller has missed
+        // nothing.
         if position < self.base {
             return FeedPage::Behind { position: self.last };
         }
@@ -56,7 +60,7 @@ impl FeedRing {
         let mut more = false;
         for (index, item) in self.entries.range(start..) {
             let index = *index;
-            // A page ends between entries.
+            // A page ends only on a Raft entry boundary.
             if items.len() >= PAGE && index != reached {
                 more = true;
                 break;

@@ -1,5 +1,5 @@
-//! Keys of the state machine's map. One letter a kind, then big-endian numbers, so that order in the map
-//! is order of the thing.
+//! Key layout of the state database. A key starts with one letter for the record type. Numbers are
+//! big-endian, so that keys sort in numeric order.
 
 use wmall_proto::identity::{Actor, TokenId};
 use wmall_proto::{BucketName, ChunkId, DiskId, FileId, NodeName, ObjectName, PgId, PoolId, UploadId};
@@ -53,7 +53,7 @@ pub(crate) fn bucket(name: &BucketName) -> Vec<u8> {
     key(b'b', &[name.as_str().as_bytes()])
 }
 
-/// A bucket's name has no zero byte, so the separator can't be part of it.
+/// Key prefix of a bucket's objects. The zero separator cannot occur in a bucket name.
 pub(crate) fn objects(bucket: &BucketName) -> Vec<u8> {
     key(b'o', &[bucket.as_str().as_bytes(), &[0]])
 }
@@ -68,12 +68,12 @@ pub(crate) fn file(id: &FileId) -> Vec<u8> {
     key(b'f', &[&id.0])
 }
 
-/// A list of chunks, as which files are kept.
+/// Key of a chunk list. Each file is stored as one or more chunk lists.
 pub(crate) fn list(number: u64) -> Vec<u8> {
     key(b'l', &[&number.to_be_bytes()])
 }
 
-/// Lists that wait to be released, the oldest first.
+/// Key prefix of the chunk lists that are waiting to be released, oldest first.
 pub(crate) const RELEASES: &[u8] = b"R";
 
 pub(crate) fn release(list: u64) -> Vec<u8> {
@@ -84,7 +84,7 @@ pub(crate) fn parse_release(key: &[u8]) -> Option<u64> {
     Some(u64::from_be_bytes(key.get(1..)?.try_into().ok()?))
 }
 
-/// A chunk as a file by itself, in a state that was rebuilt.
+/// Key of a single-chunk file that a metadata rebuild derived from a chunk.
 pub(crate) fn derived_file(id: &FileId) -> Vec<u8> {
     key(b'y', &[&id.0])
 }
@@ -93,7 +93,7 @@ pub(crate) fn chunk(pool: PoolId, id: &ChunkId) -> Vec<u8> {
     key(b'c', &[&pool.0.to_be_bytes(), &id.0])
 }
 
-/// The digests of a chunk's pieces, where they are shards.
+/// Key of a chunk's shard digests, in an erasure-coded pool.
 pub(crate) fn digests(pool: PoolId, id: &ChunkId) -> Vec<u8> {
     key(b's', &[&pool.0.to_be_bytes(), &id.0])
 }
@@ -102,17 +102,17 @@ pub(crate) fn chunks(pool: PoolId) -> Vec<u8> {
     key(b'c', &[&pool.0.to_be_bytes()])
 }
 
-/// The pool is part of it: a part's receipts were verified for that pool and no other.
+/// Key of a staged part. It includes the pool, because the part's receipts were verified for that pool only.
 pub(crate) fn upload_part(upload: &UploadId, pool: PoolId, part: u32) -> Vec<u8> {
     key(b'u', &[&upload.0, &pool.0.to_be_bytes(), &part.to_be_bytes()])
 }
 
-/// Former versions of a bucket's names.
+/// Key prefix of a bucket's noncurrent versions.
 pub(crate) fn trash_of(bucket: &BucketName) -> Vec<u8> {
     key(b'x', &[bucket.as_str().as_bytes(), &[0]])
 }
 
-/// Neither bucket names nor object names have a zero byte.
+/// Key of a noncurrent version. The zero separators cannot occur in bucket or object names.
 pub(crate) fn trash(bucket: &BucketName, name: &ObjectName, version: u64) -> Vec<u8> {
     let mut out = trash_of(bucket);
     out.extend_from_slice(name.as_str().as_bytes());
@@ -127,7 +127,8 @@ pub(crate) fn parse_trash(key: &[u8]) -> Option<(BucketName, ObjectName, u64)> {
     Some((BucketName::new(bucket).ok()?, ObjectName::new(name).ok()?, u64::from_be_bytes(*version)))
 }
 
-/// Items that fall due, in the order of time: former versions of names, and files that were let go.
+/// Key prefix of the expiry queue, ordered by time: noncurrent versions, pins of removed files, and purged
+/// buckets.
 pub(crate) const DUE: &[u8] = b"e";
 
 pub(crate) fn due(at_ms: u64, what: &Due) -> Vec<u8> {
@@ -153,7 +154,7 @@ pub(crate) fn parse_due(key: &[u8]) -> Option<(u64, Due)> {
     Some((u64::from_be_bytes(*at), what))
 }
 
-/// Condemned chunks, in the order of time.
+/// Key prefix of the condemned chunks, ordered by the time they were condemned.
 pub(crate) const CONDEMNED: &[u8] = b"w";
 
 pub(crate) fn condemned(since_ms: u64, pool: PoolId, chunk: &ChunkId) -> Vec<u8> {
@@ -166,7 +167,7 @@ pub(crate) fn parse_condemned(key: &[u8]) -> Option<(u64, PoolId, ChunkId)> {
     Some((since, PoolId(pool), ChunkId(key.get(11..)?.try_into().ok()?)))
 }
 
-/// Parts of uploads, in the order in which the uploads began.
+/// Key prefix of the staged parts, ordered by upload start time.
 pub(crate) const UPLOAD_PARTS: &[u8] = b"u";
 
 pub(crate) fn parse_upload_part(key: &[u8]) -> Option<(UploadId, PoolId, u32)> {
@@ -176,10 +177,11 @@ pub(crate) fn parse_upload_part(key: &[u8]) -> Option<(UploadId, PoolId, u32)> {
     Some((upload, PoolId(pool), part))
 }
 
-/// Owners of parts, in the same order.
+/// Key prefix of the owner records of staged parts, ordered by upload start time.
 pub(crate) const PART_OWNERS: &[u8] = b"O";
 
-/// As long as the part's own key, with the same numbers in it.
+/// Key of a staged part's owner record. It has the layout of `upload_part`, so `parse_upload_part` parses
+/// both.
 pub(crate) fn part_owner(upload: &UploadId, pool: PoolId, part: u32) -> Vec<u8> {
     key(b'O', &[&upload.0, &pool.0.to_be_bytes(), &part.to_be_bytes()])
 }
@@ -205,7 +207,7 @@ pub(crate) fn act(number: u64) -> Vec<u8> {
     key(b'z', &[&number.to_be_bytes()])
 }
 
-/// Somebody who has gone by this name in this role.
+/// Key that records that a principal has used this name and role.
 pub(crate) fn holder(actor: &Actor) -> Vec<u8> {
     key(b'H', &[actor.role.as_str().as_bytes(), &[0], actor.name.as_str().as_bytes()])
 }
@@ -262,7 +264,7 @@ pub(crate) fn parse_ticket(key: &[u8]) -> Option<(DiskId, PoolId, ChunkId)> {
     Some((DiskId(disk), PoolId(pool), ChunkId(chunk)))
 }
 
-/// A key that sorts right before this one among keys of its length.
+/// Returns the key of the same length that sorts immediately before `key`.
 pub(crate) fn below(key: &[u8]) -> Vec<u8> {
     let mut out = key.to_vec();
     for byte in out.iter_mut().rev() {

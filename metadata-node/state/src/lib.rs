@@ -1,9 +1,11 @@
-//! The deterministic state machine: typed commands in, answers out, everything kept in one ordered map.
+//! The deterministic state machine of the metadata nodes. It applies typed commands, returns their responses,
+//! and stores everything in one ordered key-value map, the state database.
 //!
-//! Two halves: what is in the map (files, chunks, names, tickets), and what is small and read on every call
-//! (topology, counters, answers, the feed), held in memory and rebuilt from the map at start. Applying takes
-//! the write lock and queries the read lock, so each sees exactly one index. A dump goes on beside both
-//! (`dump.rs`), and a load fills a second map that takes the place of the first in one step.
+//! Bulk data (files, chunks, names, repair tickets) is read from the database. Small data that every call
+//! needs (cluster map, counters, cached responses, commit feed) is held in memory as [`Derived`] and rebuilt
+//! at startup. Applying takes the write lock and queries take the read lock, so each sees exactly one Raft
+//! index. A dump runs concurrently with both (`dump.rs`). A load fills a second database, which atomically
+//! replaces the first.
 
 mod answers;
 mod apply;
@@ -48,22 +50,23 @@ pub use position::{Applied, LeaderId, LogId, Member, Membership, StoredMembershi
 pub use queries::{Expected, Listing, Margins, QueryError, UnavailableDisks};
 pub use recount::{Audit, Auditor};
 
-/// The state machine.
+/// The replicated state machine: the state database and the in-memory state derived from it.
 pub struct State {
     store: Box<dyn Store>,
     derived: RwLock<Derived>,
-    /// The first value in the map that made no sense, if there was one.
+    /// The first error that showed the database to be corrupt, if any.
     damaged: OnceLock<StoreError>,
-    /// Held by whoever changes the map or needs it to stand still. Queries go on meanwhile.
+    /// Held to modify the database or to keep it from changing. Does not block queries.
     changing: Mutex<()>,
-    /// A dump under way, which changes make allowance for.
+    /// The dump in progress, if any. Writes go through this so that the dump stays consistent.
     walks: Walks,
-    /// The clock once more, apart: answers to Raft read it, and must not wait while a snapshot is loaded.
+    /// Copy of the cluster clock under its own lock. Raft replies read it, and must not block while a
+    /// snapshot is loaded.
     clock: Mutex<Clock>,
 }
 
 impl State {
-    /// Reads the small half from the map.
+    /// Opens the state machine on `store` and loads the in-memory state from it.
     pub fn open(store: Box<dyn Store>) -> Result<Self, StoreError> {
         let derived = Derived::load(&*store)?;
         let (damaged, changing) = (OnceLock::new(), Mutex::new(()));
@@ -84,18 +87,17 @@ impl State {
         self.changing.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The version of the map.
+    /// Returns the version of the cluster map.
     pub fn map_version(&self) -> u64 {
         self.read().topology.version
     }
 
-    /// The map's first error, if there was one.
+    /// Returns the first error of the state database, if it has failed or is corrupt.
     pub fn failed(&self) -> Option<StoreError> {
         self.store.failed().or_else(|| self.damaged.get().cloned())
     }
 
-    /// The map has a value that makes no sense: it is not believed any more, and the next start builds it
-    /// anew.
+    /// Marks the state database as corrupt, so that the next start rebuilds it.
     fn condemn(&self, error: &StoreError) {
         if self.damaged.set(error.clone()).is_ok() {
             tracing::error!(%error, "the state database is corrupt");
@@ -103,12 +105,12 @@ impl State {
         }
     }
 
-    /// Where it stands.
+    /// Returns the last applied log position and membership.
     pub fn applied(&self) -> Applied {
         self.read().applied.clone()
     }
 
-    /// The cluster's clock as of the last entry.
+    /// Returns the cluster clock as of the last applied entry.
     pub fn clock(&self) -> Clock {
         *self.clock.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -117,17 +119,19 @@ impl State {
         *self.clock.lock().unwrap_or_else(PoisonError::into_inner) = clock;
     }
 
-    /// Writes the map out, so that the next start has less to replay. No durability hangs on it.
+    /// Flushes the state database, so that the next start has less to replay. Durability does not depend on
+    /// it.
     pub fn flush(&self) {
         self.store.flush();
     }
 
-    /// True if this request has been judged and its answer is kept.
+    /// Returns whether a response to this request is cached.
     pub fn has_answer(&self, request: &RequestId) -> bool {
         self.read().answers.get(request).is_some()
     }
 
-    /// The items behind `position`, as far as they concern these disks.
+    /// Returns the current feed epoch and a page of the commit feed: the items after `position` that concern
+    /// `disks`.
     pub fn feed(&self, (epoch, position): (u64, u64), disks: &[DiskId]) -> (u64, FeedPage) {
         let derived = self.read();
         let now = derived.counters.feed_epoch;
@@ -146,7 +150,7 @@ impl State {
         (now, page)
     }
 
-    /// The map as it travels. It is encoded once a version, outside of the lock.
+    /// Returns the cluster map in wire format. Each version is encoded once, outside the lock.
     pub fn encoded_map(&self) -> EncodedMap {
         let (topology, encoded) = {
             let derived = self.read();
@@ -155,18 +159,20 @@ impl State {
         encoded.get_or_init(|| EncodedMap::of(&topology)).clone()
     }
 
-    /// The changes of the map since a version of it, if they are less than the map.
+    /// Returns the changes to the cluster map since version `known`. Returns `None` if nothing has changed or
+    /// the caller needs the full map.
     pub fn map_changes(&self, known: u64) -> Option<TopologyDelta> {
         let derived = self.read();
         derived.recent.since(known, &derived.topology)
     }
 
-    /// Those of the disks that have tickets or dirty groups.
+    /// Returns those of `disks` that have backfill work: repair tickets or dirty slots. Skips untrusted
+    /// disks.
     pub fn work_of(&self, disks: &[DiskId]) -> Vec<DiskId> {
         let derived = self.read();
         let rows = || derived.topology.pools.values().flat_map(|t| &t.rows);
         let dirty = |disk: DiskId| rows().any(|row| row.dirty_mark(disk).is_some());
-        // A disk need not get pieces that it lacks only as the source of a move.
+        // A disk that is only the source of a move does not need to fetch its missing pieces.
         let has_slot = |disk: DiskId, group: &PgKey| {
             derived.topology.row(*group).is_some_and(|row| row.slot_of(disk).is_some())
         };
@@ -178,8 +184,8 @@ impl State {
         disks.iter().copied().filter(trusted).filter(|d| ticketed(d) || dirty(*d)).collect()
     }
 
-    /// Hands every pair of the map to `each`, as of the index at which this begins, which is returned.
-    /// Entries go on being applied meanwhile.
+    /// Calls `each` with every key-value pair as of the index at which the dump starts, and returns that log
+    /// position. Entries continue to be applied during the dump.
     pub fn dump(
         &self,
         mut each: impl FnMut(&[u8], &[u8]) -> std::io::Result<()>,
@@ -197,11 +203,11 @@ impl State {
         Ok(applied)
     }
 
-    /// Replaces everything by these pairs. Until all of them are there, queries see what was before, and so
-    /// does the next start after a crash.
+    /// Atomically replaces the whole state with `pairs`. Until the load completes, queries see the old state,
+    /// and so does a restart after a crash.
     pub fn load(&self, pairs: impl Iterator<Item = Result<Pair, StoreError>>) -> Result<(), StoreError> {
         let _alone = self.walks.none();
-        // The rest of an earlier load may be large, and applying need not wait for its removal.
+        // Leftovers of an earlier load may be large. Remove them before taking the lock that blocks applying.
         self.store.tidy();
         let still = self.changing();
         let beside = self.store.beside()?;
@@ -228,27 +234,31 @@ impl State {
     }
 }
 
-/// How far above its versions in the snapshot a restored map goes on, until its life begins: as many as pass
-/// in a millisecond at most. Versions further ahead would pass for those by the clock that the life gives its
-/// rows (`begin_epoch`), and two restores of one snapshot would have the same ones.
+/// Amount added to the cluster map and replica set versions on a restore, until `begin_epoch` starts the new
+/// incarnation.
+///
+/// `begin_epoch` uses versions derived from the clock, at this many per millisecond. A larger step could
+/// overtake those, and two restores of one snapshot would then use the same versions.
 const VERSIONS_AHEAD: u64 = 1 << 16;
 
 impl State {
-    /// Makes what was loaded from a snapshot file the beginning of a new life: these members, no join token,
-    /// no deletion until an operator allows it, no place in the feed that any data node may go on from, and a
-    /// map that is newer than all that were handed out.
+    /// Prepares state that was loaded from a snapshot file to start a new metadata incarnation.
+    ///
+    /// Sets the Raft members, removes all join tokens, suspends deletion until an operator allows it,
+    /// invalidates the feed positions of all data nodes, and raises the cluster map version above any that
+    /// was handed out.
     pub fn begin_again(&self, members: Membership) -> Result<(), StoreError> {
         let _still = self.changing();
         let mut derived = self.write();
         derived.applied.membership.membership = members;
         derived.counters.deletion_held = true;
-        // How long ago the file was written, only the nodes' clocks can tell.
+        // Only the nodes' own clocks can tell how old the snapshot is.
         derived.counters.clock.may_jump = true;
         derived.counters.feed_epoch = NO_EPOCH;
         derived.counters.topology_version += VERSIONS_AHEAD;
-        // Slots may have moved since the file was written, and their former disks have dropped what they
-        // held. So every disk looks through its groups, and sources count for nothing. And no piece on a disk
-        // is by a later row than those that are handed out from now on.
+        // Slots may have moved since the snapshot, and their previous disks may have dropped the pieces. So
+        // every disk must re-verify its placement groups, and no move source counts. Versions are raised so
+        // that no stored piece has a newer replica set version than those handed out from here on.
         let mut rows = Changes::new();
         for (&pool, table) in &derived.topology.pools {
             for (number, row) in table.rows.iter().enumerate() {
@@ -269,12 +279,12 @@ impl State {
             (keys::COUNTERS.to_vec(), Some(counters)),
         ]);
         changes.extend(rows);
-        // Which processes run now, the snapshot does not know.
+        // The snapshot cannot know which data node processes are running.
         let starts = derived.starts.iter().map(|(node, starts)| {
             (keys::starts(node), Some(wmall_proto::codec::encode(&starts.without_process())))
         });
         changes.extend(starts);
-        // Some of them have been used since the snapshot was taken.
+        // Any of the join tokens may have been used since the snapshot was taken.
         changes.extend(derived.join_tokens.keys().map(|id| (keys::token(id), None)));
         self.walks.change(&*self.store, changes)?;
         *derived = Derived::load(&*self.store)?;
@@ -283,13 +293,13 @@ impl State {
     }
 }
 
-/// Why a dump was not finished.
+/// Error returned by [`State::dump`].
 #[derive(Debug, thiserror::Error)]
 pub enum DumpError {
-    /// The map's error.
+    /// Reading the state database failed.
     #[error(transparent)]
     Store(#[from] StoreError),
-    /// The receiver's error.
+    /// The callback failed to write a pair.
     #[error("cannot write the state dump")]
     Io(#[from] std::io::Error),
 }

@@ -1,10 +1,12 @@
-//! Lists of chunks, as which files are kept: one for every full part, and one for the rest with the root of
-//! the file's blocks. A list has a number, is written once, and holds a reference to each of its chunks for
-//! each of its places, from when it is kept to when it is released.
+//! Chunk lists, the form in which a file's chunk IDs are stored.
 //!
-//! A list belongs to a staged part, to a file, or to nothing. In the last case it waits for the leader's
-//! collector to have it released, one bounded step after the other; a short one is released at once. So no
-//! entry touches more chunks than one part has, however long the file.
+//! A file has one list per full part, and one for the remaining chunks and the root manifest block. A list is
+//! numbered and immutable. From its creation to its release, it holds one reference per occurrence of each
+//! chunk.
+//!
+//! A list belongs to a staged part or a file, or is orphaned. A short orphaned list is released immediately;
+//! the leader's garbage collector releases the others in bounded steps. So no Raft entry touches more chunks
+//! than one part has, however large the file.
 
 use bincode::{Decode, Encode};
 use wmall_kv::StoreError;
@@ -18,30 +20,30 @@ use crate::context::{Context, Outcome};
 use crate::txn::decode;
 use crate::{State, keys};
 
-/// Chunks of a list that is released in the entry that lets it go.
+/// An orphaned list with at most this many chunks is released immediately instead of being queued.
 const RELEASED_AT_ONCE: u64 = 32;
 
-/// Lists that the collector looks at together.
+/// Maximum number of queued lists that the garbage collector reads per call.
 const PAGE: usize = 256;
 
-/// A file as it is stored.
+/// Stored form of a file.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct StoredFile {
     pub(crate) record: FileRecord,
-    /// Numbers of its lists, in the order of its chunks.
+    /// Numbers of the file's chunk lists, in file order.
     pub(crate) lists: Vec<u64>,
 }
 
-/// A list that nothing has any more.
+/// An orphaned chunk list that is queued for release.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Release {
-    /// Pools in which it holds references.
+    /// Pools in which the list holds references.
     pub(crate) pools: Vec<PoolId>,
-    /// Its chunks.
+    /// Number of chunks in the list.
     pub(crate) chunks: u64,
 }
 
-/// Chunks and blocks in each list of a file.
+/// Returns the length of each chunk list of a file, including manifest blocks.
 pub(crate) fn list_lengths(record: &FileRecord) -> impl Iterator<Item = u64> + use<> {
     let full = full_parts(record.chunk_count());
     let rest = record.chunk_count() - full * MAX_CHUNKS_PER_COMMIT as u64;
@@ -49,7 +51,7 @@ pub(crate) fn list_lengths(record: &FileRecord) -> impl Iterator<Item = u64> + u
     (0..full).map(|_| MAX_PIECES_PER_COMMIT as u64).chain([rest + root])
 }
 
-/// How often each id is there, in the order of the ids.
+/// Counts the occurrences of each chunk ID.
 pub(crate) fn places(ids: &[ChunkId]) -> std::collections::BTreeMap<ChunkId, u64> {
     let mut places = std::collections::BTreeMap::new();
     ids.iter().for_each(|id| *places.entry(*id).or_insert(0) += 1);
@@ -57,7 +59,7 @@ pub(crate) fn places(ids: &[ChunkId]) -> std::collections::BTreeMap<ChunkId, u64
 }
 
 impl Context<'_> {
-    /// Keeps a list whose chunks have their references, and returns its number.
+    /// Stores a chunk list and returns its number. The caller must already have added the chunks' references.
     pub(crate) fn keep_list(&mut self, ids: &Vec<ChunkId>) -> u64 {
         self.derived.counters.next_list += 1;
         let list = self.derived.counters.next_list;
@@ -65,7 +67,8 @@ impl Context<'_> {
         list
     }
 
-    /// This list has no holder any more: its references go, now or soon.
+    /// Disposes of a chunk list that has lost its owner. Releases a short list immediately, and queues a long
+    /// one.
     pub(crate) fn let_list_go(&mut self, list: u64, chunks: u64, pools: &[PoolId]) -> Result<(), StoreError> {
         if chunks <= RELEASED_AT_ONCE {
             return self.release_list(list, pools);
@@ -74,7 +77,7 @@ impl Context<'_> {
         Ok(())
     }
 
-    /// Releases lists that wait for it.
+    /// Releases the given lists. Skips any that are not queued for release.
     pub(crate) fn release_lists(&mut self, lists: &[u64]) -> Outcome {
         for &list in lists {
             let key = keys::release(list);
@@ -98,7 +101,8 @@ impl Context<'_> {
 }
 
 impl State {
-    /// Lists that wait to be released, with about so many chunks in all; one at least if there is one.
+    /// Returns lists that are queued for release, with at most `chunks` chunks in total. Always returns at
+    /// least one if any is queued.
     pub fn waiting_lists(&self, chunks: u64) -> Result<Vec<u64>, StoreError> {
         let _one_index = self.read();
         let (mut lists, mut left) = (Vec::new(), chunks);

@@ -1,5 +1,5 @@
-//! The recent changes of the map, so that a data node with a version of a moment ago hears of them alone:
-//! while slots move, the map changes several times a second, and all of it is megabytes.
+//! Tracks recent changes to the cluster map, so that a data node with a recent version receives only a delta.
+//! While slots move, the map changes several times a second, and the full map can be megabytes.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -7,21 +7,21 @@ use wmall_proto::Topology;
 use wmall_proto::pg::PgKey;
 use wmall_proto::topology::{MapRest, TopologyDelta};
 
-/// Changes that are remembered; who is further behind gets the whole map.
+/// Number of changes kept. A node that is further behind gets the full map.
 const MAX_CHANGES: usize = 16_384;
 
-/// The changed part of the map.
+/// The part of the cluster map that changed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ChangedPart {
-    /// The row of a group.
+    /// The replica set of one placement group.
     Row(PgKey),
-    /// Disks, nodes, revocations.
+    /// Disks, nodes, metadata members or revocations.
     Rest,
-    /// Pools: no version of before can be brought up to it.
+    /// Pools. No delta can express this change, so nodes with an older version need the full map.
     All,
 }
 
-/// Complete for every version above `base`.
+/// Log of every change to the cluster map after version `base`.
 #[derive(Debug)]
 pub(crate) struct RecentDeltas {
     base: u64,
@@ -29,12 +29,12 @@ pub(crate) struct RecentDeltas {
 }
 
 impl RecentDeltas {
-    /// Changes from before this version are not known.
+    /// Creates an empty log that starts at version `base`.
     pub(crate) fn new(base: u64) -> Self {
         Self { base, changes: VecDeque::new() }
     }
 
-    /// Something changed, and made this version.
+    /// Records the change that produced `version`.
     pub(crate) fn push(&mut self, version: u64, part: ChangedPart) {
         if part == ChangedPart::All {
             *self = Self::new(version);
@@ -46,10 +46,10 @@ impl RecentDeltas {
         }
     }
 
-    /// The changes since a version; none if there are none, if they are not known, or if they are most of the
-    /// map.
+    /// Returns the delta since version `known`. Returns `None` if nothing has changed, `known` is too old, or
+    /// more than half of the replica sets have changed.
     pub(crate) fn since(&self, known: u64, topology: &Topology) -> Option<TopologyDelta> {
-        // A caller that asks with 0 wants all of it.
+        // Version 0 requests the full map.
         if known == 0 || known < self.base || known >= topology.version {
             return None;
         }

@@ -1,5 +1,6 @@
-//! A recount: everything in the map, held against every counter and every reference in it. It knows the
-//! layout of the map and nothing of the commands that made it.
+//! An offline consistency check: recounts every record in the database and compares the result with the
+//! stored counters and reference counts. It depends only on the key layout, not on the commands that wrote
+//! the data.
 
 use schemars::JsonSchema;
 use std::collections::{BTreeMap, BTreeSet};
@@ -17,49 +18,50 @@ use crate::lists::{Release, StoredFile, list_lengths};
 use crate::staged::StagedPart;
 use crate::txn::decode;
 
-/// Findings that are listed; there may be more.
+/// Maximum number of inconsistencies reported.
 const MAX_TROUBLES: usize = 100;
 
-/// The result of a recount.
+/// Result of a consistency check of the metadata.
 #[derive(Debug, Clone, Default, PartialEq, Eq, serde::Serialize, JsonSchema)]
 pub struct Audit {
-    /// Files.
+    /// Number of files.
     pub files: u64,
-    /// Objects.
+    /// Number of objects.
     pub objects: u64,
-    /// Chunks, in all pools.
+    /// Number of chunks in all pools.
     pub chunks: u64,
-    /// Buckets.
+    /// Number of buckets.
     pub buckets: u64,
-    /// The disagreements; empty if all agrees.
+    /// The inconsistencies found, at most 100. Empty if the metadata is consistent.
     pub troubles: Vec<String>,
 }
 
-/// The files of a bucket's names.
+/// Recounted totals of one bucket.
 #[derive(Clone, Copy, Default)]
 struct Contents {
     objects: u64,
     bytes: u64,
-    /// Former versions, and their bytes.
+    /// Number of noncurrent versions. `trash_bytes` is their total size.
     trash: u64,
     trash_bytes: u64,
 }
 
-/// Takes pairs in the order of their keys, or in any other.
+/// Checks the consistency of a state database. Pass it every key-value pair, in any order, then call
+/// [`Self::finish`].
 #[derive(Default)]
 pub struct Auditor {
     counters: Counters,
     files: BTreeMap<FileId, StoredFile>,
-    /// Lists of chunks by their numbers.
+    /// Chunk lists by number.
     lists: BTreeMap<u64, Vec<ChunkId>>,
-    /// Lists that wait to be released, and parts that wait for their files, with their pools.
+    /// Chunk lists that are queued for release, by number.
     releases: BTreeMap<u64, Release>,
     parts: Vec<(PoolId, StagedPart)>,
     chunks: BTreeMap<(PoolId, ChunkId), ChunkRecord>,
-    /// Lists of the digests of pieces, and how long each pool's are.
+    /// Number of stored shard digests, by pool. `striped` holds the expected number per chunk.
     digests: BTreeMap<PoolId, u64>,
     striped: BTreeMap<PoolId, u64>,
-    /// Names, former versions included, that point to each file.
+    /// Number of objects and noncurrent versions that point to each file.
     names: BTreeMap<FileId, u64>,
     buckets: BTreeMap<String, Bucket>,
     contents: BTreeMap<String, Contents>,
@@ -67,12 +69,12 @@ pub struct Auditor {
     condemned: u64,
     groups: u64,
     events: u64,
-    /// Hash of each line of the audit log and of the one before it, by its number.
+    /// By audit record number: the record's hash, and the previous hash that it states.
     acts: BTreeMap<u64, ([u8; 32], [u8; 32])>,
 }
 
 impl Auditor {
-    /// Notes a pair.
+    /// Adds one key-value pair to the recount.
     pub fn take(&mut self, key: &[u8], value: &[u8]) -> Result<(), StoreError> {
         let bad = || StoreError("a key in the state database is corrupt".into());
         let digest = |at: usize| key.get(at..at + 32).and_then(|d| d.try_into().ok()).ok_or_else(bad);
@@ -138,7 +140,7 @@ impl Auditor {
         Ok(())
     }
 
-    /// Holds everything against everything.
+    /// Runs all checks on the pairs added so far and returns the result.
     pub fn finish(self) -> Audit {
         let mut troubles = Vec::new();
         let mut check = |what: &str, says: u64, counted: u64| {
@@ -215,7 +217,7 @@ impl Auditor {
         check("bytes of chunks marked for deletion", self.counters.condemned.bytes, condemned.bytes);
     }
 
-    /// Names against files, lists against chunks.
+    /// Checks each file's reference count against the names, and each chunk's against the chunk lists.
     fn check_references(&self, check: &mut impl FnMut(&str, u64, u64)) {
         let mut wanted: BTreeMap<(PoolId, ChunkId), u64> = BTreeMap::new();
         let mut owned = BTreeSet::new();

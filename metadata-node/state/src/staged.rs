@@ -1,27 +1,28 @@
-//! A part of a large file that waits for the rest.
+//! The stored summary of one part of a large file.
 
 use bincode::{Decode, Encode};
 use wmall_manifest::PartSum;
 use wmall_proto::chunk::MAX_CHUNKS_PER_COMMIT;
 use wmall_proto::{BucketName, ChunkId};
 
-/// A part that waits for its file.
+/// Summary of a committed part, kept until its file is committed or its upload is fenced.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct StagedPart {
-    /// Number of the list of its chunks and their block.
+    /// Number of the chunk list that holds the part's chunks and manifest block.
     pub(crate) list: u64,
-    /// The bucket whose quota it counts for, and the command that made that.
+    /// Bucket whose quota the part is charged to, with its `made_at` value to tell it from a recreated
+    /// bucket.
     pub(crate) bucket: Option<(BucketName, u64)>,
-    /// Bytes of each of its chunks.
+    /// Size of each chunk in bytes.
     pub(crate) chunk_size: u32,
     pub(crate) root: [u8; 32],
     pub(crate) block: ChunkId,
-    /// Life of the metadata in which it came, by where the rows of that life begin.
+    /// `Counters::rows_from` when the part was committed. Identifies the metadata incarnation.
     pub(crate) rows_from: u64,
 }
 
 impl StagedPart {
-    /// Bytes of its chunks.
+    /// Returns the total size of the part's chunks in bytes.
     pub(crate) fn bytes(&self) -> u64 {
         u64::from(self.chunk_size) * MAX_CHUNKS_PER_COMMIT as u64
     }

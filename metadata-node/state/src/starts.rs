@@ -1,46 +1,48 @@
-//! How often each disk of a node has been opened, and the process that goes by the node's name.
+//! Per-node registration state: the process that runs under the node's name, and how often each of its disks
+//! has been opened.
 
 use std::collections::BTreeMap;
 
 use bincode::{Decode, Encode};
 use wmall_proto::{Address, DiskId, Release};
 
-/// No process: the one that was known is of a former life of the metadata, and has to register again.
+/// Process ID that means "none". Set after a restore, so that the node has to register again.
 pub(crate) const NO_PROCESS: [u8; 16] = [0; 16];
 
-/// The process that goes by a node's name, and the starts of its disks.
+/// A data node's registered process and the start counts of its disks.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct NodeStarts {
-    /// Drawn by the process.
+    /// Random ID that the process generated.
     pub(crate) process: [u8; 16],
-    /// By disk, the highest number of starts of any copy.
+    /// Highest start count seen for any copy of each disk.
     pub(crate) disks: BTreeMap<DiskId, u64>,
-    /// True if all that it asks for waits for an operator.
+    /// Whether every weight that the node requests needs operator approval.
     pub(crate) waits: bool,
-    /// The release of that process; none for one that is yet to register.
+    /// Release that the process runs. `None` if the node has not registered yet.
     pub(crate) release: Option<Release>,
-    /// The last second process of this name.
+    /// The most recent duplicate process that used this node's name.
     pub(crate) clone: Option<CloneSeen>,
 }
 
-/// A process that went by the name of another one.
+/// A duplicate process: one that used the name of another running data node.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct CloneSeen {
-    /// Milliseconds since the Unix epoch, by the cluster's clock.
+    /// When it was seen, in milliseconds since the Unix epoch by the cluster clock.
     pub(crate) at_ms: u64,
-    /// Its address; none if it was the node's process until another one took its place.
+    /// Address of the duplicate. `None` if it was the registered process until another replaced it.
     pub(crate) address: Option<Address>,
-    /// Where the other one ran then.
+    /// Address of the registered process at that time.
     pub(crate) runs_at: Address,
 }
 
 impl NodeStarts {
-    /// These disks, with a process that has to register again.
+    /// Returns a copy with the process cleared, so that the node has to register again.
     pub(crate) fn without_process(&self) -> Self {
         Self { process: NO_PROCESS, ..self.clone() }
     }
 
-    /// Whether a disk comes as an older or a second copy of what is known of it.
+    /// Returns whether a registering disk is a stale copy (lower start count) or a duplicate (same count,
+    /// different process).
     pub(crate) fn is_copy(&self, id: DiskId, process: &[u8; 16], starts: u64) -> bool {
         let known = self.disks.get(&id).copied().unwrap_or(0);
         starts < known || (starts == known && self.process != *process)

@@ -1,9 +1,9 @@
-//! The digests of a chunk's pieces, in pools whose pieces are shards.
+//! Stores and checks the shard digests of chunks in erasure-coded pools.
 //!
-//! A digest is bound when a disk's receipt for that slot is first committed. Cutting a chunk has one result
-//! only, so a later list is equal or wrong. The digest of a slot without a receipt, and in a cluster that was
-//! rebuilt of a slot whose piece was lost, is [`UNKNOWN_DIGEST`] until its disk has made the piece, which it
-//! holds against the chunk's id.
+//! A slot's digest is fixed when a receipt for that slot is first committed. Encoding is deterministic, so
+//! any later digest that differs is wrong. A slot without a receipt, or whose shard a metadata rebuild did
+//! not find, has [`UNKNOWN_DIGEST`] until its disk has reconstructed the shard and verified it against the
+//! chunk ID.
 
 use wmall_kv::StoreError;
 use wmall_proto::chunk::{PieceDigest, UNKNOWN_DIGEST};
@@ -15,8 +15,8 @@ use crate::txn::decode;
 use crate::{State, keys};
 
 impl Context<'_> {
-    /// Refuses digests that can't be those of this chunk: as far as disks have signed for them now, or had to
-    /// before.
+    /// Validates a chunk's shard digests: one per slot, or none in a replicated pool. For the slots in
+    /// `held`, which have receipts, the digest must be known and match any that is already stored.
     pub(crate) fn check_digests(
         &self,
         (pool, scheme): (PoolId, Scheme),
@@ -47,7 +47,8 @@ impl Context<'_> {
         Ok(())
     }
 
-    /// Whether a piece of this slot may hash to this; what was unknown is known from now on.
+    /// Returns whether `digest` is valid for this slot's piece. If the slot's digest is still unknown, stores
+    /// `digest` and accepts it.
     pub(crate) fn learn_digest(
         &mut self,
         pool: PoolId,
@@ -70,7 +71,8 @@ impl Context<'_> {
 }
 
 impl State {
-    /// True if another piece was committed than this one. A piece of an unknown digest contradicts none.
+    /// Returns whether the committed digest of this shard differs from the reported one. False if the
+    /// committed digest is unknown.
     pub fn contradicts(&self, piece: &DoubtedPiece) -> Result<bool, StoreError> {
         let _one_index = self.read();
         let committed = self.digests(piece.key.pool, &piece.key.chunk)?;
@@ -78,7 +80,7 @@ impl State {
         Ok(committed.is_some_and(|digest| *digest != UNKNOWN_DIGEST && *digest != piece.digest))
     }
 
-    /// The digests of a chunk's pieces; empty where they are copies.
+    /// Returns a chunk's shard digests. The list is empty in a replicated pool.
     pub fn digests(&self, pool: PoolId, chunk: &ChunkId) -> Result<Vec<PieceDigest>, StoreError> {
         let stored = self.store.get(&keys::digests(pool, chunk))?;
         Ok(stored.map(|bytes| decode(&bytes)).transpose()?.unwrap_or_default())

@@ -1,5 +1,5 @@
-//! Changes of a batch of commands, laid over the store: a later command sees what an earlier one wrote,
-//! and a command that fails leaves nothing.
+//! A write overlay on the state database for one batch of commands. Each command sees the writes of earlier
+//! ones, and the writes of a failed command are discarded.
 
 use std::cell::RefCell;
 
@@ -7,9 +7,9 @@ use bincode::{Decode, Encode};
 use wmall_kv::{Changes, Store, StoreError};
 use wmall_proto::codec;
 
-/// Keys that are looked at together.
+/// Number of keys read per scan.
 const PAGE: usize = 256;
-/// Look-ups in the store that are remembered, and the bytes of a value up to which it is.
+/// Maximum number of entries in the read cache, and maximum size in bytes of a cached value.
 const REMEMBERED: usize = 8192;
 const SHORT_VALUE: usize = 256;
 
@@ -17,8 +17,8 @@ pub(crate) struct Txn<'a> {
     store: &'a dyn Store,
     kept: Changes,
     pending: Changes,
-    /// Values of the store, which stays as it is meanwhile. A command reads a key to judge, and again to
-    /// write.
+    /// Read cache. The database does not change during a batch, and a command often reads a key once to
+    /// validate and again to update it.
     read: RefCell<Changes>,
 }
 
@@ -43,7 +43,7 @@ impl<'a> Txn<'a> {
         value
     }
 
-    /// The greatest key under a prefix, changes included.
+    /// Returns the greatest key with `prefix`, taking the overlay into account.
     pub(crate) fn last_under(&self, prefix: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
         let (mut last, mut after) = (None, None);
         loop {
@@ -68,7 +68,7 @@ impl<'a> Txn<'a> {
         Ok(last)
     }
 
-    /// The first keys under a prefix, changes included.
+    /// Returns the first `limit` keys with `prefix`, taking the overlay into account.
     pub(crate) fn first_under(&self, prefix: &[u8], limit: usize) -> Result<Vec<Vec<u8>>, StoreError> {
         let (mut found, mut after) = (std::collections::BTreeSet::new(), None);
         let changed = |key: &Vec<u8>| self.pending.get(key).or_else(|| self.kept.get(key));
@@ -88,7 +88,8 @@ impl<'a> Txn<'a> {
         Ok(found.into_iter().take(limit).collect())
     }
 
-    /// The keys of one length from `low` to `high`, both inclusive and under the prefix, changes included.
+    /// Returns the keys with `prefix` from `low` to `high` inclusive, taking the overlay into account. All
+    /// keys in the range must have the same length.
     pub(crate) fn keys_between(
         &self,
         prefix: &[u8],
@@ -128,13 +129,13 @@ impl<'a> Txn<'a> {
         self.pending.insert(key, None);
     }
 
-    /// The command succeeded.
+    /// Keeps the writes of the current command.
     pub(crate) fn keep(&mut self) {
-        // `append` would build the whole map anew for each command.
+        // `append` would rebuild the whole map for every command.
         self.kept.extend(std::mem::take(&mut self.pending));
     }
 
-    /// The command failed.
+    /// Discards the writes of the current command.
     pub(crate) fn discard(&mut self) {
         self.pending.clear();
     }
@@ -145,12 +146,12 @@ impl<'a> Txn<'a> {
     }
 }
 
-/// Decodes a stored value; one that does not decode means a damaged view.
+/// Decodes a stored value. A failure means that the state database is corrupt.
 pub(crate) fn decode<T: Decode<()>>(bytes: &[u8]) -> Result<T, StoreError> {
     codec::decode(bytes).map_err(|e| StoreError(format!("a value in the state database is corrupt: {e}")))
 }
 
-/// Visits every pair under a prefix, a page at a time.
+/// Calls `visit` for every pair whose key has `prefix`, reading a page at a time.
 pub(crate) fn each(
     store: &dyn Store,
     prefix: &[u8],

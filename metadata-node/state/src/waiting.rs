@@ -1,7 +1,7 @@
-//! Parts of uploads that wait for their file: how many bytes of them and how many uploads somebody may have.
-//! Every member keeps them until their upload is fenced, a day unless told otherwise.
+//! Limits the staged parts of unfinished uploads: their bytes, and the number of uploads per principal. Every
+//! metadata node has to keep such parts until their upload is fenced, by default after a day.
 //!
-//! The owner of a part stands beside it in the map, and the sums are made of that at a start.
+//! Each part has an owner record in the database, from which the totals are rebuilt at startup.
 
 use std::collections::BTreeMap;
 
@@ -17,31 +17,31 @@ use crate::txn::{decode, each};
 
 const MIB: u64 = 1 << 20;
 
-/// Bytes of waiting parts: of everybody, and of one holder. A file of four million chunks has some 135 MB
-/// of them, whatever its scheme.
+/// Limits on the metadata bytes of staged parts, in total and per principal. A file of four million chunks
+/// needs about 135 MB, whatever its scheme.
 const WAITING: Bounds =
     Bounds { room: 2048 * MIB, most: 512 * MIB, kept: 768 * MIB, first: 64 * MIB, reserve: 512 * MIB };
-/// Uploads with waiting parts that one holder may have.
+/// Maximum number of uploads with staged parts per principal.
 const MAX_UPLOADS: usize = 256;
 
-/// Owner of a part, and its bytes in the map.
+/// Owner of a staged part, and the bytes that the part takes in the database.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct PartOwner {
     pub(crate) owner: Actor,
     pub(crate) bytes: u64,
-    /// Taken from the reserve.
+    /// Whether the bytes are charged to the reserve for nodes and operators.
     reserved: bool,
 }
 
-/// Waiting parts of one holder.
+/// Totals of one principal's staged parts.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 struct Own {
     bytes: u64,
-    /// Parts of each upload.
+    /// Number of staged parts, by upload.
     uploads: BTreeMap<(UploadId, PoolId), u32>,
 }
 
-/// Waiting parts of everybody.
+/// Totals of all staged parts, overall and by principal.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct WaitingParts {
     room: u64,
@@ -66,7 +66,8 @@ impl WaitingParts {
         Standing { own, room: self.room, reserve: self.reserve }
     }
 
-    /// Judges if there is room for a part, and says from which part of the room it comes.
+    /// Checks a new part against the limits. Returns its owner record, which says whether it is charged to
+    /// the shared budget or the reserve.
     pub(crate) fn admit(
         &self,
         owner: &Actor,
@@ -128,7 +129,7 @@ impl WaitingParts {
     }
 }
 
-/// Advice for somebody who has too much waiting.
+/// Hint for a principal that has reached a limit on staged parts.
 const HINT: &str =
     "finish the pending uploads, use a larger chunk size, or wait until abandoned uploads expire";
 
@@ -157,7 +158,7 @@ mod tests {
         let first = add(&hoarder, 1, 300).unwrap();
         assert_eq!(add(&hoarder, 1, 213), Err(ErrorCode::OutOfBounds));
         add(&hoarder, 1, 212).unwrap();
-        // Others fill the room up to what is kept.
+        // Other principals use up the budget, except for the share kept for small users.
         for (n, mib) in [500, 500, 100, 100, 100, 65, 65].into_iter().enumerate() {
             let _ = add(&actor(Role::Client, &format!("other-{n}")), 2, mib);
         }

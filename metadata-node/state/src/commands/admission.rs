@@ -1,9 +1,9 @@
-//! Decides what a data node may take of the placement by itself. Its configuration asks for weights and names
-//! a zone. It gets what is usual in the cluster, and the rest waits for an operator (`wmall layout accept`,
-//! docs/adr/0027). So a node that was let in draws three times the usual share at most to itself, whatever it
-//! writes, and empties no other.
+//! Limits how much data a data node can attract without an operator's approval.
 //!
-//! Functions of values, and of the map.
+//! A node's configuration requests disk weights and a zone. Requests that are typical for the cluster are
+//! granted; the rest stays pending until an operator runs `wmall layout accept` (docs/adr/0027). So whatever
+//! a node requests, it gets at most three times the typical share of data, and cannot cause another node to
+//! be emptied.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,26 +14,27 @@ use wmall_proto::{ErrorCode, NodeName, RpcError, ZoneName};
 
 use crate::State;
 
-/// A disk may have so many times the usual weight by itself.
+/// A disk may have up to this multiple of the typical disk weight without approval.
 const DISK_FACTOR: u64 = 2;
-/// All disks of a node may have so many times what those of a node usually have: nodes differ in their disks.
+/// A node may have up to this multiple of the typical node weight without approval. Nodes differ in their
+/// number of disks.
 const NODE_FACTOR: u64 = 3;
-/// The usual weight where no other node has any: that of a configuration which names none.
+/// Typical disk weight when no other node has any weight. Equals the configuration's default.
 const FIRST_WEIGHT: u64 = 100;
-/// Of the other nodes, one in so many may be unusual: the largest of them say nothing.
+/// The largest `1 / UNUSUAL_PART` of the other nodes are ignored as outliers.
 const UNUSUAL_PART: usize = 4;
 
-/// Weights that are usual among the other nodes.
+/// Typical weights among the other data nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Usual {
-    /// The weight of a disk.
+    /// Typical weight of one disk.
     disk: u64,
-    /// The weight of all disks of a node; none where there is no other.
+    /// Typical total weight of a node. `None` if no other node has any weight.
     node: Option<u64>,
 }
 
 impl Usual {
-    /// By the nodes but this one, those of their disks that have a weight.
+    /// Computes the typical weights from the disks with non-zero weight on all nodes except `node`.
     pub(crate) fn beside(node: &NodeName, topology: &Topology) -> Self {
         let mut others: BTreeMap<&NodeName, (u64, u64)> = BTreeMap::new();
         for disk in topology.disks.values().filter(|d| d.node != *node && d.weight > 0) {
@@ -44,13 +45,15 @@ impl Usual {
         Self { disk, node: usual(others.values().map(|(_, sum)| *sum)) }
     }
 
-    /// The weight that a disk takes by itself of the one that it asks for, and whether the rest waits. The
-    /// node's other disks have `of_others`, and a disk that is known has `present`.
+    /// Returns the weight granted to a disk that requests `asked`, and whether the request stays pending.
+    ///
+    /// `of_others` is the total weight of the node's other disks. `present` is the disk's current weight, if
+    /// it is already registered.
     pub(crate) fn admit(&self, asked: u32, of_others: u64, present: Option<u32>) -> (u32, bool) {
         let most = self.node.map_or(u64::MAX, |node| (node * NODE_FACTOR).saturating_sub(of_others));
         let within = u64::from(asked) <= (self.disk * DISK_FACTOR).min(most);
         match present {
-            // Less than it has draws nothing.
+            // Lowering the weight attracts no data.
             Some(present) if asked <= present => (asked, false),
             _ if within => (asked, false),
             Some(present) => (present, true),
@@ -59,7 +62,7 @@ impl Usual {
     }
 }
 
-/// The largest but for the unusual ones; none of none.
+/// Returns the largest value after discarding the top outliers, or `None` if there are no values.
 fn usual(values: impl Iterator<Item = u64>) -> Option<u64> {
     let mut values: Vec<u64> = values.collect();
     values.sort_unstable();
@@ -67,8 +70,8 @@ fn usual(values: impl Iterator<Item = u64>) -> Option<u64> {
     values.iter().rev().nth(unusual).copied()
 }
 
-/// True if a node in this zone would change how many slots of a row the other zones may have: one node would
-/// get a part of every group at once.
+/// Returns whether adding `zone` for this node would change how many slots of a replica set each zone may
+/// hold. The one node would then receive a slot of every placement group.
 pub(crate) fn zone_changes_rows(node: &NodeName, zone: &ZoneName, topology: &Topology) -> bool {
     let of_others = topology.disks.values().filter(|d| d.node != *node && d.weight > 0);
     let zones: BTreeSet<&ZoneName> =
@@ -80,7 +83,8 @@ pub(crate) fn zone_changes_rows(node: &NodeName, zone: &ZoneName, topology: &Top
     before > 0 && !zones.contains(zone) && changed.next().is_some()
 }
 
-/// Refuses more disks than a node, or the cluster, may have: before anything of them is registered.
+/// Rejects a registration with no disks, duplicate disk names, or more disks than a node or the cluster may
+/// have. Call it before registering any of the disks.
 pub(crate) fn check_disks(registration: &Registration, topology: &Topology) -> Result<(), RpcError> {
     let refused = |reason: String| Err(RpcError::new(ErrorCode::OutOfBounds, reason));
     if registration.disks.is_empty() {
@@ -112,13 +116,13 @@ pub(crate) fn of_node<'a>(topology: &'a Topology, node: &'a NodeName) -> impl It
     topology.disks.values().filter(move |d| d.node == *node)
 }
 
-/// The zone that a node says it is in: what waits, or else what counts.
+/// Returns the zone in the node's configuration: the pending zone if there is one, else the effective zone.
 pub(crate) fn said_zone(node: &NodeInfo) -> &ZoneName {
     node.waiting_zone.as_ref().unwrap_or(&node.zone)
 }
 
 impl State {
-    /// Refuses a registration with more disks than there may be.
+    /// Rejects a registration with no disks, duplicate disk names, or too many disks.
     pub fn check_disks(&self, registration: &Registration) -> Result<(), RpcError> {
         check_disks(registration, &self.read().topology)
     }
@@ -134,7 +138,7 @@ mod tests {
         assert_eq!(usual([7].into_iter()), Some(7));
         assert_eq!(usual([100, 900, 100].into_iter()), Some(900), "one of three is no exception");
         assert_eq!(usual([100, 900, 100, 100].into_iter()), Some(100));
-        // Not even two that lift each other.
+        // Two outliers cannot raise the limit for each other.
         assert_eq!(usual([100, 100, 100, 100, 100, 100, 200, 400].into_iter()), Some(100));
     }
 

@@ -1,4 +1,4 @@
-//! Buckets: made, changed, removed; their quotas.
+//! Creates, changes and removes buckets, and enforces their quotas.
 
 use wmall_proto::pool::{Bucket, BucketChange, BucketRules};
 use wmall_proto::rpc::Response;
@@ -8,7 +8,7 @@ use crate::command::Due;
 use crate::context::{Context, Outcome, Refusal, exists};
 use crate::keys;
 
-/// Former versions that one step of a bucket's removal drops: each may release a whole file.
+/// Maximum number of noncurrent versions deleted per step of a bucket removal. Each may release a whole file.
 const DROPPED_AT_ONCE: usize = 256;
 
 impl Context<'_> {
@@ -55,7 +55,7 @@ impl Context<'_> {
         Ok(bucket.filter(|b| !b.removing).ok_or_else(missing)?)
     }
 
-    /// A bucket that has its chunks in this pool.
+    /// Returns the bucket, or an error if it does not belong to `pool`.
     pub(crate) fn bucket_in(&self, name: &BucketName, pool: PoolId) -> Result<Bucket, Refusal> {
         let bucket = self.bucket(name)?;
         if bucket.pool == pool {
@@ -65,7 +65,7 @@ impl Context<'_> {
         Err(RpcError::new(ErrorCode::BadRequest, reason).into())
     }
 
-    /// Changes what a bucket's owner asks of it. A retention is a promise to others and only grows.
+    /// Changes a bucket's rules. Others rely on the retention period, so it can only be extended.
     pub(crate) fn change_bucket(&mut self, name: &BucketName, change: &BucketChange) -> Outcome {
         let mut bucket = self.bucket(name)?;
         let rules = &mut bucket.rules;
@@ -81,8 +81,8 @@ impl Context<'_> {
         Ok(Response::Done)
     }
 
-    /// Removes a bucket without objects. With `purge` its former versions go too: the bucket is hidden at
-    /// once, and versions beyond one step's worth are removed step by step.
+    /// Removes a bucket that has no current objects. With `purge`, also deletes its noncurrent versions: the
+    /// bucket is hidden immediately, and the versions are deleted in bounded steps.
     pub(crate) fn remove_bucket(&mut self, name: &BucketName, purge: bool) -> Outcome {
         let bucket = self.bucket(name)?;
         if bucket.objects > 0 {
@@ -104,7 +104,8 @@ impl Context<'_> {
         Ok(Response::Done)
     }
 
-    /// A step of the removal of a bucket: some of its former versions and, when none is left, the bucket.
+    /// Runs one step of a bucket removal: deletes a batch of noncurrent versions, and the bucket once none
+    /// are left.
     pub(crate) fn drop_bucket(&mut self, at_ms: u64, name: &BucketName) -> Result<(), Refusal> {
         let versions = self.txn.first_under(&keys::trash_of(name), DROPPED_AT_ONCE)?;
         for (bucket, name, version) in versions.iter().filter_map(|key| keys::parse_trash(key)) {
@@ -118,7 +119,7 @@ impl Context<'_> {
     }
 }
 
-/// Refuses what a bucket's quota has no room for.
+/// Returns `QuotaExceeded` if `wanted` is above `quota`. `what` names the unit: "objects" or "bytes".
 pub(crate) fn over_quota(
     bucket: &BucketName,
     what: &str,

@@ -1,5 +1,5 @@
-//! Making files visible: receipts judged against the rows as they are now, references counted, tickets
-//! written for every slot without a receipt.
+//! Commits files: validates receipts against the current replica sets, counts chunk references, and opens a
+//! repair ticket for every slot without a receipt.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,25 +22,25 @@ use crate::keys;
 use crate::lists::StoredFile;
 use crate::staged::StagedPart;
 
-/// Chunks that an answer names as needed.
+/// Maximum number of chunks listed in a `NeedChunks` response.
 const MAX_NEEDED: usize = 16;
 
-/// A chunk that has been judged: what to write for it.
+/// A validated chunk, with everything needed to write its records.
 pub(crate) struct CheckedChunk {
     group: PgKey,
     chunk: ChunkId,
     length: u32,
-    /// The digests of its pieces, where they are shards; none for a chunk that is there already.
+    /// Digest of each shard. Empty in a replicated pool, and for a chunk claimed to be already committed.
     digests: Vec<PieceDigest>,
-    /// Slots without a receipt.
+    /// Slots whose current disk gave no receipt.
     missing: Vec<u8>,
-    /// Slots with one.
+    /// Slots whose current disk gave a receipt.
     held: Vec<u8>,
-    /// Slots without one, with a disk that had the slot before and has promised the piece.
+    /// Slots in `missing` for which a previous disk of the slot gave a receipt, each with that disk.
     former: Vec<(u8, DiskId)>,
-    /// The disks whose pieces the chunk is committed on the strength of.
+    /// Disks whose pieces the commit relies on.
     counted: Vec<DiskId>,
-    /// In how many places of what is committed it is.
+    /// Number of times the chunk occurs in the commit.
     pub(crate) places: u64,
 }
 
@@ -50,20 +50,20 @@ impl CheckedChunk {
     }
 }
 
-/// The result of a look at all chunks of a commit.
+/// Result of validating all chunks of a commit.
 pub(crate) enum CommitCheck {
     Good(Vec<CheckedChunk>),
-    /// These were claimed to be there and are not, or not safely.
+    /// The client must upload these chunks: the cluster does not have them, or cannot rely on its pieces.
     Need(Vec<ChunkId>),
 }
 
 impl Context<'_> {
-    /// Makes a file visible.
+    /// Commits a file and makes it visible.
     pub(crate) fn commit_file(&mut self, file: FileCommit, chunks: Vec<PromisedChunk>) -> Outcome {
         self.check_fence(&file.upload)?;
         let parts = self.staged_parts(&file)?;
         let root = check_manifest(&file, &parts, &chunks)?;
-        // Pieces promised to a part of a former life of the metadata may have been deleted in it.
+        // The pieces of a part committed in an earlier metadata incarnation may have been deleted since.
         let rows_from = self.derived.counters.rows_from;
         if let Some(part) = parts.iter().find(|part| part.rows_from != rows_from) {
             return Ok(Response::NeedChunks(vec![part.block]));
@@ -92,7 +92,8 @@ impl Context<'_> {
         Ok(Response::Committed(CommitOutcome { index: self.index, new_file, tickets }))
     }
 
-    /// Pieces promised to a fenced upload may be gone, and its receipts are void.
+    /// Rejects an upload that started before the upload fence: its receipts are invalid and its pieces may be
+    /// gone. Also rejects all uploads between a restore and the start of the new incarnation.
     pub(crate) fn check_fence(&self, upload: &UploadId) -> Result<(), Refusal> {
         if self.derived.counters.feed_epoch == NO_EPOCH {
             let reason = "the metadata nodes are still recovering from a restore";
@@ -106,7 +107,7 @@ impl Context<'_> {
         Err(RpcError::new(ErrorCode::UploadFenced, reason).hint("upload the file again").into())
     }
 
-    /// Judges each chunk once, however many places it has.
+    /// Validates each distinct chunk of a commit once, however often it occurs.
     pub(crate) fn judge_all(
         &self,
         pool: PoolId,
@@ -118,14 +119,14 @@ impl Context<'_> {
             let found = if chunk.promises.is_empty() {
                 self.judge_known(pool, chunk)?
             } else if chunk.row_version < self.derived.counters.rows_from {
-                // Promised in a former life of the metadata, and maybe deleted in it.
+                // The receipts are from an earlier metadata incarnation, which may have deleted the pieces.
                 None
             } else {
                 Some(self.judge(pool, chunk, ack)?)
             };
             match found {
                 Some(found) => judged.push(found.in_places(places)),
-                // The answer is kept, so it names a few; its receiver sends everything.
+                // The response is cached, so keep it short. The client resends all chunks anyway.
                 None if need.len() < MAX_NEEDED => need.push(chunk.id),
                 None => {}
             }
@@ -133,8 +134,8 @@ impl Context<'_> {
         Ok(if need.is_empty() { CommitCheck::Good(judged) } else { CommitCheck::Need(need) })
     }
 
-    /// A chunk that is claimed to be there: it is, nothing has condemned it, and enough of its pieces are
-    /// not known to be missing.
+    /// Validates a claim that a chunk is already committed. Returns `None` unless the chunk exists, is not
+    /// condemned, and has enough pieces to be read.
     fn judge_known(&self, pool: PoolId, chunk: &PromisedChunk) -> Result<Option<CheckedChunk>, Refusal> {
         let record: Option<ChunkRecord> = self.txn.get(&keys::chunk(pool, &chunk.id))?;
         let topology = &self.derived.topology;
@@ -148,8 +149,7 @@ impl Context<'_> {
         }
         let mut counted = Vec::with_capacity(row.slots.len());
         for slot in 0..row.slots.len() {
-            // The source of a move counts until its slot's disk does, for what it held when it gave the slot
-            // away.
+            // Until a move completes, its source counts for the chunks committed before the move started.
             let source = row.vouching_source(slot).filter(|s| record.committed_at <= s.since);
             let disk = match (row.dirty_at[slot], source) {
                 (None, _) => row.slots[slot],
@@ -167,8 +167,8 @@ impl Context<'_> {
         Ok(readable.then_some(known))
     }
 
-    /// Holds a chunk's promises against its row as it is now. Promises of disks that have no slot in it,
-    /// or from an earlier life, count for nothing.
+    /// Validates a chunk's receipts against its current replica set. Ignores receipts from untrusted disks
+    /// and from earlier disk incarnations.
     fn judge(&self, pool: PoolId, chunk: &PromisedChunk, ack: Ack) -> Result<CheckedChunk, Refusal> {
         let topology = &self.derived.topology;
         let table = topology
@@ -189,15 +189,15 @@ impl Context<'_> {
         let stands = |slot: u8| promised(slot, row.slots[usize::from(slot)]);
         let (held, missing): (Vec<u8>, Vec<u8>) = (0..row.slots.len() as u8).partition(|&slot| stands(slot));
         self.check_digests((pool, table.pool.scheme), &chunk.id, &chunk.digests, &held)?;
-        // A put that began before a move has the source's promise. It keeps its pieces until the slot's disk
-        // has them.
+        // An upload that started before a move has a receipt from the source. The source keeps its pieces
+        // until the slot's new disk has them.
         let by_source = |slot: &u8| {
             row.sources[usize::from(*slot)].iter().map(|s| s.disk).find(|disk| promised(*slot, *disk))
         };
         let counted = held.iter().map(|slot| row.slots[usize::from(*slot)]);
         let mut counted: Vec<DiskId> = counted.chain(missing.iter().filter_map(by_source)).collect();
-        // And one that has ended, those of disks that have nothing to do with the row any more. They keep for
-        // this upload what they promised it; their disks become sources again, so that it is found.
+        // If the move has completed, the receipt is from a disk that has left the replica set. That disk
+        // still keeps the piece for this upload, and is made a source again so that the piece can be found.
         let mut former = Vec::new();
         for &slot in missing.iter().filter(|slot| by_source(slot).is_none()) {
             let others =
@@ -231,8 +231,8 @@ impl Context<'_> {
             );
             return Err(RpcError::new(ErrorCode::BadRequest, reason).into());
         }
-        // A digest without a receipt is the client's word alone, and is not bound: the disk that makes the
-        // piece will tell.
+        // A digest without a receipt is only the client's claim, so it is not stored. The disk that rebuilds
+        // the shard reports the digest later.
         let mut digests = chunk.digests.clone();
         for &slot in &missing {
             digests.get_mut(usize::from(slot)).into_iter().for_each(|d| *d = UNKNOWN_DIGEST);
@@ -241,7 +241,8 @@ impl Context<'_> {
         Ok(CheckedChunk { group, chunk, length, digests, missing, held, former, counted, places: 1 })
     }
 
-    /// A chunk that was found on the disks of these slots, without receipts.
+    /// Builds the `CheckedChunk` for a chunk that a metadata rebuild found in `slots`. No receipts are
+    /// needed.
     pub(crate) fn judge_found(
         &self,
         pool: PoolId,
@@ -257,8 +258,8 @@ impl Context<'_> {
         Some(CheckedChunk { group, chunk, length, digests, missing, held, former, counted, places: 1 })
     }
 
-    /// Writes the file's record, and what is not in the lists of its parts: the rest of its chunks with the
-    /// root of its blocks. Returns whether it is new and how many tickets it made.
+    /// Writes the file record and the chunks that no part contains: the remaining data chunks and the root
+    /// manifest block. Returns whether the file is new, and the number of repair tickets opened.
     pub(crate) fn write_file(
         &mut self,
         file: &FileCommit,
@@ -300,7 +301,7 @@ impl Context<'_> {
             stored.record.pools.push(file.pool);
         }
         if file.object.is_none() {
-            // The file would be held by no other reference.
+            // No name refers to the file, so pin it.
             self.forget_due(&file.id, &stored.record);
             stored.record.pin = Pin::Held;
         }
@@ -308,8 +309,8 @@ impl Context<'_> {
         Ok((new_file, tickets))
     }
 
-    /// The file has lists with the same content. In a pool that is new to it these hold the references that
-    /// the copies have taken there.
+    /// Discards the chunk lists of `parts`, because the file already exists with identical lists. If the file
+    /// is new to `pool`, its existing lists take over the parts' references there.
     fn drop_copies(&mut self, parts: &[u64], pool: PoolId, new_in_pool: bool) -> Result<(), Refusal> {
         for &list in parts {
             if new_in_pool {
@@ -321,7 +322,8 @@ impl Context<'_> {
         Ok(())
     }
 
-    /// Writes a chunk with references for so many places. Returns how many tickets it made.
+    /// Creates or updates a chunk record and adds `references` to its count. Returns the number of repair
+    /// tickets opened.
     pub(crate) fn write_chunk(
         &mut self,
         pool: PoolId,
@@ -355,8 +357,9 @@ impl Context<'_> {
                 }
             }
         }
-        // A piece that a write missed before may be there now. A piece that was found bad since its receipt
-        // was given stays so until its disk says otherwise. A new chunk has missed nothing before.
+        // A new receipt closes the ticket for a missed write. It does not close a ticket for a bad piece,
+        // which may have been found after the receipt was issued; only the disk can. A new chunk has no
+        // tickets to close.
         for &slot in judged.held.iter().filter(|_| stored.is_some()) {
             let digest = judged.digests.get(usize::from(slot)).unwrap_or(&judged.chunk.0);
             if self.learn_digest(pool, &judged.chunk, slot, digest)? {
@@ -378,8 +381,8 @@ impl Context<'_> {
     }
 }
 
-/// Holds what a commit says of its file against its chunks and its parts, and returns the root of the tree
-/// over all chunks.
+/// Verifies the file's ID, size and manifest against its chunks and parts. Returns the Merkle root over all
+/// chunks.
 fn check_manifest(
     file: &FileCommit,
     parts: &[StagedPart],
@@ -405,8 +408,9 @@ fn check_manifest(
     Ok(*outline.root())
 }
 
-/// Each chunk once, in the order of its first place, with the number of its places. Of several promises for
-/// one chunk those by the latest row count, and of these the most.
+/// Deduplicates chunks, in order of first occurrence, and returns each with its number of occurrences. Among
+/// duplicates, prefers the one with receipts for the latest replica set version, then the one with the most
+/// receipts.
 fn distinct(chunks: &[PromisedChunk]) -> Result<Vec<(&PromisedChunk, u64)>, RpcError> {
     let (mut at, mut all) = (BTreeMap::new(), Vec::<(&PromisedChunk, u64)>::new());
     for chunk in chunks {

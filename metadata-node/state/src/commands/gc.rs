@@ -1,9 +1,9 @@
-//! Letting go: files that nothing holds, chunks that no file has, uploads that never ended.
+//! Garbage collection of unreferenced files, unreferenced chunks and abandoned uploads.
 //!
-//! A file goes in one step, and its chunks are released with its lists (`lists.rs`). A chunk without
-//! references is condemned, and deleted by a later entry once its grace is over, unless a file with it is
-//! committed before. Only then do the data nodes hear of it, through the feed. Each step names what the
-//! leader saw, and does nothing where that does not hold any more.
+//! A file is removed in one step, and its chunks are released through its chunk lists (`lists.rs`). A chunk
+//! without references is *condemned*, that is, marked for deletion. A later entry deletes it once its grace
+//! period has expired, unless a commit references it first. Data nodes learn only of the deletion, through
+//! the commit feed. Each command states what the leader saw, and does nothing if that no longer holds.
 
 use wmall_kv::StoreError;
 use wmall_proto::chunk::{ChunkRecord, Condemned};
@@ -21,7 +21,7 @@ use crate::txn::decode;
 use crate::{State, keys};
 
 impl Context<'_> {
-    /// Removes the items that have fallen due, if they are still there as the leader saw them.
+    /// Removes expired items. Skips any that are not yet due or no longer scheduled for the given time.
     pub(crate) fn expire(&mut self, items: Vec<(u64, Due)>) -> Outcome {
         for (at_ms, what) in items {
             if at_ms > self.now_ms || self.txn.get::<()>(&keys::due(at_ms, &what))?.is_none() {
@@ -43,8 +43,8 @@ impl Context<'_> {
         Ok(Response::Done)
     }
 
-    /// Counts a reference more or less. A missing record is logged, and is no reason to stop: a command that
-    /// is refused half-way would leave the counters in memory ahead of the map.
+    /// Adds `change` to a file's reference count, and releases the file if it is then unused. A missing
+    /// record is only logged: failing midway would leave the in-memory counters ahead of the database.
     pub(crate) fn change_references(&mut self, id: &FileId, change: i64) -> Result<(), StoreError> {
         let key = keys::file(id);
         let Some(mut file) = self.txn.get::<StoredFile>(&key)? else {
@@ -56,7 +56,7 @@ impl Context<'_> {
         self.release_if_unused(id)
     }
 
-    /// Releases a file that nothing holds any more.
+    /// Removes a file and releases its chunk lists if it has no references and no pin.
     pub(crate) fn release_if_unused(&mut self, id: &FileId) -> Result<(), StoreError> {
         let key = keys::file(id);
         let Some(stored) = self.txn.get::<StoredFile>(&key)? else { return Ok(()) };
@@ -72,7 +72,7 @@ impl Context<'_> {
         Ok(())
     }
 
-    /// Takes the references of so many places away.
+    /// Removes `places` references from a chunk, and condemns it if none are left.
     pub(crate) fn release_chunk(
         &mut self,
         pool: PoolId,
@@ -96,7 +96,7 @@ impl Context<'_> {
         Ok(())
     }
 
-    /// A condemned chunk is wanted again, or goes for good.
+    /// Clears a chunk's condemned state, if set. Called when the chunk is referenced again or deleted.
     pub(crate) fn lift_sentence(&mut self, pool: PoolId, chunk: &ChunkId, record: &mut ChunkRecord) {
         if let Some(condemned) = record.condemned.take() {
             self.txn.remove(keys::condemned(condemned.since_ms, pool, chunk));
@@ -106,7 +106,8 @@ impl Context<'_> {
         }
     }
 
-    /// Deletes chunks that are still condemned as the leader saw them.
+    /// Deletes the chunks that are still condemned by the entry that the leader saw. Does nothing while
+    /// deletion is suspended.
     pub(crate) fn delete_chunks(&mut self, chunks: &[CondemnedChunk]) -> Outcome {
         if self.derived.counters.deletion_held {
             return Ok(Response::Done);
@@ -117,7 +118,7 @@ impl Context<'_> {
             if record.references > 0 || record.condemned.map(|c| c.at) != Some(at) {
                 continue;
             }
-            // Pools are never removed, so every chunk has its row.
+            // Pools are never removed, so every chunk has a replica set.
             let Some((group, row)) = self.derived.topology.row_of(pool, &chunk) else { continue };
             for disk in row.holders().map(|(_, disk)| disk).collect::<Vec<_>>() {
                 self.close_ticket(disk, group, &chunk, |_| true)?;
@@ -137,7 +138,8 @@ impl Context<'_> {
         Ok(Response::Done)
     }
 
-    /// From now on no upload that began before this time commits. The mark only rises.
+    /// Advances the upload fence to `before_ms`. The fence never moves back, and stays put while deletion is
+    /// suspended.
     pub(crate) fn fence_uploads(&mut self, before_ms: u64) -> Outcome {
         let counters = &mut self.derived.counters;
         if !counters.deletion_held && before_ms > counters.fenced_before_ms {
@@ -148,9 +150,9 @@ impl Context<'_> {
     }
 }
 
-/// The items that the leader looks for; each list is in the order of time and at most `limit` long.
+/// Queries for garbage collection. Those that take a `limit` return at most that many items, oldest first.
 impl State {
-    /// Items that have fallen due by now.
+    /// Returns the items that have expired by `now_ms`, each with its expiry time.
     pub fn due(&self, now_ms: u64, limit: usize) -> Result<Vec<(u64, Due)>, StoreError> {
         let _one_index = self.read();
         let page = self.store.scan(keys::DUE, None, limit)?;
@@ -158,7 +160,7 @@ impl State {
         Ok(due.take_while(|(at, _)| *at <= now_ms).collect())
     }
 
-    /// Chunks that were condemned up to a time.
+    /// Returns the chunks condemned at or before `up_to_ms`.
     pub fn condemned(&self, up_to_ms: u64, limit: usize) -> Result<Vec<CondemnedChunk>, StoreError> {
         let _one_index = self.read();
         let mut chunks = Vec::new();
@@ -172,7 +174,7 @@ impl State {
         Ok(chunks)
     }
 
-    /// Parts of uploads that are fenced.
+    /// Returns the staged parts of fenced uploads.
     pub fn fenced_parts(&self, limit: usize) -> Result<Vec<(UploadId, PoolId, u32)>, StoreError> {
         let derived = self.read();
         let before = derived.counters.fenced_before_ms;
@@ -181,8 +183,8 @@ impl State {
         Ok(parts.take_while(|(upload, ..)| upload.started_ms() < before).collect())
     }
 
-    /// Those of these chunks that are committed, have a place on this disk, and have no ticket there. Reports
-    /// of the others, however many, make no log grow.
+    /// Returns those of `chunks` that are committed, belong on `disk`, and have no repair ticket for it yet.
+    /// Filtering bad-piece reports with this keeps useless ones out of the Raft log.
     pub fn unreported(&self, disk: DiskId, chunks: &[PoolChunk]) -> Result<Vec<PoolChunk>, StoreError> {
         let derived = self.read();
         let mut unreported = self.pieces_known_by(&derived, disk, chunks)?.committed;
@@ -194,8 +196,8 @@ impl State {
         failed.map_or(Ok(unreported), Err)
     }
 
-    /// Returns the committed ones of these chunks that have a place on this disk, with all else that decides
-    /// over a piece.
+    /// Returns those of `chunks` that are committed and belong on `disk`. Also returns the upload fence and
+    /// whether deletion is suspended, so that the disk can decide which pieces to keep.
     pub fn pieces_known(&self, disk: DiskId, chunks: &[PoolChunk]) -> Result<PiecesKnown, StoreError> {
         self.pieces_known_by(&self.read(), disk, chunks)
     }

@@ -1,6 +1,6 @@
-//! Join tokens, the scopes of users, and revoked certificates.
+//! Join tokens, user scopes and certificate revocation.
 //!
-//! Tokens are few and short-lived, and are held in memory beside the map; users are read from the map.
+//! Tokens are few and short-lived, so they are also held in memory. Users are read from the database.
 
 use wmall_kv::StoreError;
 use wmall_proto::identity::{
@@ -15,7 +15,7 @@ use crate::recent::ChangedPart;
 use crate::txn::decode;
 use crate::{State, keys};
 
-/// Tokens that may be good at once.
+/// Maximum number of unexpired join tokens.
 const MAX_TOKENS: usize = 1024;
 
 impl Context<'_> {
@@ -57,7 +57,8 @@ impl Context<'_> {
         Ok(Response::Done)
     }
 
-    /// A token is used once. The same key may ask again, since the answer may have been lost on its way.
+    /// Redeems a single-use join token. A retry with the same name and key succeeds, since the response may
+    /// have been lost.
     pub(crate) fn use_token(&mut self, id: TokenId, name: NodeName, key: [u8; 32]) -> Outcome {
         let bad = |why: String| {
             RpcError::new(ErrorCode::BadToken, why)
@@ -105,7 +106,8 @@ impl Context<'_> {
         Ok(Response::Done)
     }
 
-    /// Whether somebody goes by this name already, or is about to.
+    /// Returns whether a data node or metadata node has this name, or an unexpired token is bound to it or
+    /// was used for it.
     fn is_taken(&self, name: &NodeName) -> bool {
         let promised = |t: &TokenRecord| {
             let used = t.used.as_ref().map(|(name, _)| name);
@@ -120,7 +122,8 @@ impl Context<'_> {
         self.derived.applied.members().iter().any(|member| member.name == *name)
     }
 
-    /// Keeps in mind that somebody has gone by this name in this role. Certificates are listed nowhere.
+    /// Records that a principal has used this name and role. The cluster keeps no list of issued
+    /// certificates.
     pub(crate) fn record_holder(&mut self, role: Role, name: &NodeName) -> Result<(), StoreError> {
         let key = keys::holder(&Actor { role, name: name.clone() });
         if self.txn.get::<()>(&key)?.is_none() {
@@ -129,8 +132,8 @@ impl Context<'_> {
         Ok(())
     }
 
-    /// The roles in which a name is known: it was registered, joined, was promised a token or scopes, has
-    /// acted, or was revoked before.
+    /// Returns the roles in which a name is known, from registrations, joins, tokens, scopes, audited actions
+    /// and revocations.
     fn roles_of(&self, name: &NodeName) -> Result<Vec<Role>, StoreError> {
         let mut roles = Vec::new();
         for role in Role::ALL {
@@ -141,7 +144,7 @@ impl Context<'_> {
                 roles.push(role);
             }
         }
-        // A name that was given scopes and never joined is a user's of either kind.
+        // A user who has scopes but never joined could be a client or a validator.
         let users = [Role::Validator, Role::Client];
         if !roles.iter().any(|r| users.contains(r)) && self.txn.get::<User>(&keys::user(name))?.is_some() {
             roles.extend(users);
@@ -149,7 +152,7 @@ impl Context<'_> {
         Ok(roles)
     }
 
-    /// The role in which a name is revoked if the command names none.
+    /// Returns the only role in which `name` is known. Fails if there is none or more than one.
     fn only_role_of(&self, name: &NodeName) -> Result<Role, Refusal> {
         match self.roles_of(name)?.as_slice() {
             [role] => Ok(*role),
@@ -168,9 +171,11 @@ impl Context<'_> {
         }
     }
 
-    /// Refuses certificates that were issued by a map of before this entry: one says so of itself in its
-    /// serial number. A metadata node can issue itself another, so its name is refused for good. A role that
-    /// is said need not be known: certificates may have been issued offline.
+    /// Revokes a principal's certificates that were issued before this entry, going by the cluster map
+    /// version in their serial numbers.
+    ///
+    /// A metadata node can issue itself a new certificate, so its name is revoked permanently. With an
+    /// explicit `role`, the principal need not be known, since certificates can be issued offline.
     pub(crate) fn revoke(&mut self, name: NodeName, role: Option<Role>, by: Option<Actor>) -> Outcome {
         let role = match role {
             Some(role) => role,
@@ -211,7 +216,7 @@ impl Context<'_> {
                 .into());
         }
         expired.iter().for_each(|actor| self.txn.remove(keys::revoked(actor)));
-        // A token that made this holder, or would, must not make it again.
+        // Remove the principal's tokens, used or not, so that it cannot join again with one of them.
         let tokens = self.derived.join_tokens.values().filter(|t| is_of(t, &actor)).map(|t| t.id);
         let tokens: Vec<TokenId> = tokens.collect();
         tokens.into_iter().for_each(|id| self.remove_token(id));
@@ -240,19 +245,19 @@ impl Context<'_> {
     }
 }
 
-/// True if a token made this holder, or would.
+/// Returns whether the token is bound to `actor` or was used by it.
 fn is_of(token: &TokenRecord, actor: &Actor) -> bool {
     let used = token.used.as_ref().map(|(name, _)| name);
     token.role == actor.role && (token.name.as_ref() == Some(&actor.name) || used == Some(&actor.name))
 }
 
 impl State {
-    /// A token that has not been forgotten.
+    /// Returns a join token, even a used or expired one, unless it has been removed.
     pub fn token(&self, id: &TokenId) -> Option<TokenRecord> {
         self.read().join_tokens.get(id).cloned()
     }
 
-    /// The scopes of a user; none, if none were set.
+    /// Returns a user's scopes. The list is empty if none were set.
     pub fn scopes(&self, name: &NodeName) -> Result<Vec<Scope>, StoreError> {
         let _one_map = self.read();
         let stored = self.store.get(&keys::user(name))?;

@@ -1,4 +1,4 @@
-//! The feature level: who runs at it, and its raise.
+//! Raises the cluster's feature level, and checks that releases and commands are compatible with it.
 
 use wmall_proto::release::{IMPORTS, Release, VIEWERS};
 use wmall_proto::rpc::{NameCommand, Registration, Response};
@@ -8,7 +8,7 @@ use crate::context::{Context, Outcome};
 use crate::{Derived, State};
 
 impl Context<'_> {
-    /// Refuses a data node whose release does not run at the cluster's level.
+    /// Rejects a data node whose release does not support the cluster's feature level.
     pub(crate) fn check_release(&self, registration: &Registration) -> Result<(), RpcError> {
         let Registration { node, release, .. } = registration;
         if release.version.len() > Release::MAX_VERSION {
@@ -20,7 +20,8 @@ impl Context<'_> {
         }
     }
 
-    /// Data nodes that are down count by their last registration: they have to come back.
+    /// Raises the feature level if every data node supports it. A node that is down is checked by its last
+    /// registration, since it must be able to rejoin.
     pub(crate) fn raise_feature_level(&mut self, level: u32) -> Outcome {
         let present = self.derived.counters.feature_level;
         if level == present {
@@ -46,7 +47,7 @@ impl Context<'_> {
     }
 }
 
-/// Adds the release to install where a data node has one that runs at this level.
+/// Adds a hint that names a release to install, if any data node runs one that supports `level`.
 fn name_release(refused: RpcError, known: &Derived, level: u32) -> RpcError {
     let releases = known.starts.values().filter_map(|starts| starts.release.as_ref());
     let fits = |release: &&Release| (release.oldest_level..=release.newest_level).contains(&level);
@@ -59,10 +60,11 @@ fn name_release(refused: RpcError, known: &Derived, level: u32) -> RpcError {
 }
 
 impl State {
-    /// Refuses a process whose release does not run at the cluster's level. `what` names it.
+    /// Fails if this process's release does not support the cluster's feature level. `what` names the process
+    /// in the error.
     pub fn check_release(&self, what: &NodeName) -> Result<(), RpcError> {
         match self.feature_level() {
-            // No leader has said it yet.
+            // No leader has set the level yet.
             0 => Ok(()),
             level => {
                 let refused = Release::own().check(what, level);
@@ -71,13 +73,13 @@ impl State {
         }
     }
 
-    /// The cluster's feature level; 0 as long as no leader has said it.
+    /// Returns the cluster's feature level, or 0 if no leader has set it yet.
     pub fn feature_level(&self) -> u32 {
         self.read().counters.feature_level
     }
 
-    /// Refuses a role that processes of earlier releases could not read. To be asked before a command that
-    /// names the role is proposed: they read the log as well.
+    /// Rejects a role that the current feature level does not allow. Call it before proposing a command that
+    /// names the role, since members on older releases could not decode that entry.
     pub fn check_role(&self, role: Role) -> Result<(), RpcError> {
         if role == Role::Viewer { self.require_level(VIEWERS, "viewers") } else { Ok(()) }
     }
@@ -103,7 +105,7 @@ impl State {
             .hint("upgrade every process to the new release, then run `wmall upgrade finalize`"))
     }
 
-    /// The release of a data node, as it registered last.
+    /// Returns the release that a data node reported when it last registered.
     pub fn release_of(&self, node: &NodeName) -> Option<Release> {
         self.read().starts.get(node).and_then(|starts| starts.release.clone())
     }

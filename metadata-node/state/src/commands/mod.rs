@@ -1,4 +1,4 @@
-//! How each command changes the state. `apply.rs` hands them out.
+//! The command handlers. `apply.rs` dispatches to them.
 
 pub(crate) mod admission;
 pub(crate) mod buckets;

@@ -1,10 +1,10 @@
-//! Slots on their way from one disk to another.
+//! Moves slots between disks.
 //!
-//! A move gives the slot to its new disk at once, as dirty: that disk fetches everything that the group
-//! holds, as it would after a loss, and nothing of it counts before. The former disk stays the slot's
-//! *source* and counts for what was committed before the move. It is released, and then removes its pieces,
-//! when the new disk's mark and its tickets are gone (docs/adr/0016). A slot that moves again before it has
-//! arrived keeps all its sources until it has.
+//! A move assigns the slot to its new disk immediately and marks it dirty. The new disk backfills the whole
+//! placement group, as after a data loss, and its pieces do not count until it has finished. The previous
+//! disk becomes the slot's *source* and counts for the chunks committed before the move. Once the new disk
+//! has no dirty mark and no repair tickets, the source is released and deletes its pieces (docs/adr/0016). A
+//! slot that moves again before then keeps all its sources until the last move completes.
 
 use std::collections::BTreeMap;
 
@@ -23,8 +23,8 @@ use crate::keys;
 use crate::recent::ChangedPart;
 
 impl Context<'_> {
-    /// Gives slots to other disks. One whose row has changed since it was planned is passed over: the next
-    /// plan sees the row as it is.
+    /// Moves slots to other disks. Skips a move whose replica set has changed since it was planned; the next
+    /// plan will use the current one.
     pub(crate) fn move_slots(&mut self, moves: &[SlotMove]) -> Outcome {
         let mut moved: BTreeMap<Reason, u64> = BTreeMap::new();
         let rows = self.derived.topology.pools.values().flat_map(|table| &table.rows);
@@ -32,7 +32,7 @@ impl Context<'_> {
         for planned in moves {
             let row = self.row(planned.group);
             let Some(row) = row.filter(|row| row.version == planned.row_version) else { continue };
-            // So that the map stays as small as a message; what is left over is planned again.
+            // The limit keeps the cluster map small enough for one message. Skipped moves are planned again.
             if moving < MAX_MOVING && self.may_take(&row, planned) {
                 moving += 1;
                 self.move_slot(planned, row)?;
@@ -49,14 +49,15 @@ impl Context<'_> {
         self.derived.topology.row(group).cloned()
     }
 
-    /// Judges a planned move anew: the disk has to be known, on a node that has no other slot of the row. The
-    /// source of one has a piece of each chunk already, and a disk has one place for it.
+    /// Revalidates a planned move. The destination must be a known disk on a node that is neither holder nor
+    /// source of another slot in the replica set. A source already stores a piece of each chunk, and a disk
+    /// can store only one piece per chunk.
     fn may_take(&self, row: &PgRow, planned: &SlotMove) -> bool {
         let topology = &self.derived.topology;
         let node = |disk: &DiskId| topology.disks.get(disk).map(|d| &d.node);
         let mut others = row.holders().filter(|(slot, _)| *slot != planned.slot);
         let fits = node(&planned.to).is_some_and(|to| others.all(|(_, d)| node(&d) != Some(to)));
-        // Back to one that it comes from makes them no more.
+        // Moving back to one of the slot's sources does not increase their number.
         let sources = row.sources.get(usize::from(planned.slot)).map_or(&[][..], Vec::as_slice);
         let goes_back = sources.iter().any(|source| source.disk == planned.to);
         let fits = fits && (sources.len() < MAX_SOURCES || goes_back);
@@ -66,9 +67,9 @@ impl Context<'_> {
     fn move_slot(&mut self, planned: &SlotMove, mut row: PgRow) -> Result<(), Refusal> {
         let slot = usize::from(planned.slot);
         let from = row.slots[slot];
-        // A source counts if nothing had to come to it first. Pieces that came since the first of several
-        // moves are on the disk that is given up now and on no other one, so that stays a source too, and
-        // none of them counts.
+        // The old disk counts as a source only if the slot was complete on it. If an earlier move is
+        // unfinished, pieces written since then exist only on the old disk. It is then kept with the earlier
+        // sources, and none of them counts.
         let arrived = row.dirty_at[slot].is_none() && row.sources[slot].is_empty();
         let mut sources = vec![Source { disk: from, since: self.index, vouched: arrived }];
         sources.extend(row.sources[slot].drain(..).map(|s| Source { vouched: false, ..s }));
@@ -81,7 +82,8 @@ impl Context<'_> {
         Ok(())
     }
 
-    /// A disk that had a slot before has a committed piece of it that its present disk lacks.
+    /// Makes a previous disk of a slot a source again, because it has a committed piece that the current disk
+    /// lacks.
     pub(crate) fn adopt_source(&mut self, group: PgKey, slot: u8, disk: DiskId) {
         let Some(mut row) = self.row(group) else { return };
         if row.involves(disk) {
@@ -93,7 +95,8 @@ impl Context<'_> {
         }
     }
 
-    /// Ends a slot's move if its disk has everything: its mark and its tickets are gone.
+    /// Completes the move of a slot to `disk` and releases the sources, if the disk has no dirty mark and no
+    /// repair tickets in the group.
     pub(crate) fn settle_move(&mut self, group: PgKey, disk: DiskId) -> Result<(), Refusal> {
         if self.derived.counters.deletion_held {
             return Ok(());
@@ -101,7 +104,7 @@ impl Context<'_> {
         let Some(mut row) = self.row(group) else { return Ok(()) };
         let Some(slot) = row.slot_of(disk).map(usize::from) else { return Ok(()) };
         let tickets = self.derived.tickets.get(&(disk, group)).copied().unwrap_or(0);
-        // The word of a disk that is not trusted releases no source.
+        // Never release a source on the report of an untrusted disk.
         if row.dirty_at[slot].is_some() || tickets > 0 || !self.derived.topology.trusts(disk) {
             return Ok(());
         }
@@ -114,7 +117,7 @@ impl Context<'_> {
         sources.iter().try_for_each(|source| self.release(group, source.disk))
     }
 
-    /// Moves whose end was held back with all deletion.
+    /// Completes the moves that were held back while deletion was suspended.
     pub(crate) fn settle_all_moves(&mut self) -> Result<(), Refusal> {
         let topology = self.derived.topology.clone();
         for (&pool, table) in &topology.pools {
@@ -129,7 +132,8 @@ impl Context<'_> {
         Ok(())
     }
 
-    /// A disk has nothing more to do with a group.
+    /// Releases a source from a placement group: closes its tickets and tells it, through the commit feed, to
+    /// drop its pieces.
     fn release(&mut self, group: PgKey, disk: DiskId) -> Result<(), Refusal> {
         self.drop_tickets(group, disk)?;
         let bits = self.derived.topology.pools.get(&group.0).map(|t| t.pool.pg_bits);
@@ -146,7 +150,7 @@ impl Context<'_> {
         }
     }
 
-    /// A disk's pieces as a source are not vouched for any more.
+    /// Stops counting the sources of every slot that has `disk` among its sources.
     pub(crate) fn distrust_source(&mut self, disk: DiskId) {
         let topology = self.derived.topology.clone();
         for (&pool, table) in &topology.pools {
@@ -159,7 +163,7 @@ impl Context<'_> {
         }
     }
 
-    /// Ceases to trust a disk as a source of one group, if it is one.
+    /// Stops counting the sources of the slot in `group` that has `disk` among its sources, if there is one.
     pub(crate) fn distrust_source_of(&mut self, group: PgKey, disk: DiskId) {
         let Some(mut row) = self.row(group) else { return };
         if let Some(slot) = row.source_slot_of(disk) {
@@ -168,7 +172,7 @@ impl Context<'_> {
         }
     }
 
-    /// The leader found these disks to be down, or to be back.
+    /// Records disks that the leader found to be down or up again, and logs an event for each change.
     pub(crate) fn record_disks(&mut self, down: &[DiskId], back: &[DiskId]) -> Outcome {
         let now = self.now_ms;
         for &disk in down {
@@ -184,7 +188,7 @@ impl Context<'_> {
         Ok(Response::Done)
     }
 
-    /// Whether that changed anything.
+    /// Applies `change` to a disk's entry in the cluster map. Returns whether the entry changed.
     pub(crate) fn change_disk(&mut self, disk: DiskId, change: impl FnOnce(&mut DiskInfo)) -> bool {
         let Some(known) = self.derived.topology.disks.get(&disk) else { return false };
         let mut changed = known.clone();
@@ -197,7 +201,7 @@ impl Context<'_> {
         differs
     }
 
-    /// Closes every ticket of a disk in a group.
+    /// Closes all repair tickets of a disk in a placement group.
     pub(crate) fn drop_tickets(&mut self, group: PgKey, disk: DiskId) -> Result<(), Refusal> {
         if self.derived.tickets.get(&(disk, group)).copied().unwrap_or(0) == 0 {
             return Ok(());
@@ -214,8 +218,8 @@ impl Context<'_> {
         Ok(())
     }
 
-    /// A disk's groups that it was vouched for have to be looked through. Pieces known to be missing stay
-    /// missing.
+    /// Marks a disk's clean slots as unverified, so that it rechecks their pieces. Slots that are already
+    /// dirty keep their mark.
     pub(crate) fn mark_unverified(&mut self, disk: DiskId) {
         let groups = clean_groups(&self.derived.topology, disk);
         if !groups.is_empty() {
@@ -227,7 +231,7 @@ impl Context<'_> {
         self.distrust_source(disk);
     }
 
-    /// All groups that a disk has a slot in lose its word.
+    /// Marks all slots of a disk dirty as of this entry.
     pub(crate) fn mark_all_dirty(&mut self, disk: DiskId) {
         let groups: Vec<PgKey> = groups_of(&self.derived.topology, disk);
         if !groups.is_empty() {
@@ -240,7 +244,7 @@ impl Context<'_> {
     }
 }
 
-/// The groups that a disk has a slot in and is vouched for.
+/// Returns the placement groups in which `disk` has a slot that is not dirty.
 pub fn clean_groups(topology: &Topology, disk: DiskId) -> Vec<PgKey> {
     let is_clean = |group: &PgKey| topology.row(*group).is_some_and(|row| row.clean_slot_of(disk).is_some());
     groups_of(topology, disk).into_iter().filter(is_clean).collect()

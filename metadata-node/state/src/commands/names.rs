@@ -1,5 +1,5 @@
-//! Names: pointed, removed, had back. The former target of a name is kept as a former version, which holds
-//! its file, until the bucket's grace is over.
+//! Sets, removes and restores object names. A name's previous target becomes a noncurrent version, which
+//! keeps its file alive until the bucket's undelete period expires.
 
 use wmall_proto::exact::lower;
 use wmall_proto::file::{FileRecord, ObjectRecord, Pin, TrashRecord};
@@ -13,7 +13,7 @@ use crate::context::{Context, Outcome, Refusal};
 use crate::keys;
 use crate::lists::StoredFile;
 
-/// The most versions that one command may purge.
+/// Maximum number of versions that one command may purge.
 const MAX_PURGE: usize = 1000;
 
 impl Context<'_> {
@@ -30,8 +30,8 @@ impl Context<'_> {
         }
     }
 
-    /// Whether a name may be pointed to a file of this size, of which so many objects and bytes count for the
-    /// bucket's quota already. Changes nothing.
+    /// Checks the precondition, retention and quotas for pointing a name at a file. Changes nothing.
+    /// `counted_objects` and `counted_bytes` are the part of the file that is already charged to the quota.
     pub(crate) fn check_point(
         &self,
         (bucket, name): &(BucketName, ObjectName),
@@ -45,8 +45,7 @@ impl Context<'_> {
         if let Some(old) = before.as_ref().filter(|o| o.file != *file) {
             check_retention(&record, name, old, self.now_ms)?;
         }
-        // The present target of the name stays in the bucket, as a former version, unless it is the same
-        // file.
+        // The name's current target stays in the bucket as a noncurrent version, unless it is the same file.
         let same = before.filter(|o| o.file == *file);
         let (same_objects, same_bytes) = same.map_or((0, 0), |o| (1, o.size));
         let objects = (record.objects + record.trash + 1).saturating_sub(same_objects + counted_objects);
@@ -55,7 +54,7 @@ impl Context<'_> {
         Ok(over_quota(bucket, "bytes", bytes, record.rules.max_bytes)?)
     }
 
-    /// Points a name to a file, which [`Context::check_point`] has found to be allowed.
+    /// Points a name at a file. The caller must have called [`Context::check_point`] first.
     pub(crate) fn point(
         &mut self,
         (bucket, name): &(BucketName, ObjectName),
@@ -111,7 +110,7 @@ impl Context<'_> {
         Ok(Response::Done)
     }
 
-    /// Keeps a former version, whose reference to the file goes with it.
+    /// Keeps `object` as a noncurrent version, which takes over its reference to the file.
     fn keep_version(
         &mut self,
         bucket: &mut Bucket,
@@ -129,7 +128,7 @@ impl Context<'_> {
         name: &ObjectName,
         record: &TrashRecord,
     ) -> Result<(), Refusal> {
-        // Several versions of one name may go in one entry; each needs a number of its own.
+        // One entry may remove several versions of the same name, and each needs its own number.
         let mut version = self.index << 16;
         while self.txn.get::<TrashRecord>(&keys::trash(&bucket.name, name, version))?.is_some() {
             version += 1;
@@ -161,7 +160,7 @@ impl Context<'_> {
         let place = (bucket.clone(), name.clone());
         let file = (&trash.object.file, trash.object.size);
         self.check_point(&place, Condition::Absent, file, (1, trash.object.size))?;
-        // The new reference comes before the old one goes, so that the file is held all the time.
+        // Add the new reference before dropping the old one, so that the file is not released in between.
         self.point(&place, trash.object.file, trash.object.size)?;
         self.drop_version(bucket, name, version)?;
         Ok(Response::Done)
@@ -186,7 +185,7 @@ impl Context<'_> {
         Ok(Response::Done)
     }
 
-    /// Lets a former version go, if it is there.
+    /// Deletes a noncurrent version, if it exists, and drops its reference to the file.
     pub(crate) fn drop_version(
         &mut self,
         bucket: &BucketName,
@@ -246,7 +245,7 @@ impl Context<'_> {
         Ok(Response::Done)
     }
 
-    /// A pin's time to go is no longer wanted.
+    /// Cancels the scheduled expiry of a file's pin, if there is one.
     pub(crate) fn forget_due(&mut self, id: &FileId, file: &FileRecord) {
         if let Pin::Until(due_ms) = file.pin {
             self.txn.remove(keys::due(due_ms, &Due::Pin(*id)));

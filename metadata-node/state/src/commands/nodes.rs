@@ -1,10 +1,9 @@
-//! Data nodes and their disks as they come up: their numbers, their incarnations, and how often each has been
-//! opened.
+//! Registers data nodes and their disks: assigns disk IDs, and tracks incarnations and start counts.
 //!
-//! A disk's number of starts is durable on the disk and here. A disk that comes with a lower one is an older
-//! copy of what it was, and one with the same number in another process is a second copy: what it holds does
-//! not count before it has been looked through. It is told to go on above all numbers that any copy has had,
-//! so the other one is told apart as well.
+//! Each disk counts how often it has been opened, and the count is stored both on the disk and here. A disk
+//! that registers with a lower count is a stale copy. One that registers with the same count from another
+//! process is a duplicate. In both cases its pieces do not count until it has re-verified them. It is told to
+//! continue above the highest count of any copy, so that the other copy is detected too.
 
 use wmall_proto::event::EventKind;
 use wmall_proto::rpc::{DiskRegistration, RegisteredDisk, Registration, Response};
@@ -18,16 +17,17 @@ use crate::recent::ChangedPart;
 use crate::starts::{CloneSeen, NO_PROCESS, NodeStarts};
 use crate::{State, keys};
 
-/// A second process may come back, and an operator may be asleep: the status names it for a day.
+/// How long the status shows a duplicate process. A day, since the process may return and the operator may be
+/// asleep.
 const CLONE_SHOWN_MS: u64 = 86_400_000;
-/// A process that is refused asks again every five seconds, which is worth no entry each time.
+/// Minimum interval between Raft entries about the same duplicate process, which retries every five seconds.
 const CLONE_RECORD_MS: u64 = 600_000;
-/// Nor are several that take turns.
+/// Minimum interval between Raft entries about different duplicate processes of one node.
 const OTHER_CLONE_RECORD_MS: u64 = 15_000;
 
 impl Context<'_> {
-    /// A node comes up. Known disks keep their numbers; one with a new incarnation has lost what it held,
-    /// so every group it is in becomes dirty as of now.
+    /// Registers a data node. Known disks keep their IDs. A disk with a new incarnation has lost its data, so
+    /// all its slots are marked dirty.
     pub(crate) fn register(
         &mut self,
         registration: Registration,
@@ -48,7 +48,7 @@ impl Context<'_> {
         let before = topology.nodes.get(&node);
         let maintenance_until_ms = before.and_then(|n| n.maintenance_until_ms);
         let counts = before.map_or_else(|| zone.clone(), |before| before.zone.clone());
-        // A node whose zone would give it a part of every group begins without weight.
+        // If the node's zone would give it a slot of every placement group, it starts with no weight.
         let has_weight = of_node(topology, &node).any(|d| d.weight > 0);
         let waits = self.derived.starts.get(&node).is_some_and(|known| known.waits)
             || (!has_weight && zone_changes_rows(&node, &counts, topology));
@@ -79,13 +79,13 @@ impl Context<'_> {
         Ok(Response::Registered(registered))
     }
 
-    /// The pieces of an older copy of a disk count only once they have been looked through.
+    /// Handles a disk that is a stale or duplicate copy: marks it unverified and logs an event.
     fn emit_copy(&mut self, disk: DiskId) {
         self.mark_unverified(disk);
         self.emit(EventKind::DiskCopied { disk });
     }
 
-    /// Enters a disk in the map. Returns its number, and whether it is in another life than it was.
+    /// Adds or updates a disk in the cluster map. Returns its ID, and whether its incarnation changed.
     fn register_disk(&mut self, node: &NodeName, disk: &DiskRegistration, waits: bool) -> (DiskId, bool) {
         let known = disk_named(&self.derived.topology, node, disk.name.as_str()).cloned();
         let id = known.as_ref().map_or_else(|| self.next_disk(), |d| d.id);
@@ -104,9 +104,9 @@ impl Context<'_> {
             draining: known.as_ref().is_some_and(|d| d.draining),
             drain_paused: known.as_ref().is_some_and(|d| d.drain_paused),
             successor: known.as_ref().and_then(|d| d.successor),
-            // A wiped disk begins anew; what it did wrong is gone with its content.
+            // Wiping a disk ends its quarantine, since the suspect data is gone.
             quarantined_ms: known.as_ref().filter(|_| !new_life).and_then(|d| d.quarantined_ms),
-            // The leader ends that when it hears the disk.
+            // The leader clears this when it sees the disk in a heartbeat.
             down_since_ms: known.as_ref().and_then(|d| d.down_since_ms),
         };
         if known.as_ref() != Some(&info) {
@@ -119,8 +119,8 @@ impl Context<'_> {
         (id, new_life)
     }
 
-    /// The weight of a disk that registers, and whether the one that it asks for waits. An operator's layout
-    /// holds until the configuration says something new.
+    /// Returns the weight granted to a registering disk, and whether its requested weight is pending
+    /// approval. A weight set by an operator stays until the disk's configured weight changes.
     fn admit_disk(
         &self,
         node: &NodeName,
@@ -137,7 +137,8 @@ impl Context<'_> {
             return (present, present != disk.weight);
         }
         let topology = &self.derived.topology;
-        // Rows are drawn when the first pool is made. It sees the weights.
+        // Any weight is granted until the first pool exists: no data is placed yet, and pool creation sees
+        // the weights.
         if topology.pools.is_empty() {
             return (disk.weight, false);
         }
@@ -146,7 +147,7 @@ impl Context<'_> {
         Usual::beside(node, topology).admit(disk.weight, of_others, present)
     }
 
-    /// Notes a second process of a known node, for the status.
+    /// Records a duplicate process of a known node, to be shown in the status.
     pub(crate) fn record_clone(&mut self, node: NodeName, address: Option<Address>) -> Outcome {
         let runs_at = self.derived.topology.nodes.get(&node).map(|known| known.address.clone());
         let starts = self.derived.starts.get(&node).cloned();
@@ -161,7 +162,7 @@ impl Context<'_> {
         Ok(Response::Done)
     }
 
-    /// All that the node of this name asks for waits for an operator from now on.
+    /// Requires operator approval for every weight that this node requests from now on.
     pub(crate) fn wait_for_layout(&mut self, node: &NodeName) {
         let known = self.derived.starts.get(node).cloned().unwrap_or_default();
         let waits = NodeStarts { waits: true, ..known };
@@ -180,8 +181,8 @@ fn disk_named<'a>(topology: &'a Topology, node: &NodeName, name: &str) -> Option
 }
 
 impl NodeStarts {
-    /// False if this second process was noted less than [`CLONE_RECORD_MS`] ago, or any less than
-    /// [`OTHER_CLONE_RECORD_MS`].
+    /// Returns whether a duplicate process should be recorded. False if the same one was recorded within
+    /// [`CLONE_RECORD_MS`], or a different one within [`OTHER_CLONE_RECORD_MS`].
     fn lacks_clone(&self, address: Option<&Address>, now_ms: u64) -> bool {
         self.clone.as_ref().is_none_or(|seen| {
             let same = seen.address.as_ref() == address;
@@ -192,12 +193,13 @@ impl NodeStarts {
 }
 
 impl State {
-    /// The process that goes by a node's name; none if it has to register again.
+    /// Returns the ID of the process registered under a node's name, or `None` if the node has to register
+    /// again.
     pub fn process_of(&self, node: &NodeName) -> Option<[u8; 16]> {
         self.read().starts.get(node).map(|starts| starts.process).filter(|process| *process != NO_PROCESS)
     }
 
-    /// Second processes of the last `CLONE_SHOWN_MS` milliseconds.
+    /// Returns the duplicate processes recorded in the last `CLONE_SHOWN_MS` milliseconds.
     pub fn clones(&self, now_ms: u64) -> Vec<CloneStatus> {
         let derived = self.read();
         let of = |(name, starts): (&NodeName, &NodeStarts)| {
@@ -208,12 +210,13 @@ impl State {
         derived.starts.iter().filter_map(of).collect()
     }
 
-    /// Whether a second process of this node is worth an entry.
+    /// Returns whether a duplicate process of this node should be recorded. Repeated reports are
+    /// rate-limited.
     pub fn is_news(&self, node: &NodeName, address: Option<&Address>, now_ms: u64) -> bool {
         self.read().starts.get(node).is_some_and(|starts| starts.lacks_clone(address, now_ms))
     }
 
-    /// Whether all known disks of a registration have been opened after what is known of them.
+    /// Returns whether every known disk in a registration has a higher start count than the recorded one.
     pub fn starts_after(&self, registration: &Registration) -> bool {
         let derived = self.read();
         let Some(known) = derived.starts.get(&registration.node) else { return true };
@@ -224,7 +227,8 @@ impl State {
         })
     }
 
-    /// The answer to a registration that changes nothing, and so costs no entry.
+    /// Returns the response to a registration that would change nothing, and so needs no Raft entry. Returns
+    /// `None` otherwise.
     pub fn registered(&self, registration: &Registration) -> Option<Vec<RegisteredDisk>> {
         let derived = self.read();
         let node = derived.topology.nodes.get(&registration.node)?;

@@ -1,6 +1,8 @@
-//! Decisions of operators about nodes and disks: jobs, maintenance, the layout, mutes, quarantine.
+//! Administrative operations on nodes and disks: jobs, maintenance, layout changes, health mutes and
+//! quarantine.
 //!
-//! A job is a record here and a mark on its disks, by which the planner goes; nothing else carries it out.
+//! A job is only a record and flags on its disks. The placement planner acts on the flags; there is no
+//! separate executor.
 
 use wmall_proto::capacity::UsageSample;
 use wmall_proto::event::EventKind;
@@ -17,13 +19,14 @@ use crate::context::{Context, Outcome, Refusal};
 use crate::recent::ChangedPart;
 use crate::{State, keys};
 
-/// At most one disk in so many is in quarantine, and one anyway.
+/// At most `1 / QUARANTINED_PART` of the disks may be quarantined, but one disk always may.
 const QUARANTINED_PART: usize = 4;
-/// Samples that are kept: one an hour for thirty days.
+/// Number of usage samples kept: one per hour for thirty days.
 pub(crate) const MAX_SAMPLES: usize = 720;
 
 impl State {
-    /// The answer that applying this would have, by the very same judgement; the state stays as it is.
+    /// Validates an operation by running it on a copy of the state. Returns the error that applying it would
+    /// give, if any.
     pub fn dry_run(&self, operate: Operate, now_ms: u64) -> Result<(), RpcError> {
         let mut copy = self.read().copy_for_operations();
         let index = copy.counters.topology_version.saturating_add(1);
@@ -86,7 +89,7 @@ impl Context<'_> {
         Ok(self.derived.topology.disks.get(&disk).ok_or_else(|| RpcError::not_found(disk))?)
     }
 
-    /// A disk is in one job at most.
+    /// Starts a job. Fails if any of its disks is already part of an active job.
     fn start_job(&mut self, job: Job) -> Outcome {
         for disk in job.disks.iter().chain(&job.successor) {
             self.known_disk(*disk)?;
@@ -196,7 +199,7 @@ impl Context<'_> {
         Ok(Response::Done)
     }
 
-    /// The leader saw the disks empty; whether they are is looked at again here.
+    /// Completes a job whose disks the leader found empty, after checking that they still are.
     fn end_job(&mut self, number: u64) {
         let Some(job) = self.derived.jobs.get(&number).filter(|j| !j.state.has_ended()).cloned() else {
             return;
@@ -231,7 +234,7 @@ impl Context<'_> {
         }
         let mut draft = self.derived.draft.clone();
         draft.weights.retain(|(d, _)| *d != disk);
-        // Staging the weight that it has says no to a disk that asks for more.
+        // Staging the current weight declines the disk's pending request for more.
         if weight != present || waits {
             draft.weights.push((disk, weight));
             draft.weights.sort_unstable();
@@ -240,7 +243,8 @@ impl Context<'_> {
         Ok(Response::Done)
     }
 
-    /// Takes into the draft what a node asks for now: later wishes are not applied unseen.
+    /// Copies a node's pending weights and zone into the draft. Later requests from the node do not change
+    /// the draft, so they cannot be applied unreviewed.
     fn stage_waiting(&mut self, node: &NodeName) -> Outcome {
         let topology = &self.derived.topology;
         let info = topology.nodes.get(node).ok_or_else(|| {
@@ -273,7 +277,7 @@ impl Context<'_> {
         self.derived.draft = draft;
     }
 
-    /// By compare-and-set: what is applied is what somebody has looked at.
+    /// Applies the layout draft if it is still at `version`, so that only a reviewed draft is applied.
     fn apply_layout(&mut self, version: u64) -> Outcome {
         let draft = self.derived.draft.clone();
         if draft.is_empty() {
@@ -293,7 +297,7 @@ impl Context<'_> {
         }
         for (node, zone) in draft.zones {
             let Some(info) = self.derived.topology.nodes.get(&node) else { continue };
-            // It may ask for yet another one by now, which waits on.
+            // If the node has requested yet another zone since, that request stays pending.
             let waiting_zone = info.waiting_zone.clone().filter(|waits| *waits != zone);
             let info = NodeInfo { zone, waiting_zone, ..info.clone() };
             self.txn.put(keys::node(node.as_str()), &info);
@@ -318,7 +322,7 @@ impl Context<'_> {
         Ok(Response::Done)
     }
 
-    /// A disk that nothing depends on is gone from the map; its number is never given again.
+    /// Removes a disk from the cluster map if no slot or job uses it. Its ID is never reused.
     fn forget_disk(&mut self, disk: DiskId) -> Outcome {
         self.known_disk(disk)?;
         if is_in_use(&self.derived.topology, disk) {
@@ -342,7 +346,7 @@ impl Context<'_> {
         self.txn.remove(keys::disk(disk));
         let topology = self.change_topology(ChangedPart::Rest);
         let node = topology.disks.remove(&disk).map(|d| d.node);
-        // A node without disks is none.
+        // A node is removed together with its last disk.
         let empty = node.filter(|node| topology.disks.values().all(|d| d.node != *node));
         if let Some(node) = empty {
             topology.nodes.remove(&node);
@@ -351,7 +355,7 @@ impl Context<'_> {
         Ok(Response::Done)
     }
 
-    /// The pieces of a disk in quarantine count again once they have been looked through.
+    /// Releases a disk from quarantine. Its pieces count again once it has re-verified them.
     fn release_disk(&mut self, disk: DiskId) -> Outcome {
         if self.known_disk(disk)?.quarantined_ms.is_none() {
             let reason = format!("{disk} is not in quarantine");
@@ -365,7 +369,8 @@ impl Context<'_> {
     pub(crate) fn quarantine(&mut self, disk: DiskId, incarnation: Incarnation, why: String) -> Outcome {
         let now = self.now_ms;
         let fresh = |d: &DiskInfo| d.incarnation == incarnation && d.quarantined_ms.is_none();
-        // Where so many fail, something else is wrong than the disks, and nothing would be left.
+        // If this many disks fail, the cause is probably elsewhere, and quarantining more would leave too
+        // few.
         let disks = &self.derived.topology.disks;
         let already = disks.values().filter(|d| d.quarantined_ms.is_some()).count();
         if already > 0 && (already + 1) * QUARANTINED_PART > disks.len() {
@@ -373,7 +378,7 @@ impl Context<'_> {
         }
         if self.derived.topology.disks.get(&disk).is_some_and(fresh) {
             self.change_disk(disk, |d| d.quarantined_ms = Some(now));
-            // It may come out again; what it said before is not believed then either.
+            // The disk must not count as a move source again, even after it is released from quarantine.
             self.distrust_source(disk);
             self.emit(EventKind::DiskQuarantined { disk, why });
         }
@@ -381,7 +386,7 @@ impl Context<'_> {
     }
 
     pub(crate) fn record_usage(&mut self, sample: UsageSample) -> Outcome {
-        // Goes by the leader's clock: one that went back adds nothing.
+        // Samples carry the leader's time. Ignore one if that clock has gone back.
         if self.derived.samples.back().is_some_and(|last| last.at_ms >= sample.at_ms) {
             return Ok(Response::Done);
         }
@@ -406,7 +411,7 @@ fn stop_clock(job: &mut Job, now_ms: u64) {
     }
 }
 
-/// Slots that a disk has, and slots that it is the source of.
+/// Returns the number of slots assigned to a disk, and the number of moving slots that it is a source of.
 pub fn slots_and_sources(topology: &Topology, disk: DiskId) -> (u64, u64) {
     let rows = || topology.pools.values().flat_map(|t| &t.rows);
     let slots = rows().filter(|row| row.slot_of(disk).is_some()).count();

@@ -1,9 +1,10 @@
-//! Parts of files too long for one commit. A part is judged, and its chunks are referenced, when it comes;
-//! what is kept of it for the file's own commit is a few numbers. So that commit touches no chunk of a part,
-//! and takes no longer for a long file.
+//! Commits the parts of a file that is too large for one commit.
 //!
-//! Until then the part counts for the quota of the bucket that it is meant for. One whose upload is fenced
-//! goes.
+//! A part's chunks are validated and referenced when the part arrives, and only a small summary is staged for
+//! the final commit. The final commit therefore touches none of those chunks, and takes no longer for a large
+//! file.
+//!
+//! A staged part counts toward the quota of its target bucket. It is dropped when its upload is fenced.
 
 use wmall_kv::StoreError;
 use wmall_manifest::{Block, merkle_root};
@@ -20,15 +21,14 @@ use crate::context::{Context, Outcome, Refusal};
 use crate::keys;
 use crate::staged::StagedPart;
 
-/// Parts that an upload may have: files of some four million chunks.
+/// Maximum number of parts per upload, enough for files of about four million chunks.
 const MAX_PARTS: u32 = 1024;
 
-/// Bytes that a part takes in the map while it waits: the list of its chunks and block, its numbers, its
-/// owner.
+/// Approximate bytes that a staged part takes in the database: its chunk list, summary and owner record.
 const STORED_BYTES: u64 = MAX_PIECES_PER_COMMIT as u64 * 32 + 200;
 
 impl Context<'_> {
-    /// Takes a part in: judges its chunks, references them, and keeps its sums with its upload.
+    /// Commits a part: validates and references its chunks, and stages its summary under the upload.
     pub(crate) fn commit_part(&mut self, part: PartCommit, chunks: Vec<PromisedChunk>) -> Outcome {
         let PartCommit { owner, upload, pool, part: number, bucket, ack } = part;
         let mut staged = sums(number, &chunks)?;
@@ -51,7 +51,7 @@ impl Context<'_> {
             tickets += self.write_chunk(pool, chunk, places)?;
         }
         staged.list = self.keep_list(&chunks.iter().map(|c| c.id).collect());
-        // The new references come before the old ones go, so that no chunk is condemned in between.
+        // Add the new references before dropping the old ones, so that no chunk is condemned in between.
         if let Some(before) = before {
             self.unstage(&before)?;
             self.let_list_go(before.list, MAX_PIECES_PER_COMMIT as u64, &[pool])?;
@@ -62,7 +62,8 @@ impl Context<'_> {
         Ok(Response::Committed(CommitOutcome { index: self.index, new_file: false, tickets }))
     }
 
-    /// Whether the bucket that a part is meant for has room for it.
+    /// Checks that a part fits the byte quota of its target bucket. `before` is the part that it replaces, if
+    /// any.
     fn check_staging(&self, staged: &StagedPart, before: Option<&StagedPart>) -> Result<(), Refusal> {
         let Some((name, _)) = &staged.bucket else { return Ok(()) };
         let bucket = self.bucket(name)?;
@@ -71,7 +72,8 @@ impl Context<'_> {
         Ok(over_quota(name, "bytes", bytes, bucket.rules.max_bytes)?)
     }
 
-    /// The parts that a file names, in order.
+    /// Returns a file's staged parts in order. Fails if one is missing, or has a different bucket or chunk
+    /// size.
     pub(crate) fn staged_parts(&self, file: &FileCommit) -> Result<Vec<StagedPart>, Refusal> {
         let bucket = file.object.as_ref().map(|(bucket, _)| bucket);
         let mut parts = Vec::new();
@@ -96,7 +98,7 @@ impl Context<'_> {
         Ok(parts)
     }
 
-    /// A part no longer waits: it counts for its bucket's quota no more.
+    /// Stops charging a staged part to its bucket's quota.
     pub(crate) fn unstage(&mut self, part: &StagedPart) -> Result<(), StoreError> {
         self.change_staged(part, |mut bytes, by| {
             lower(&mut bytes, by);
@@ -107,7 +109,8 @@ impl Context<'_> {
     fn change_staged(&mut self, part: &StagedPart, change: fn(u64, u64) -> u64) -> Result<(), StoreError> {
         let Some((name, made_at)) = &part.bucket else { return Ok(()) };
         let key = keys::bucket(name);
-        // A bucket can be removed while parts for it wait, and made anew: they count for no other.
+        // The bucket may have been removed and recreated since the part was staged. The part does not count
+        // for the new one.
         if let Some(mut bucket) = self.txn.get::<Bucket>(&key)?.filter(|b| b.made_at == *made_at) {
             bucket.staged_bytes = change(bucket.staged_bytes, part.bytes());
             self.txn.put(key, &bucket);
@@ -115,7 +118,7 @@ impl Context<'_> {
         Ok(())
     }
 
-    /// Drops parts whose uploads are fenced.
+    /// Drops the staged parts of fenced uploads.
     pub(crate) fn drop_parts(&mut self, parts: &[(UploadId, PoolId, u32)]) -> Outcome {
         for (upload, pool, number) in parts {
             let key = keys::upload_part(upload, *pool, *number);
@@ -132,7 +135,8 @@ impl Context<'_> {
     }
 }
 
-/// The sums of a part, which has no list, no bucket and no life yet.
+/// Validates a part's chunks against its manifest block and returns its summary. The caller fills in `list`,
+/// `bucket` and `rows_from`.
 fn sums(number: u32, chunks: &[PromisedChunk]) -> Result<StagedPart, RpcError> {
     let bad = |reason: String| Err(RpcError::new(ErrorCode::BadRequest, reason));
     if number >= MAX_PARTS {

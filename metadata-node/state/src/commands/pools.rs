@@ -1,4 +1,4 @@
-//! Making pools, with the rows that the leader proposes.
+//! Creates pools from the replica sets that the leader proposes.
 
 use wmall_proto::pg::PgRow;
 use wmall_proto::rpc::Response;
@@ -9,7 +9,7 @@ use crate::context::{Context, Outcome, exists};
 use crate::keys;
 use crate::recent::ChangedPart;
 
-/// Pools that a cluster may have.
+/// Maximum number of pools in a cluster.
 const MAX_POOLS: usize = 64;
 
 impl Context<'_> {

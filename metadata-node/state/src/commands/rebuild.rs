@@ -1,8 +1,10 @@
-//! A state made from what data nodes hold, when there is nothing else: the way of `wmall meta rebuild`.
+//! Rebuilds the state from what the data nodes store, for `wmall meta rebuild`. This is the last resort when
+//! all metadata is lost.
 //!
-//! It goes through the same writing of files and chunks as a commit does, with pieces that are there in the
-//! place of receipts, so that counters, references and tickets are as a commit would have made them. Facts
-//! that no data node knows are not in it: names, buckets, users, tokens, former versions.
+//! Files and chunks are written by the same code as in a commit, with the pieces found on disk standing in
+//! for receipts. Counters, references and repair tickets therefore come out as a commit would have left them.
+//! Data nodes know nothing of object names, buckets, users, tokens or noncurrent versions, so those are not
+//! recovered.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -25,19 +27,20 @@ use crate::recent::ChangedPart;
 use crate::txn::decode;
 use crate::{State, keys};
 
-/// Disks by the chunks that they hold.
+/// The disks that store a piece of each chunk.
 pub type Holders = BTreeMap<(PoolId, ChunkId), Vec<DiskId>>;
 
-/// The digests that the shards of chunks state for themselves, with their slots. Copies hash to their chunk.
+/// The slot and self-reported digest of each shard found, by chunk. Replicas are not listed, since their
+/// digest is the chunk ID.
 pub type Shards = BTreeMap<(PoolId, ChunkId), Vec<(u8, PieceDigest)>>;
 
-/// A file to be written, with what is there of each of its chunks.
+/// A file whose manifest was recovered from the data nodes.
 pub struct FoundFile {
     pub pool: PoolId,
     pub manifest: Manifest,
 }
 
-/// The pieces on the disks.
+/// The pieces found on the disks, and the cluster map used to assign them to slots.
 struct There<'a> {
     map: &'a Topology,
     holders: &'a Holders,
@@ -45,7 +48,7 @@ struct There<'a> {
 }
 
 impl There<'_> {
-    /// The chunks of a list, each once, as their pieces on the disks have it.
+    /// Returns a `CheckedChunk` for each distinct chunk in `ids`, based on the pieces found on the disks.
     fn judge(
         &self,
         context: &Context<'_>,
@@ -82,8 +85,8 @@ impl There<'_> {
     }
 }
 
-/// The lists that a file is kept as, with the lengths of the chunks: one for every full part, and the rest,
-/// each with its block behind it.
+/// Splits a file into its chunk lists: one per full part and one for the remainder. Returns the IDs and
+/// lengths of each list's chunks, followed by its manifest block.
 fn lists_of(manifest: &Manifest) -> Vec<(Vec<ChunkId>, Vec<u32>)> {
     let (chunks, blocks) = (manifest.chunks(), manifest.blocks());
     let full = full_parts(chunks.len() as u64) as usize;
@@ -98,14 +101,15 @@ fn lists_of(manifest: &Manifest) -> Vec<(Vec<ChunkId>, Vec<u32>)> {
 }
 
 impl State {
-    /// Takes a map over: pools, rows, nodes, disks. The state of its slots is found anew.
+    /// Initializes the state from a cluster map: pools, replica sets, nodes, disks and revocations. Clears
+    /// dirty marks, since the rebuild works out again which pieces are missing.
     pub fn adopt_map(&self, map: &Topology) -> Result<(), StoreError> {
         let index = map.version + 1;
         self.amend(index, |context| {
             let counters = &mut context.derived.counters;
             counters.next_disk = map.disks.keys().map(|d| d.0).max().unwrap_or(0);
             counters.next_pool = map.pools.keys().map(|p| p.0).max().unwrap_or(0);
-            // An operator raises it again: which releases the nodes are of is not known.
+            // The nodes' releases are unknown, so start at the lowest level. An operator raises it again.
             counters.feature_level = Release::own().oldest_level;
             for (id, table) in &map.pools {
                 context.txn.put(keys::pool(*id), &table.pool);
@@ -119,7 +123,7 @@ impl State {
             for revocation in &map.revoked {
                 context.txn.put(keys::revoked(&revocation.actor), revocation);
             }
-            // The members are agreed on anew.
+            // The Raft membership is set up again from scratch.
             let mut clean = Topology { members: Vec::new(), ..map.clone() };
             for (id, table) in &mut clean.pools {
                 for (number, row) in table.rows.iter_mut().enumerate() {
@@ -135,8 +139,8 @@ impl State {
         })
     }
 
-    /// Writes files, each held as one that was put without a name. Pieces that `holders` does not name become
-    /// tickets.
+    /// Writes recovered files, each pinned like a file uploaded without a name. Opens a repair ticket for
+    /// every piece that is not in `holders`.
     pub fn adopt_files(
         &self,
         files: &[FoundFile],
@@ -176,8 +180,9 @@ impl State {
         })
     }
 
-    /// Notes the files that chunks of other files are by themselves, since nothing tells whether they were
-    /// put as such too. They are found by their id, and hold nothing.
+    /// Records, for each chunk of a larger file, the ID that it would have as a single-chunk file. A rebuild
+    /// cannot tell whether the chunk was also uploaded on its own. Such derived files can be read by ID, but
+    /// hold no reference to the chunk.
     pub fn adopt_derived(&self, chunks: &[(PoolId, ChunkId, u32)]) -> Result<(), StoreError> {
         let index = self.read().index();
         self.amend(index, |context| {
@@ -190,7 +195,7 @@ impl State {
         })
     }
 
-    /// A file that one chunk of a rebuilt cluster is by itself.
+    /// Looks up a single-chunk file recorded by [`Self::adopt_derived`].
     pub fn derived_file(&self, id: &FileId, first: u64) -> Result<FilePage, QueryError> {
         let missing = || RpcError::not_found(format!("file {id}"));
         let stored = self.store.get(&keys::derived_file(id))?.ok_or_else(missing)?;
@@ -211,7 +216,7 @@ impl State {
         Ok(FilePage { id: *id, record, first, chunks })
     }
 
-    /// Changes the state outside of any log, as one batch.
+    /// Applies `change` as one atomic batch, bypassing the Raft log.
     fn amend(
         &self,
         index: u64,
@@ -225,7 +230,7 @@ impl State {
             Err(Refusal::Store(error)) => return Err(error),
             Err(Refusal::Answer(error)) => return Err(StoreError(error.to_string())),
         }
-        // This feed has no followers.
+        // No data node follows the commit feed during a rebuild.
         context.feed.clear();
         let changes = context.finish();
         self.walks.change(&*self.store, changes)
@@ -233,8 +238,11 @@ impl State {
 }
 
 impl Context<'_> {
-    /// Pieces that disks promised in a former life may have been deleted in it. Rows go on from a version
-    /// that none of them has had, so that a receipt tells its life by the row that it names.
+    /// Starts a new metadata incarnation after a restore.
+    ///
+    /// An earlier incarnation may have deleted pieces that still have receipts. Every replica set therefore
+    /// gets a version that none has had before, so that a receipt's version shows which incarnation it is
+    /// from.
     pub(crate) fn begin_epoch(&mut self, epoch: u64, rows_from: u64) -> Outcome {
         if self.derived.counters.feed_epoch != NO_EPOCH {
             return Ok(Response::Done);
@@ -243,7 +251,7 @@ impl Context<'_> {
         let newest = tables.flat_map(|table| &table.rows).map(|row| row.version).max().unwrap_or(0);
         let rows_from = rows_from.max(newest.saturating_add(1));
         (self.derived.counters.feed_epoch, self.derived.counters.rows_from) = (epoch, rows_from);
-        // So do the versions of the map, by which certificates are revoked.
+        // Raise the cluster map version too, since certificate revocation compares against it.
         let topology = Arc::make_mut(&mut self.derived.topology);
         topology.version = topology.version.max(rows_from);
         let mut rows = Vec::new();
@@ -257,7 +265,8 @@ impl Context<'_> {
         Ok(Response::Done)
     }
 
-    /// Data nodes may delete again what no commit holds.
+    /// Resumes deletion after a restore, starts feed epoch `epoch`, and completes the moves that were held
+    /// back.
     pub(crate) fn allow_deletion(&mut self, epoch: u64) -> Outcome {
         let counters = &mut self.derived.counters;
         if std::mem::take(&mut counters.deletion_held) {

@@ -1,4 +1,4 @@
-//! Tickets and dirty groups: what disks should hold and do not.
+//! Tracks the pieces that disks are missing, with repair tickets and dirty marks.
 
 use wmall_kv::StoreError;
 use wmall_proto::chunk::{ChunkRecord, Ticket, TicketReason};
@@ -12,11 +12,12 @@ use crate::context::{Context, Outcome, Refusal};
 use crate::txn::decode;
 use crate::{State, keys};
 
-/// Above so many tickets a slot of a group becomes dirty instead.
+/// Maximum number of repair tickets per slot. Beyond this, the whole slot is marked dirty instead.
 const MAX_TICKETS_PER_SLOT: u32 = 1024;
 
 impl Context<'_> {
-    /// Writes a ticket, or marks the slot dirty where there are too many. Returns whether it is a new one.
+    /// Opens a repair ticket, or marks the slot dirty if it has too many. Returns whether a new ticket was
+    /// written.
     pub(crate) fn open_ticket(
         &mut self,
         group: PgKey,
@@ -58,7 +59,7 @@ impl Context<'_> {
         chunk: &ChunkId,
         closes: impl Fn(&Ticket) -> bool,
     ) -> Result<(), Refusal> {
-        // Most disks have none; asking the counter first saves the look-up on every commit.
+        // Most disks have no tickets. Checking the counter first saves a lookup on every commit.
         if self.derived.counters.tickets.get(&disk).is_none_or(|&n| n == 0) {
             return Ok(());
         }
@@ -76,8 +77,8 @@ impl Context<'_> {
         Ok(())
     }
 
-    /// A disk holds these pieces now, by receipts that the leader verified, and has worked off the
-    /// listings of these groups.
+    /// Closes the repair tickets of the `pieces` that a disk has backfilled, and clears its dirty marks in
+    /// the `clean` groups. `as_of` is the Raft index of the missing-piece listing that the disk worked from.
     pub(crate) fn close_tickets(
         &mut self,
         disk: DiskId,
@@ -87,22 +88,22 @@ impl Context<'_> {
         as_of: u64,
     ) -> Outcome {
         self.check_life(disk, Some(incarnation))?;
-        // The claims of a disk in quarantine do not count.
+        // Reports from a quarantined disk are not trusted.
         if self.derived.topology.disks.get(&disk).is_some_and(|d| d.quarantined_ms.is_some()) {
             let reason = format!("{disk} is in quarantine");
             return Err(RpcError::new(ErrorCode::Denied, reason).into());
         }
         for FetchedPiece { pool, chunk, slot, digest } in pieces {
             let row = self.derived.topology.row_of(*pool, chunk);
-            // It may have another slot of the row by now.
+            // The disk may have been moved to another slot of the replica set since.
             let Some((group, _)) = row.filter(|(_, row)| row.slot_of(disk) == Some(*slot)) else { continue };
             if self.learn_digest(*pool, chunk, *slot, digest)? {
-                // A ticket from after the listing is of another piece than the one that was fetched.
+                // A ticket opened after the listing records a newer loss, so it stays open.
                 self.close_ticket(disk, group, chunk, |t| t.since <= as_of)?;
             }
         }
         for &group in clean {
-            // A group with pieces that went missing behind the listing's back keeps the mark.
+            // If more pieces went missing after the listing, the slot stays dirty.
             if self.derived.topology.dirty_at(group, disk).is_some_and(|at| at <= as_of) {
                 self.set_dirty(group, disk, None);
                 self.settle_move(group, disk)?;
@@ -111,7 +112,7 @@ impl Context<'_> {
         Ok(Response::Done)
     }
 
-    /// A disk says that pieces of its own are no good.
+    /// Opens repair tickets for pieces that a disk reports as missing or corrupt.
     pub(crate) fn report_bad(&mut self, disk: DiskId, chunks: &[(PoolId, ChunkId)]) -> Outcome {
         self.check_life(disk, None)?;
         let mut opened = 0;

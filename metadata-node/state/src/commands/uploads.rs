@@ -1,4 +1,4 @@
-//! Commands on parts of uploads: whether their owner has room for them, and their end.
+//! Tracks the owner of each staged part, and enforces the limits on staged parts.
 
 use wmall_proto::identity::Actor;
 use wmall_proto::{PoolId, UploadId};
@@ -8,7 +8,7 @@ use crate::keys;
 use crate::waiting::PartOwner;
 
 impl Context<'_> {
-    /// Refuses a part for which its owner has no room. The same part again takes none.
+    /// Rejects a part that would exceed the limits on staged parts. A resent part is not counted twice.
     pub(crate) fn admit_part(
         &self,
         owner: &Actor,
@@ -25,7 +25,7 @@ impl Context<'_> {
         Ok(waiting.admit(owner, (upload, pool), bytes)?)
     }
 
-    /// A part waits from now on.
+    /// Charges a staged part to its owner, replacing any earlier charge for the same part.
     pub(crate) fn record_part(
         &mut self,
         (upload, pool, part): (UploadId, PoolId, u32),
@@ -37,7 +37,7 @@ impl Context<'_> {
         Ok(())
     }
 
-    /// A part waits no longer.
+    /// Stops charging a part to its owner.
     pub(crate) fn forget_part(&mut self, upload: &UploadId, pool: PoolId, part: u32) -> Result<(), Refused> {
         let key = keys::part_owner(upload, pool, part);
         if let Some(owner) = self.txn.get::<PartOwner>(&key)? {

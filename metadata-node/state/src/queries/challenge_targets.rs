@@ -1,4 +1,4 @@
-//! Pieces that a disk should have, chosen at random.
+//! Picks random pieces that a disk should have, as targets for storage challenges.
 
 use wmall_kv::StoreError;
 use wmall_proto::chunk::{ChunkRecord, PieceDigest, UNKNOWN_DIGEST};
@@ -9,10 +9,10 @@ use crate::derived::Derived;
 use crate::txn::decode;
 use crate::{State, keys};
 
-/// Groups that are tried: many are empty in a young cluster.
+/// Maximum number of placement groups tried per sample.
 const TRIES: u64 = 64;
 
-/// A piece that a disk is said to have.
+/// A piece that a disk should have according to the metadata.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Expected {
     pub pool: PoolId,
@@ -25,7 +25,8 @@ pub struct Expected {
 }
 
 impl State {
-    /// A piece that counts on this disk; none if none was found in a few tries.
+    /// Picks a piece that `disk` should have, using `random` as the seed. Returns `None` if a bounded search
+    /// finds none.
     pub fn sample(&self, disk: DiskId, random: [u8; 32]) -> Result<Option<Expected>, StoreError> {
         let derived = self.read();
         let groups: Vec<PgKey> = crate::clean_groups(&derived.topology, disk)
@@ -38,7 +39,7 @@ impl State {
         let seed = random.first_chunk().map_or(0, |bytes| u64::from_le_bytes(*bytes));
         for i in 0..TRIES {
             let group = groups[(seed.wrapping_add(i) % groups.len() as u64) as usize];
-            // Within the group, from a random id on, and from the first if there is none behind that.
+            // Search the group from a random chunk ID, and fall back to the start of the group.
             for from in [Some(random), None] {
                 if let Some(expected) = self.first_from(&derived, disk, group, from)? {
                     return Ok(Some(expected));
@@ -57,7 +58,7 @@ impl State {
     ) -> Result<Option<Expected>, StoreError> {
         let Some(table) = derived.topology.pools.get(&pool) else { return Ok(None) };
         let (low, high) = pg.range(table.pool.pg_bits);
-        // The group's own bits are the first ones; behind them the id is random.
+        // The leading bits of the ID select the placement group. The remaining bits are random.
         let start = from.map_or(low, |random| {
             let mut id = random;
             id[..4].copy_from_slice(&low.0[..4]);
@@ -79,7 +80,8 @@ impl State {
         }
     }
 
-    /// The piece of this chunk that counts on the disk, if one does.
+    /// Returns the piece of `chunk` that `disk` should have. Returns `None` if the disk has no clean slot for
+    /// it, the piece has a repair ticket or an unknown digest, or the chunk is absent or condemned.
     fn expected(
         &self,
         derived: &Derived,
@@ -104,7 +106,7 @@ impl State {
         Ok(known.map(|digest| Expected { pool, chunk, slot, digest, piece_length, committed_at }))
     }
 
-    /// Whether the disk is still said to have this piece.
+    /// Returns whether `disk` should still have this piece.
     pub fn still_expects(&self, disk: DiskId, expected: &Expected) -> Result<bool, StoreError> {
         let derived = self.read();
         let now = self.expected(&derived, disk, expected.pool, expected.chunk)?;

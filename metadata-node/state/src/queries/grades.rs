@@ -1,5 +1,7 @@
-//! Grades: of everything, and of a file, a group, a pool, a disk or a node. A walk over groups and tickets,
-//! never over chunks; of a file, over a page of its chunks.
+//! Computes redundancy grades for the cluster or for one file, placement group, pool, disk or node.
+//!
+//! It iterates over placement groups and repair tickets, never over all chunks. A file is graded one page of
+//! chunks at a time.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -17,32 +19,32 @@ use crate::queries::{QueryError, UnavailableDisks};
 use crate::txn::{decode, each};
 use crate::{State, keys};
 
-/// Groups that one answer tells of.
+/// Number of placement groups per response.
 const GROUPS_PER_PAGE: u32 = 1000;
 
-/// Chunks of a group that are asked about.
+/// The chunks to grade in one placement group: their number and their repair tickets.
 struct GroupTickets {
     key: PgKey,
     chunks: u64,
-    /// Per chunk with tickets, the slots that they are about.
+    /// For each chunk with repair tickets, the slots whose pieces are missing.
     ticketed: Vec<Vec<u8>>,
 }
 
-/// Chunks by pool, and by how many more pieces they may lose.
+/// Number of chunks by pool and margin. The margin is how many more pieces a chunk can lose; `None` means
+/// that it is unreadable.
 pub type Margins = BTreeMap<(PoolId, Option<usize>), u64>;
 
-/// Slots with tickets, by group and chunk.
+/// Slots with repair tickets, by placement group and chunk.
 type Ticketed = BTreeMap<PgKey, BTreeMap<ChunkId, Vec<u8>>>;
 
 impl State {
-    /// Chunks per grade, all of them.
+    /// Counts all chunks by redundancy grade.
     pub fn grades(&self, silent: &UnavailableDisks) -> Result<GradeCounts, StoreError> {
         let (topology, parts) = self.parts(|_, _| true)?;
         Ok(count(&topology, &parts, silent))
     }
 
-    /// Chunks per grade, and those of each pool by how many more pieces they may lose and still be read, in
-    /// one walk; no margin stands for those that can't be read now.
+    /// Counts all chunks by redundancy grade and by [`Margins`] in one pass.
     pub fn grades_and_margins(
         &self,
         silent: &UnavailableDisks,
@@ -103,7 +105,7 @@ impl State {
         }
     }
 
-    /// A page of groups of a pool, each by itself.
+    /// Returns the grades of each placement group of a pool, one page starting at group `first`.
     pub fn grades_of_groups(
         &self,
         pool: PoolId,
@@ -116,8 +118,8 @@ impl State {
         Ok(QueryReply::Groups(each.collect()))
     }
 
-    /// All chunks of the groups that are wanted, and the map that they were taken by. The rest of the work
-    /// needs no lock.
+    /// Collects the chunk count and tickets of each placement group that `wanted` selects. Also returns the
+    /// matching cluster map, so that grading needs no lock.
     fn parts(
         &self,
         wanted: impl Fn(PgKey, &PgRow) -> bool,
@@ -138,7 +140,8 @@ impl State {
         Ok((derived.topology.clone(), parts))
     }
 
-    /// These chunks in these pools, each once.
+    /// Collects the chunk counts and tickets of `chunks` in each of `pools`, by placement group. Duplicate
+    /// chunks count once.
     fn parts_of(
         &self,
         pools: &[PoolId],
@@ -168,7 +171,7 @@ impl State {
             let Some((disk, pool, chunk)) = keys::parse_ticket(key) else { return Ok(()) };
             let ticket: wmall_proto::chunk::Ticket = decode(value)?;
             let Some((group, row)) = topology.row_of(pool, &chunk) else { return Ok(()) };
-            // Of the sources of a slot, what only the one lacks counts that speaks for it.
+            // A ticket of a move source matters only if that source is the one that counts for the slot.
             let slot = usize::from(ticket.slot);
             let speaks =
                 || row.vouching_source(slot).filter(|_| row.dirty_at[slot].is_some()).map(|s| s.disk);
@@ -198,7 +201,7 @@ fn count<'a>(
     tally(parts.into_iter().filter_map(|part| facts(topology, &places, part)))
 }
 
-/// None for a group of a pool that is gone.
+/// Builds the grading input for one placement group. Returns `None` if the group is not in the cluster map.
 fn facts(topology: &Topology, places: &Places, part: &GroupTickets) -> Option<GroupFacts> {
     let table = topology.pools.get(&part.key.0)?;
     let row = table.rows.get(part.key.1.0 as usize)?;
@@ -215,8 +218,8 @@ fn view(now: GradeCounts, without: GradeCounts, lost: Option<NodeName>) -> Grade
     GradesView { now, without, lost, chunks: now.total() }
 }
 
-/// Grades without the node whose loss would be the worst: the most that are lost or can't
-/// be read, then the most in danger.
+/// Returns the current grades, and the grades after the worst loss of a single node. The worst loss leaves
+/// the most chunks lost or unavailable, then the most in danger.
 fn worst_loss(topology: &Topology, parts: &[GroupTickets], silent: &UnavailableDisks) -> GradesView {
     let now = count(topology, parts, silent);
     let row = |part: &GroupTickets| topology.row(part.key);

@@ -1,9 +1,9 @@
-//! Pieces that a disk should hold and does not, listed for its backfiller: some groups at a time, the most
-//! urgent first.
+//! Lists the pieces that a disk is missing, for backfill. Each listing covers a few placement groups, the
+//! most urgent first.
 //!
-//! The groups are chosen once, with the first page, and then stand: the caller vouches for each of them as a
-//! whole, as of that page. After a few groups it asks anew, so a group that comes into danger meanwhile does
-//! not wait for long.
+//! The groups are chosen with the first page and stay fixed, because the caller reports each group as
+//! complete as of that page. The caller then starts a new listing, so a group that has become urgent in the
+//! meantime does not wait long.
 
 use std::collections::BTreeSet;
 
@@ -22,28 +22,29 @@ use crate::queries::{UnavailableDisks, piece_bytes};
 use crate::txn::decode;
 use crate::{State, keys};
 
-/// Pieces that one page of a listing names.
+/// Maximum number of pieces per page.
 const PAGE: usize = 1024;
-/// Groups that are listed together, pieces that they have and bytes of these, but for the last one: so many
-/// are fetched before it is asked again what is most urgent. And so soon more can be planned for the disk,
-/// while it is busy with the next ones.
+/// Limits on the placement groups, pieces and bytes in one listing. The last group may exceed the piece and
+/// byte limits. Short listings let the disk re-prioritize often, and let the leader plan more moves to it
+/// while it is still busy.
 const SET_GROUPS: usize = 256;
 const SET_PIECES: u64 = 128;
 const SET_BYTES: u64 = 64 << 20;
 
-/// The scope of a listing.
+/// Selects the placement groups and the page of a missing-piece listing.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Listing<'a> {
-    /// These groups, as a listing before chose them; empty for the most urgent ones.
+    /// The groups chosen by the first page. Leave empty to start a new listing of the most urgent groups.
     pub groups: &'a [PgKey],
-    /// Then, none of these.
+    /// Groups to skip when `groups` is empty.
     pub exclude: &'a [PgKey],
-    /// Go on after this one.
+    /// Cursor from the previous page. The listing resumes after it.
     pub after: Option<&'a IdPage>,
 }
 
 impl State {
-    /// A page of what the disk lacks of some groups: the chunks of tickets, and of dirty groups every chunk.
+    /// Returns a page of the pieces that `disk` has to backfill: those with a repair ticket, and every piece
+    /// of a dirty slot.
     pub fn list_missing(
         &self,
         disk: DiskId,
@@ -67,7 +68,8 @@ impl State {
         Ok(Response::Missing { pieces, next: None, groups, dirty, epoch, as_of })
     }
 
-    /// Adds what the disk lacks of a group behind a place; where to go on if the page is full before its end.
+    /// Appends the disk's missing pieces of one placement group to `pieces`, starting after `after`. Returns
+    /// a cursor if the page fills up.
     fn list_group(
         &self,
         derived: &Derived,
@@ -90,7 +92,7 @@ impl State {
                 Box::new(move |chunk: &ChunkId| keys::ticket(disk, pool, chunk)) as KeyOf,
             ),
         };
-        // A first key just below the group's lowest, so that the lowest itself is not skipped.
+        // Scans exclude their start key, so start just below the group's lowest key.
         let within = after.filter(|a| (a.pool, a.chunk) >= (pool, low));
         let mut from = within.map_or_else(|| below(&key(&low)), |a| key(&a.chunk));
         loop {
@@ -121,11 +123,11 @@ impl State {
     }
 }
 
-/// The store's key of a chunk, or of a ticket for it.
+/// Maps a chunk ID to the database key of its chunk record or its repair ticket.
 type KeyOf = Box<dyn Fn(&ChunkId) -> Vec<u8>>;
 
-/// Some of the groups that a disk has not all of, in order: those that can bear the fewest losses before a
-/// chunk is lost. Groups without a source that answers come last.
+/// Selects the placement groups that a disk should backfill next: those that can tolerate the fewest further
+/// losses. Groups that cannot be read at the moment come last. The result is sorted by key.
 fn most_urgent(derived: &Derived, disk: DiskId, exclude: &[PgKey], silent: &UnavailableDisks) -> Vec<PgKey> {
     let topology = &derived.topology;
     let (exclude, places): (BTreeSet<&PgKey>, _) = (exclude.iter().collect(), Places::new(topology, silent));
@@ -153,7 +155,7 @@ fn most_urgent(derived: &Derived, disk: DiskId, exclude: &[PgKey], silent: &Unav
     groups
 }
 
-/// Pieces of a group that the disk may lack; none if it has all.
+/// Returns how many pieces of a placement group the disk may be missing, or `None` if it has them all.
 fn owed_of(derived: &Derived, disk: DiskId, group: PgKey) -> Option<u64> {
     let tickets = derived.tickets.get(&(disk, group)).copied().unwrap_or(0);
     match derived.topology.dirty_at(group, disk) {
@@ -162,8 +164,9 @@ fn owed_of(derived: &Derived, disk: DiskId, group: PgKey) -> Option<u64> {
     }
 }
 
-/// Returns how many more pieces of a group may be lost before a chunk that the disk lacks is lost. It is 0
-/// for a chunk that only the source of a moving slot can serve. A chunk that can't be read now can wait.
+/// Returns how many more pieces a placement group can lose before a chunk that `disk` lacks is lost. Returns
+/// 0 if the chunk is readable only through the source of a move, and `usize::MAX` (lowest priority) if it is
+/// unreadable.
 fn losses_to_bear(
     (topology, places): (&Topology, &Places),
     disk: DiskId,
@@ -173,7 +176,7 @@ fn losses_to_bear(
     let Some(table) = topology.pools.get(&group.0) else { return usize::MAX };
     let Some(row) = table.rows.get(group.1.0 as usize) else { return usize::MAX };
     let own = row.slot_of(disk).map(usize::from);
-    // Of a chunk with a ticket the disk's own piece does not count either.
+    // The disk's own slot is clean, but it does not count for the chunks that have tickets.
     let ticketed = own.filter(|slot| row.dirty_at[*slot].is_none());
     let facts = places.row_facts(row);
     let live = |slot: &usize| facts[*slot].state == PieceState::Live && Some(*slot) != ticketed;

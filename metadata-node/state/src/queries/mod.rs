@@ -1,4 +1,5 @@
-//! Reads. Each sees exactly one applied index, since it holds the read lock from start to end.
+//! Read-only queries. Each holds the read lock throughout, so it sees exactly one applied index. Grade
+//! queries are the exception: they take the lock only to copy their input.
 
 pub(crate) mod challenge_targets;
 pub(crate) mod grades;
@@ -31,38 +32,38 @@ pub use challenge_targets::Expected;
 pub use grades::Margins;
 pub use missing::Listing;
 
-/// The most lines a listing has.
+/// Maximum number of items in one page of a listing.
 const MAX_LISTING: u32 = 1000;
 
-/// Errors of a read.
+/// Error returned by a query.
 #[derive(Debug, thiserror::Error)]
 pub enum QueryError {
-    /// The map's error.
+    /// Reading the state database failed.
     #[error(transparent)]
     Store(#[from] StoreError),
-    /// There is no such thing.
+    /// The query was rejected, for example because the item does not exist.
     #[error(transparent)]
     Answer(#[from] RpcError),
 }
 
-/// Disks that do not count now: their node does not answer, or they failed. The leader's knowledge, handed
-/// in.
+/// Disks whose pieces currently do not count, because the disk has failed or its node is unresponsive. The
+/// leader tracks this set and passes it to queries.
 pub type UnavailableDisks = BTreeSet<DiskId>;
 
-/// Bytes of so many pieces of a pool, about: chunks are spread by their hashes, so a group's part of the
-/// bytes is its part of the chunks.
+/// Estimates the size in bytes of `pieces` pieces of a pool. Uses the pool's average piece size, since chunks
+/// are spread evenly by hash.
 pub(crate) fn piece_bytes(derived: &Derived, pool: PoolId, pieces: u64) -> u64 {
     let Some(table) = derived.topology.pools.get(&pool) else { return 0 };
     let (scheme, counters) =
         (table.pool.scheme, derived.counters.pools.get(&pool).copied().unwrap_or_default());
     let bytes = u128::from(scheme.stored_bytes(counters.bytes)) * u128::from(pieces);
     let all = u128::from(counters.chunks.max(1)) * scheme.width() as u128;
-    // Pieces of a byte each are pieces.
+    // A non-zero number of pieces must not round down to zero bytes.
     u64::try_from(bytes / all).unwrap_or(u64::MAX).max(u64::from(pieces > 0))
 }
 
 impl State {
-    /// Answers a query.
+    /// Runs a query. `silent` is the set of disks to treat as unavailable.
     pub fn query(&self, query: &Query, silent: &UnavailableDisks) -> Result<QueryReply, QueryError> {
         let answer = match query {
             Query::Groups { pool, first } => self.grades_of_groups(*pool, *first, silent),
@@ -114,7 +115,7 @@ impl State {
                 let events = pairs.iter().map(|(_, value)| decode(value)).collect::<Result<_, _>>()?;
                 Ok(QueryReply::Events { events, more })
             }
-            // Only the leader knows which nodes answer.
+            // Only the leader knows which nodes are responsive.
             Query::Drain(_)
             | Query::DryRun(_)
             | Query::Stop(_)
@@ -145,7 +146,7 @@ impl State {
         let list = usize::try_from(first / CHUNKS).ok().and_then(|page| lists.get(page));
         let stored = list.map(|list| self.store.get(&keys::list(*list))).transpose()?.flatten();
         let mut chunks: Vec<ChunkId> = stored.map(|b| decode(&b)).transpose()?.unwrap_or_default();
-        // Behind the chunks of a list is their block.
+        // The stored list ends with a manifest block, which is not one of the file's chunks.
         let in_list = record.chunk_count().saturating_sub(first / CHUNKS * CHUNKS).min(CHUNKS);
         chunks.truncate(in_list as usize);
         chunks.drain(..((first % CHUNKS) as usize).min(chunks.len()));
@@ -168,8 +169,8 @@ impl State {
         if bucket.removing { Err(missing().into()) } else { Ok(bucket) }
     }
 
-    /// A page of those that are not being removed. It is full if there are more: its last one says where a
-    /// listing goes on.
+    /// Returns a page of buckets, skipping those that are being removed. The page is always full if more
+    /// follow, because the caller resumes from its last bucket.
     fn buckets(&self, after: Option<&BucketName>, limit: u32) -> Result<QueryReply, QueryError> {
         let (mut buckets, mut after) = (Vec::<Bucket>::new(), after.map(keys::bucket));
         let wanted = limit.clamp(1, MAX_LISTING) as usize;
@@ -188,7 +189,8 @@ impl State {
         }
     }
 
-    /// A page of a listing: what begins with this and comes after that, and whether there is more.
+    /// Returns up to `limit` pairs whose keys have the prefix `start` and sort after `after`, and whether
+    /// more follow.
     fn page(&self, start: &[u8], after: Option<&[u8]>, limit: u32) -> Result<(Vec<Pair>, bool), StoreError> {
         let limit = limit.clamp(1, MAX_LISTING) as usize;
         let mut pairs = self.store.scan(start, after, limit + 1)?;
@@ -272,8 +274,8 @@ impl State {
         let mut facts = places.row_facts(row);
         let mut pieces = Vec::new();
         for (slot, fact) in facts.iter_mut().enumerate() {
-            // While a slot moves, its source speaks for what it had when it gave the slot away, and its own
-            // disk for what came since.
+            // While a slot moves, the source counts for chunks committed before the move, and the new disk
+            // for later ones.
             let dirty = row.dirty_at[slot].is_some();
             let source = row.vouching_source(slot).filter(|_| dirty);
             let speaks = source.filter(|s| record.committed_at <= s.since).map(|s| s.disk);
@@ -299,7 +301,7 @@ impl State {
         Ok(Some(ChunkView { pool, id: *id, record, row_version: row.version, digests, pieces, grade }))
     }
 
-    /// The facts about each group that the planner of repairs needs.
+    /// Returns the state of every placement group, as input for the repair planner.
     pub fn group_facts(&self, silent: &UnavailableDisks) -> Vec<GroupFact> {
         let derived = self.read();
         let topology = &derived.topology;
@@ -327,32 +329,32 @@ impl State {
         groups
     }
 
-    /// The map of the cluster.
+    /// Returns the cluster map.
     pub fn topology(&self) -> Arc<Topology> {
         self.read().topology.clone()
     }
 
-    /// All jobs, in the order of their numbers.
+    /// Returns all stored jobs, ordered by number.
     pub fn jobs(&self) -> Vec<Job> {
         self.read().jobs.values().cloned().collect()
     }
 
-    /// Weights that are staged.
+    /// Returns the layout draft: the staged weights and zones.
     pub fn draft(&self) -> LayoutDraft {
         self.read().draft.clone()
     }
 
-    /// Findings that are muted now.
+    /// Returns the health mutes that are in effect at `now_ms`.
     pub fn mutes(&self, now_ms: u64) -> Vec<Mute> {
         self.read().mutes.values().filter(|m| m.until_ms > now_ms).cloned().collect()
     }
 
-    /// The cluster's need in the past.
+    /// Returns the usage samples for the capacity forecast, oldest first.
     pub fn samples(&self) -> Vec<UsageSample> {
         self.read().samples.iter().copied().collect()
     }
 
-    /// The counters, with the index they are of.
+    /// Returns the last applied Raft index and the counters as of that index.
     pub fn counters(&self) -> (u64, Counters) {
         let derived = self.read();
         (derived.index(), derived.counters.clone())

@@ -1,5 +1,8 @@
-//! The disks as grades need them, for every slot of every row: by number, once the map has been gone through.
-//! A cluster of hundreds of disks has tens of thousands of rows, and is asked how it is every second.
+//! A lookup table of each disk's node, zone and availability, built once from the cluster map and indexed by
+//! disk ID.
+//!
+//! Grading needs these for every slot. A cluster with hundreds of disks has tens of thousands of replica
+//! sets, and is graded every second.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,24 +11,25 @@ use wmall_proto::chunk::PieceState;
 use wmall_proto::pg::{PgRow, UNVERIFIED};
 use wmall_proto::{DiskId, NodeName, Topology, ZoneName};
 
-/// Where a disk is, and whether its pieces count.
+/// Location and availability of one disk.
 #[derive(Debug, Clone, Copy)]
 struct Place {
-    /// Numbers of its node and of its zone; none if the map does not have the node.
+    /// Indexes of the disk's node and zone. `None` if the node is not in the cluster map.
     at: Option<(usize, usize)>,
     state: PieceState,
 }
 
-/// All disks.
+/// Location and availability of all disks.
 pub(crate) struct Places {
-    /// By the disk's number: those are given one after another.
+    /// Indexed by disk ID. IDs are assigned sequentially, so the table is dense.
     disks: Vec<Option<Place>>,
-    /// Zones that have a disk with weight.
+    /// Number of zones that have a disk with non-zero weight.
     zones: usize,
 }
 
 impl Places {
-    /// As the map has them. The pieces of some disks may count again later.
+    /// Builds the table from the cluster map. Pieces on `silent` disks are suspect rather than missing, since
+    /// those disks may return.
     pub(crate) fn new(topology: &Topology, silent: &BTreeSet<DiskId>) -> Self {
         let mut zones: BTreeMap<&ZoneName, usize> = BTreeMap::new();
         let mut nodes: BTreeMap<&NodeName, (usize, usize)> = BTreeMap::new();
@@ -52,9 +56,11 @@ impl Places {
         self.of(disk).map_or(PieceState::Missing, |place| place.state)
     }
 
-    /// The facts about a chunk of this row that has no ticket. A moving slot counts as its trusted source
-    /// does, or as its own disk does if that is worse: chunks committed since the move began are only
-    /// there.
+    /// Returns the state of each piece of a chunk in this replica set, assuming that the chunk has no repair
+    /// tickets.
+    ///
+    /// A moving slot gets the worse of the states of its trusted source and its new disk, because chunks
+    /// committed since the move started are only on the new disk.
     pub(crate) fn row_facts(&self, row: &PgRow) -> Vec<PieceFact> {
         let worse = |a: PieceState, b: PieceState| match (a, b) {
             (PieceState::Live, other) | (other, PieceState::Live) => other,
@@ -66,7 +72,8 @@ impl Places {
             match (row.dirty_at[slot], row.vouching_source(slot)) {
                 (None, _) => own,
                 (Some(_), Some(source)) => worse(self.state(source.disk), own),
-                // The piece was not looked for since a restore: it may well be there.
+                // The slot has not been verified since a restore or a disk failure, so the piece may well
+                // exist.
                 (Some(UNVERIFIED), None) => worse(own, PieceState::Suspect),
                 (Some(_), None) => PieceState::Missing,
             }
@@ -74,7 +81,7 @@ impl Places {
         (0..row.slots.len()).map(|slot| PieceFact { state: state(slot) }).collect()
     }
 
-    /// Whether a row keeps the zone rule over the zones there are now.
+    /// Returns whether a replica set satisfies the zone rule for the current number of zones.
     pub(crate) fn keeps_rule(&self, row: &PgRow) -> bool {
         let places: Vec<_> = row.slots.iter().filter_map(|disk| self.of(*disk)?.at).collect();
         ZoneRule::new(places.len(), self.zones).keeps_places(&places)

@@ -1,4 +1,4 @@
-//! The pieces that a disk should have of a range of chunk ids, held against those that it claims.
+//! Compares a disk's fingerprint of a range of chunk IDs with the pieces that it should have there.
 
 use wmall_kv::StoreError;
 use wmall_proto::ChunkId;
@@ -7,12 +7,13 @@ use wmall_proto::range::{LISTED, RangeClaim, RangeSum, RangeVerdict};
 
 use crate::{State, keys};
 
-/// Chunks that are read together.
+/// Number of chunk records read per scan.
 const PAGE: usize = 4096;
 
 impl State {
-    /// Judges a claim. Only a slot that is vouched for is held to it, and chunks with tickets are not
-    /// expected. A claim can't be judged if the range has changed since the place in the feed that it is of.
+    /// Compares a disk's range fingerprint with the metadata, ignoring chunks that have repair tickets.
+    /// Returns `NotNow` if the slot is dirty or moving, or if the range has changed since the claim's feed
+    /// position.
     pub fn check_range(&self, claim: &RangeClaim) -> Result<RangeVerdict, StoreError> {
         let derived = self.read();
         let (range, topology) = (&claim.range, &derived.topology);
@@ -28,7 +29,7 @@ impl State {
                 _ => None,
             }
         };
-        // One group at a time: both ends must be in a slot of the disk that is vouched for.
+        // The range must lie within one placement group, in which the disk has a clean slot.
         let (Some((group, true)), Some((last, _))) = (settled(&range.low), settled(&range.high)) else {
             return Ok(RangeVerdict::NotNow);
         };

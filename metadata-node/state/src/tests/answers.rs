@@ -1,4 +1,4 @@
-//! No request takes effect twice, whatever is asked again, and whatever is forgotten.
+//! Tests that no request takes effect twice, whatever is retried or evicted from the response cache.
 
 use std::collections::BTreeMap;
 
@@ -9,13 +9,13 @@ use wmall_proto::identity::Actor;
 
 use super::*;
 
-/// An act that leaves a line in the audit log each time it takes effect.
+/// Builds an operator action that adds one audit record each time it takes effect.
 fn act(request: RequestId) -> Envelope {
     let by = Some(Actor { role: Role::Admin, name: NodeName::new("ops").unwrap() });
     Envelope { request: Some(request), by, command: Command::Note { act: "x".into() } }
 }
 
-/// Requests of so many milliseconds are judged, however full it is.
+/// Requests younger than this many milliseconds never expire, however full the cache is.
 const SPARED_MS: u64 = 15_000;
 
 fn now_ms(m: &Machine) -> u64 {
@@ -36,7 +36,7 @@ proptest! {
     fn any_history_applies_a_request_at_most_once(
         steps in proptest::collection::vec((0u8..8, 0usize..40, 0u64..200_000), 1..120),
     ) {
-        // Room for about ten answers.
+        // Enough for about ten responses.
         const MAX_BYTES: usize = 1100;
         let mut m = Machine::new();
         m.ahead_ms = 1_000_000;
@@ -45,7 +45,7 @@ proptest! {
         let mut done: BTreeMap<RequestId, bool> = BTreeMap::new();
         for (what, which, ms) in steps {
             let requests: Vec<RequestId> = match what {
-                // A new one, by a clock that is a little off.
+                // A new request from a slightly skewed clock.
                 0..=3 => {
                     let born_ms = (now_ms(&m) + REQUEST_SKEW_MS / 2).saturating_sub(ms % REQUEST_SKEW_MS);
                     let request = RequestId::new(born_ms, [all.len() as u8; 10]);
@@ -103,8 +103,8 @@ fn answers_are_kept_by_the_clock_and_their_pages_go_with_them() {
     m.assert_same_after_reload();
 }
 
-/// One writer fills the room with requests of the future: others wait for room, and no first try of theirs is
-/// refused as too old.
+/// One writer fills the cache with future-dated requests. Other callers get `Busy`, but their first attempts
+/// are never rejected as expired.
 #[test]
 fn answers_that_fill_their_room_do_not_make_the_requests_of_others_too_old() {
     let mut m = Machine::new();
@@ -129,7 +129,7 @@ fn answers_that_fill_their_room_do_not_make_the_requests_of_others_too_old() {
     m.assert_same_after_reload();
     m.ahead_ms += SPARED_MS - 1000;
     assert_eq!(code(m.apply(vec![note(other)]).remove(0)), Err(ErrorCode::Busy), "they are of late still");
-    // Those of the future are of long ago by now, and the room is free.
+    // Once the future-dated requests are old enough to evict, the cache has space again.
     m.ahead_ms += REQUEST_SKEW_MS + 2000;
     let late = RequestId::new(now_ms(&m), [97; 10]);
     assert_eq!(m.apply(vec![note(late)]), [Ok(Response::Done)]);

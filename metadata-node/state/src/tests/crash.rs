@@ -1,4 +1,4 @@
-//! Crashes: a view that was written out up to any entry catches up.
+//! Tests crash recovery: a database persisted up to any entry reaches the same state by replaying the rest.
 
 use wmall_proto::identity::{Actor, TokenId, TokenRecord, User};
 use wmall_proto::rpc::NameCommand;
@@ -6,7 +6,7 @@ use wmall_proto::{ObjectName, Role};
 
 use super::*;
 
-/// Entries of every kind, as the log has them.
+/// Generates a fixed pseudo-random log with many kinds of command.
 fn history() -> Vec<(LogId, bytes::Bytes)> {
     let mut rng = 11u64;
     let mut roll = |sides: u64| {
@@ -103,12 +103,12 @@ fn a_view_that_was_written_up_to_any_entry_catches_up_to_the_same() {
     for cut in 0..=entries.len() {
         let before = begun();
         apply(&before, &entries[..cut]);
-        // The map on disk; memory is gone.
+        // Simulate a restart: keep the database and lose the in-memory state.
         let after = State::open(Box::new(MemoryStore::default())).unwrap();
         after.load(pairs(&before).into_iter().map(Ok)).unwrap();
         apply(&after, &entries[cut..]);
         assert!(pairs(&after) == expected, "cut after {cut} entries");
-        // Several entries in one batch of the view come to the same as one by one.
+        // Applying several entries in one batch gives the same result as applying them one by one.
         let together = begun();
         apply(&together, &entries[..cut]);
         let rest = entries[cut..].iter().map(|(id, bytes)| (*id, Entry::Commands(bytes.clone())));

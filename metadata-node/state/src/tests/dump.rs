@@ -1,10 +1,10 @@
-//! Dumps and loads beside what goes on: neither holds off what it need not.
+//! Tests that a dump does not block applying, and that a load does not block queries.
 
 use std::cell::{Cell, RefCell};
 
 use super::*;
 
-/// An entry that changes keys all over the map.
+/// Builds an entry that changes keys throughout the database.
 fn entry(index: u64, n: u64) -> (LogId, Entry) {
     let mut put = file(vec![chunk(n, &[0, 1]), chunk(n + 1, &[0, 1, 2])], Ack::Quorum);
     if let Command::CommitFile { file, .. } = &mut put {
@@ -23,7 +23,7 @@ fn entries_are_applied_during_a_dump_which_is_of_its_beginning() {
     let (index, mut count) = (Cell::new(m.index), 0u64);
     let mut dumped = BTreeMap::new();
     let applied = m.state.dump(|key, value| {
-        // From within the dump: were applying held off, this would never return.
+        // Apply from inside the dump callback. This would deadlock if a dump blocked applying.
         if count.is_multiple_of(100) {
             index.set(index.get() + 1);
             m.state.apply(vec![entry(index.get(), 5 * count)]).unwrap();
@@ -49,7 +49,7 @@ fn queries_are_answered_during_a_load() {
     m.commit(vec![chunk(2, &[0, 1, 2])], Ack::All).unwrap();
     let asked = RefCell::new(0);
     let pairs = pairs.into_iter().map(|pair| {
-        // From within the load: by what was there before, until all is there.
+        // Query from inside the load. The old state is visible until the load completes.
         assert!(m.state.query(&Query::Chunk(id(2)), &UnavailableDisks::new()).is_ok());
         assert_eq!(m.state.read().index(), m.index);
         *asked.borrow_mut() += 1;

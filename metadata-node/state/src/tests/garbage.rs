@@ -1,4 +1,4 @@
-//! Removal and retention, and counters that equal a recount.
+//! Tests removal, retention and garbage collection, and checks the counters against a recount.
 
 use wmall_proto::feed::{FeedItem, FeedPage, PoolChunk};
 use wmall_proto::pool::BucketChange;
@@ -34,12 +34,12 @@ fn restore(name: &str) -> Command {
 }
 
 impl Machine {
-    /// The clock of the test is the index; this lets it run.
+    /// Advances the test clock, which is the Raft index.
     fn wait(&mut self, entries: u64) {
         self.index += entries;
     }
 
-    /// The collector's work, done now.
+    /// Runs one round of garbage collection.
     fn collect(&mut self) {
         let due = self.state.due(self.index, 100).unwrap();
         self.run(Command::Expire(due)).unwrap();
@@ -68,7 +68,7 @@ impl Machine {
         }
     }
 
-    /// Counts everything anew and holds it against every counter and reference.
+    /// Recounts all records and asserts that every counter and reference count matches.
     pub(crate) fn recount(&self) {
         let mut auditor = Auditor::default();
         for (key, value) in self.state.store.scan(b"", None, usize::MAX).unwrap() {
@@ -87,7 +87,7 @@ fn a_recount_finds_what_was_miscounted() {
     m.run(remove("y", true)).unwrap();
     m.recount();
     let pairs = m.state.store.scan(b"", None, usize::MAX).unwrap();
-    // Without any one pair that counts, or is counted, the books do not agree.
+    // Omitting any one counter or counted record must make the recount fail.
     for kind in *b"kflcobwg" {
         let at = pairs.iter().position(|(k, _)| k[0] == kind).unwrap();
         let mut auditor = Auditor::default();
@@ -131,7 +131,7 @@ fn what_a_name_pointed_to_before_is_kept_as_a_former_version() {
     m.run(named(&[2], "x", Condition::None)).unwrap();
     m.run(remove("x", false)).unwrap();
     m.recount();
-    // The newest comes back first; the older one is still there.
+    // The newest version is restored first, and the older one remains.
     m.run(restore("x")).unwrap();
     let now = |m: &Machine| match m
         .state
@@ -159,7 +159,7 @@ fn a_condemned_chunk_that_is_wanted_again_is_not_deleted() {
     m.run(remove("x", true)).unwrap();
     let seen = m.state.condemned(m.index, 10).unwrap();
     assert_eq!(seen.len(), 2, "the chunk, and the block of the manifest");
-    // A claim without receipts does not save it; a commit with receipts does.
+    // A claim without receipts does not revive the chunk; a commit with receipts does.
     let claim = file(vec![chunk(1, &[])], Ack::All);
     assert_eq!(m.run(claim.clone()).unwrap(), Response::NeedChunks(vec![id(1)]));
     m.recount();
@@ -168,7 +168,7 @@ fn a_condemned_chunk_that_is_wanted_again_is_not_deleted() {
     assert!(m.exists(1), "the proposal came late");
     assert!(matches!(m.run(claim), Ok(Response::Committed(_))), "and now a claim is as good as a receipt");
     m.recount();
-    // Condemned again, under another sentence: the old one does not count.
+    // The chunk is condemned again by a later entry, so the stale delete command does not apply.
     m.run(remove("x", true)).unwrap();
     let unpin = NameCommand::Unpin { file: file_of(&[1]), purge: true };
     m.run(Command::Name(unpin)).unwrap();
@@ -207,7 +207,7 @@ fn files_without_a_name_are_let_go_by_their_id() {
     m.run(Command::Name(NameCommand::Repin(id))).unwrap();
     m.recount();
     m.run(unpin(false)).unwrap();
-    // A put of the same file holds it anew, and the old time to go is void.
+    // Uploading the same file pins it again and cancels the scheduled expiry.
     m.commit(vec![chunk(1, &[0, 1, 2])], Ack::All).unwrap();
     m.wait(100_000_000);
     m.collect();
@@ -298,7 +298,7 @@ fn a_fenced_upload_never_commits_and_its_parts_go() {
     m.recount();
     let references = |m: &Machine| m.state.chunk_record(POOL, &id(5)).unwrap().unwrap().references;
     assert_eq!(references(&m), 1, "the part that waits holds it");
-    // A part that came twice counts once, and none when its upload has ended.
+    // A part that was sent twice is charged once, and not at all after its upload is fenced.
     m.run(Command::FenceUploads { before_ms: 71 }).unwrap();
     m.run(Command::DropParts(vec![(upload(70), POOL, 0)])).unwrap();
     assert!(m.state.store.scan(keys::PART_OWNERS, None, 9).unwrap().is_empty());
@@ -342,8 +342,8 @@ fn after_a_restore_nothing_is_deleted_until_an_operator_says_so() {
 
 proptest::proptest! {
     #![proptest_config(proptest::prelude::ProptestConfig::with_cases(200))]
-    /// Any history of puts, removals, returns and collections: every counter equals a recount, and what a
-    /// name points to can be read.
+    /// After any sequence of uploads, removals, restores and garbage collections, every counter matches a
+    /// recount and every named object is readable.
     #[test]
     fn counters_equal_a_recount(steps in proptest::collection::vec((0u8..10, 0u64..4, 0u64..5), 1..60)) {
         let mut m = Machine::new();
@@ -380,7 +380,6 @@ proptest::proptest! {
     }
 }
 
-/// The messages of the module that no other test builds.
 #[test]
 fn what_falls_due_is_found_in_the_order_of_time() {
     let mut m = Machine::new();
@@ -452,7 +451,7 @@ fn a_bucket_with_much_in_its_trash_is_gone_at_once_and_its_trash_step_by_step() 
     assert!(held > 600, "{held}");
     m.run(Command::RemoveBucket { name: b(), purge: true }).unwrap();
     assert!(m.state.counters().1.trash >= held - 256, "one entry does a step of it");
-    // The bucket is there for nobody any more, and its name is not free yet.
+    // The bucket is no longer visible, but its name cannot be reused yet.
     assert_eq!((buckets(&m), trash(&m)), (0, Err(ErrorCode::NotFound)));
     assert_eq!(code(m.run(restore("x"))), Err(ErrorCode::NotFound));
     assert_eq!(code(m.run(named(&[3], "x", Condition::None))), Err(ErrorCode::NotFound));

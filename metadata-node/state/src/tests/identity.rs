@@ -1,4 +1,4 @@
-//! Tokens, revocations, users, and the lines that all of it leaves.
+//! Tests join tokens, revocations, user scopes and their audit records.
 
 use wmall_proto::identity::{Actor, AuditRecord, Revocation, TokenId, TokenRecord, User};
 use wmall_proto::{Role, rpc};
@@ -38,7 +38,7 @@ fn lines(m: &Machine) -> Vec<AuditRecord> {
     }
 }
 
-/// The result of a recount.
+/// Returns the inconsistencies that a recount finds in `pairs`.
 fn troubles(pairs: &BTreeMap<Vec<u8>, Vec<u8>>) -> Vec<String> {
     let mut auditor = Auditor::default();
     pairs.iter().for_each(|(key, value)| auditor.take(key, value).unwrap());
@@ -55,18 +55,18 @@ fn of_two_who_show_one_token_one_gets_in() {
     assert_eq!(use_token(&mut m, 1, "data-9", 1), Ok(()), "the answer was lost, and the same key asks again");
     assert_eq!(use_token(&mut m, 1, "data-9", 2), Err(ErrorCode::BadToken), "another key");
     assert_eq!(use_token(&mut m, 1, "data-8", 1), Err(ErrorCode::BadToken), "another name");
-    // A name that a token stands for is nobody else's, before it is used and afterwards.
+    // A token reserves its name, both before and after it is used.
     m.run(Command::CreateToken(token(3, Role::Data, Some("data-7"), 1_000))).unwrap();
     m.run(Command::CreateToken(token(4, Role::Data, None, 1_000))).unwrap();
     for name in ["data-7", "data-9"] {
         assert_eq!(use_token(&mut m, 4, name, 1), Err(ErrorCode::AlreadyExists), "{name}");
     }
-    // One that was made for a node's name lets that node back in.
+    // A token created for an existing node's name lets that node rejoin.
     m.run(Command::CreateToken(token(5, Role::Data, Some("data-1"), 1_000))).unwrap();
     assert_eq!(use_token(&mut m, 5, "data-1", 1), Ok(()));
     m.run(Command::CreateToken(token(6, Role::Data, None, m.index + 2))).unwrap();
     assert_eq!(use_token(&mut m, 6, "data-6", 1), Err(ErrorCode::BadToken), "expired at this very moment");
-    // A revoked holder is not let in again by its first token, whatever time that has left.
+    // A revoked principal cannot rejoin with its original token, even if the token has not expired.
     m.run(revoke("data-9", Some(Role::Data))).unwrap();
     assert_eq!(use_token(&mut m, 1, "data-9", 1), Err(ErrorCode::BadToken), "revoked since");
     m.run(Command::DropToken(TokenId([4; 32]))).unwrap();
@@ -97,7 +97,7 @@ fn what_is_revoked_stays_so_and_a_metadata_node_for_good() {
     let topology = m.state.topology();
     assert_eq!(topology.revoked, expected, "in the order of their holders, which readers rely on");
     assert!(topology.version > version, "everybody reads the map again");
-    // Once more, later: one entry a holder.
+    // Revoking again replaces the entry: there is one per principal.
     m.run(revoke("data-2", Some(Role::Data))).unwrap();
     assert_eq!(m.state.topology().revoked.len(), 3);
     assert_eq!(m.state.topology().revoked[1].before, m.state.topology().version);
@@ -117,7 +117,7 @@ fn a_new_user_has_the_scopes_of_the_token_and_an_old_one_keeps_theirs() {
     assert_eq!(scopes(&m), [""; 0]);
     use_token(&mut m, 1, "alice", 1).unwrap();
     assert_eq!(scopes(&m), ["b:write"]);
-    // A token without scopes renews who she is, not what she may.
+    // A token without scopes renews the user's certificate and leaves her scopes unchanged.
     m.run(Command::CreateToken(token(2, Role::Client, Some("alice"), 99))).unwrap();
     use_token(&mut m, 2, "alice", 2).unwrap();
     assert_eq!(scopes(&m), ["b:write"]);
@@ -142,7 +142,7 @@ fn every_act_leaves_a_line_and_the_lines_hang_together() {
         rules: BucketRules::default(),
     };
     m.apply(vec![act(1, bucket("one")), act(2, bucket("one"))]);
-    // A repeated request is one act.
+    // A retried request is recorded once.
     m.apply(vec![act(1, bucket("one"))]);
     m.apply(vec![act(3, Command::Note { act: "meta member rm 3".into() })]);
     m.run(bucket("nobodys")).unwrap();
@@ -165,7 +165,7 @@ fn every_act_leaves_a_line_and_the_lines_hang_together() {
     assert_eq!(page, lines[1..3]);
     m.assert_same_after_reload();
     assert_eq!(troubles(&m.pairs()), [""; 0]);
-    // A line that is changed, one that is taken out, and one that is cut off at the end, are found.
+    // The recount detects a modified record, a removed record and a truncated log.
     let pairs = m.pairs();
     let key = |number: u64| {
         pairs.keys().find(|k| k[0] == b'z' && k.ends_with(&number.to_be_bytes())).unwrap().clone()
@@ -194,7 +194,7 @@ fn a_name_is_revoked_in_the_one_role_in_which_it_is_known() {
     assert_eq!(revoked(&mut m, "nobody"), Err(ErrorCode::NotFound));
     assert_eq!(m.state.topology().version, before, "refused without any change");
     assert_eq!(revoked(&mut m, "data-1"), Ok(Role::Data), "it has registered");
-    // A joined name is known when its token is long forgotten; a promised one, before its token is used.
+    // A name stays known after its token is removed, and is known from a bound token before that is used.
     m.run(Command::CreateToken(token(1, Role::Client, Some("alice"), 1_000))).unwrap();
     m.run(Command::CreateToken(token(2, Role::Admin, Some("root"), 1_000))).unwrap();
     use_token(&mut m, 1, "alice", 1).unwrap();
@@ -202,18 +202,19 @@ fn a_name_is_revoked_in_the_one_role_in_which_it_is_known() {
     assert_eq!(revoked(&mut m, "alice"), Ok(Role::Client));
     assert_eq!(revoked(&mut m, "root"), Ok(Role::Admin));
     assert_eq!(revoked(&mut m, "root"), Ok(Role::Admin), "once more, by the revocation itself");
-    // Scopes alone do not say of which kind a user is; nor does a name that two go by.
+    // The role is ambiguous for a user who only has scopes, and for a name used in two roles.
     let bob = NodeName::new("bob").unwrap();
     m.run(Command::SetScopes(User { name: bob, scopes: vec!["b:read".parse().unwrap()] })).unwrap();
     assert_eq!(revoked(&mut m, "bob"), Err(ErrorCode::BadRequest));
     m.run(Command::CreateToken(token(3, Role::Client, Some("data-2"), 1_000))).unwrap();
     assert_eq!(revoked(&mut m, "data-2"), Err(ErrorCode::BadRequest));
-    // An operator who has acted is known, and can't revoke their own certificate.
+    // An operator with an audit record is known, and cannot revoke their own certificate.
     let by = Some(actor(Role::Admin, "ops"));
     let noted = Command::Note { act: "meta member rm 3".into() };
     m.apply(vec![Envelope { request: None, by, command: noted }]);
     assert_eq!(revoked(&mut m, "ops"), Err(ErrorCode::BadRequest), "by itself");
-    // A name of a certificate that was issued offline can't be known: the role that is said counts.
+    // The cluster cannot know a certificate that was issued offline, so an explicit role is accepted as
+    // given.
     let offline = m.run(revoke("offline", Some(Role::Admin))).unwrap();
     assert_eq!(offline, Response::Revoked(actor(Role::Admin, "offline")));
     let by = Some(actor(Role::Admin, "ops"));

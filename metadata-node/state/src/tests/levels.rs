@@ -1,4 +1,4 @@
-//! Releases side by side, and the level that is raised when all know the next one.
+//! Tests mixed releases, and raising the feature level once all nodes support it.
 
 use wmall_proto::Role;
 use wmall_proto::release::VIEWERS;
@@ -6,7 +6,7 @@ use wmall_proto::release::VIEWERS;
 use super::*;
 use crate::command::Operate;
 
-/// A node of a release that knows one level less.
+/// Builds the registration of a node whose release supports only the levels below `VIEWERS`.
 fn older(i: u8) -> Registration {
     let release = Release { version: "0.0.9".into(), oldest_level: 1, newest_level: VIEWERS - 1 };
     Registration { release, ..registration(i, i) }

@@ -1,4 +1,4 @@
-//! The state machine, one entry after another.
+//! Tests that drive the state machine directly, one Raft entry at a time.
 
 mod answers;
 mod crash;
@@ -35,21 +35,22 @@ use crate::command::{
 const POOL: PoolId = PoolId(1);
 const CHUNK: u32 = 65_536;
 
-/// The user that puts files.
+/// Returns the user that uploads files in these tests.
 fn user() -> wmall_proto::identity::Actor {
     wmall_proto::identity::Actor { role: wmall_proto::Role::Client, name: "user".parse().unwrap() }
 }
 
-/// A state machine with one entry after another.
+/// Test harness that applies entries to a state machine at consecutive indexes.
 struct Machine {
     state: State,
     index: u64,
-    /// The leader's clock, ahead of the index by so much.
+    /// Offset of the clock: an entry's time in milliseconds is its index plus this.
     ahead_ms: u64,
 }
 
 impl Machine {
-    /// Four disks on four nodes in two zones, a pool of three copies with one group, a bucket `b`.
+    /// Creates a cluster of four single-disk nodes in two zones, with a `3x` pool of one placement group and
+    /// a bucket `b`.
     fn new() -> Self {
         let state = State::open(Box::new(MemoryStore::default())).unwrap();
         let mut machine = Self { state, index: 0, ahead_ms: 0 };
@@ -80,23 +81,23 @@ impl Machine {
         self.apply(vec![Envelope { request: None, by: None, command }]).remove(0)
     }
 
-    /// Node and disk `i`; zones `z1` and `z2` in turn. `life` tells incarnations apart.
+    /// Registers node `i` with one disk of incarnation `life`. Nodes alternate between zones `z0` and `z1`.
     fn register(&mut self, i: u8, life: u8) -> Result<Response, RpcError> {
         self.register_as(registration(i, life), &[])
     }
 
-    /// A registration, with disks that the leader has heard further on.
+    /// Applies a registration. `older` lists the disks that the leader found to be stale copies.
     fn register_as(&mut self, registration: Registration, older: &[DiskId]) -> Result<Response, RpcError> {
         let replaces = self.state.process_of(&registration.node);
         self.run(Command::Register { registration, replaces, older: older.to_vec() })
     }
 
-    /// Everything in the map.
+    /// Returns every key-value pair in the database.
     fn pairs(&self) -> BTreeMap<Vec<u8>, Vec<u8>> {
         self.state.store.scan(b"", None, usize::MAX).unwrap().into_iter().collect()
     }
 
-    /// The state in memory is the one that a start would read from the map.
+    /// Asserts that the in-memory state equals what a restart would load from the database.
     fn assert_same_after_reload(&self) {
         let fresh = State::open(Box::new(MemoryStore::default())).unwrap();
         fresh.load(self.pairs().into_iter().map(Ok)).unwrap();
@@ -118,7 +119,8 @@ impl Machine {
         }
     }
 
-    /// All that a disk lacks, whatever its urgency; of its groups, the dirty ones.
+    /// Lists everything that a disk is missing. Returns the chunks, the dirty placement groups, and the Raft
+    /// index of the first page.
     fn missing(&self, disk: u32) -> (Vec<ChunkId>, Vec<(PoolId, PgId)>, u64) {
         let (disk, mut all, mut seen, mut first) = (DiskId(disk), Vec::new(), Vec::new(), None);
         loop {
@@ -139,7 +141,8 @@ impl Machine {
         }
     }
 
-    /// The pieces that a disk lacks of the most urgent groups, all pages.
+    /// Reads all pages of one listing of a disk's most urgent groups, skipping `but`. Returns the chunks, the
+    /// groups and the Raft index.
     fn most_urgent(&self, disk: DiskId, but: &[(PoolId, PgId)]) -> (Vec<ChunkId>, Vec<(PoolId, PgId)>, u64) {
         let (mut all, mut after, mut first) = (Vec::new(), None, None);
         loop {
@@ -166,7 +169,7 @@ impl Machine {
         self.run(Command::CloseTickets { disk, incarnation, pieces, clean, as_of }).unwrap();
     }
 
-    /// Has all lists released that wait for it, as the collector does.
+    /// Releases all queued chunk lists, as the garbage collector would.
     fn release_lists(&mut self) {
         loop {
             let lists = self.state.waiting_lists(8192).unwrap();
@@ -182,7 +185,8 @@ impl Machine {
     }
 }
 
-/// The registration of node `i`, by a process and with a disk of this life, which has been opened once.
+/// Builds the registration of node `i`, with one disk that has been opened once. `life` sets both the process
+/// ID and the disk's incarnation.
 fn registration(i: u8, life: u8) -> Registration {
     let disk = DiskRegistration {
         name: NodeName::new("d").unwrap(),
@@ -207,12 +211,12 @@ fn id(n: u64) -> ChunkId {
     ChunkId::of(&n.to_le_bytes())
 }
 
-/// The piece that a disk has fetched for a slot.
+/// Builds a backfilled replica of `chunk` for `slot`.
 fn fetched(slot: u8, chunk: ChunkId) -> FetchedPiece {
     FetchedPiece { pool: POOL, chunk, slot, digest: chunk.0 }
 }
 
-/// A chunk with promises of these slots, by the disks that have them.
+/// Builds chunk `n` with a receipt for each of `slots`, from the slot's original disk.
 fn chunk(n: u64, slots: &[u8]) -> PromisedChunk {
     let promise = |&slot: &u8| Promise {
         slot,
@@ -223,7 +227,7 @@ fn chunk(n: u64, slots: &[u8]) -> PromisedChunk {
     PromisedChunk { id: id(n), length: CHUNK, row_version: 1, digests: vec![], promises }
 }
 
-/// The blocks of a manifest, all there.
+/// Builds the blocks of a manifest, each with receipts for all slots.
 fn blocks(manifest: &Manifest) -> Vec<PromisedChunk> {
     let promised = |block: &Vec<u8>| PromisedChunk {
         id: ChunkId::of(block),
@@ -284,7 +288,7 @@ fn receipts_are_judged_against_the_rows_of_the_moment() {
 fn tickets_close_by_receipts_and_rot_only_by_the_disk_itself() {
     let mut m = Machine::new();
     m.commit(vec![chunk(1, &[0, 1])], Ack::Quorum).unwrap();
-    // Those bytes again, now on all three: what was missing is there.
+    // Committing the same chunk with all three receipts closes the ticket.
     m.commit(vec![chunk(1, &[0, 1, 2])], Ack::All).unwrap();
     assert_eq!(m.tickets(), 0);
     let disk = DiskId(2);
@@ -314,7 +318,7 @@ fn a_wiped_disk_is_dirty_until_its_listing_is_worked_off() {
     let mut m = Machine::new();
     let chunks: Vec<PromisedChunk> = (0..2500).map(|n| chunk(n, &[0, 1, 2])).collect();
     let Command::CommitFile { chunks, .. } = file(chunks, Ack::All) else { panic!("a file") };
-    // The block of the manifest is a chunk as the others are.
+    // The manifest block is stored like any other chunk.
     let mut expected: Vec<ChunkId> = chunks.iter().map(|c| c.id).collect();
     m.commit(chunks[..2500].to_vec(), Ack::All).unwrap();
     m.register(3, 33).unwrap();
@@ -336,7 +340,7 @@ fn too_many_tickets_become_a_dirty_mark_that_later_misses_renew() {
     assert_eq!((m.tickets(), m.missing(3).1.len()), (1024, 1));
     let (listed, groups, as_of) = m.missing(3);
     assert!(listed.contains(&id(5000)));
-    // While the listing is worked off, another write misses the disk: the mark must outlive the close.
+    // Another write misses the disk during the backfill, so the dirty mark must survive `CloseTickets`.
     m.commit(vec![chunk(6000, &[0, 1])], Ack::Quorum).unwrap();
     m.close(3, &listed, groups, as_of);
     assert_eq!(m.tickets(), 0);
@@ -346,7 +350,8 @@ fn too_many_tickets_become_a_dirty_mark_that_later_misses_renew() {
     assert!(m.missing(3).0.is_empty() && m.missing(3).1.is_empty());
 }
 
-/// A disk that has a lot to fetch begins with what the next loss would lose, whatever its keys.
+/// A disk with a large backlog starts with the groups that one more failure would lose, regardless of key
+/// order.
 #[test]
 fn the_groups_that_are_nearest_to_a_loss_are_listed_first() {
     let mut m = Machine::new();
@@ -363,14 +368,15 @@ fn the_groups_that_are_nearest_to_a_loss_are_listed_first() {
     assert_eq!(second, [(other, PgId(0))], "and two of this one");
     let all = [first, second].concat();
     assert_eq!(m.most_urgent(DiskId(1), &all).1, []);
-    // Groups without a source now are no reason to let the others wait.
+    // Groups with no reachable source must not delay the others.
     let silent: UnavailableDisks = [DiskId(2), DiskId(3)].into();
     let listed = m.state.list_missing(DiskId(1), Listing::default(), &silent).unwrap();
     let Response::Missing { groups, dirty, .. } = listed else { panic!("{listed:?}") };
     assert_eq!((&groups, &dirty), (&vec![(other, PgId(0))], &groups));
 }
 
-/// A mark of later may look like one of before: a restore and a doubt about a disk make marks of no index.
+/// A restore or a disk failure sets dirty marks without a Raft index, so a mark set after the listing can
+/// look older than it.
 #[test]
 fn a_group_of_which_only_tickets_were_listed_is_not_vouched_for() {
     let mut m = Machine::new();
@@ -392,7 +398,7 @@ fn a_request_id_gets_one_answer_and_one_effect() {
             rules: BucketRules::default(),
         },
     };
-    // In one entry, and again in a later one: all are told what the first was told.
+    // Retries get the first response, both within one entry and in a later one.
     assert_eq!(m.apply(vec![item(), item()]), [Ok(Response::Done), Ok(Response::Done)]);
     assert_eq!(m.apply(vec![item()]), [Ok(Response::Done)]);
     let other = Envelope { request: Some(RequestId::new(6, [6; 10])), ..item() };
@@ -459,7 +465,7 @@ fn names_move_and_buckets_count() {
             other => panic!("{other:?}"),
         }
     };
-    // The former version of `x` holds its file.
+    // The noncurrent version of `x` still references its file.
     assert_eq!((references(&m, 1), references(&m, 2)), (1, 2));
     assert_eq!(code(m.run(Command::RemoveBucket { name: b(), purge: true })), Err(ErrorCode::NotEmpty));
 }

@@ -1,4 +1,4 @@
-//! Slots that move: what counts meanwhile, and when the source is let go.
+//! Tests slot moves: which pieces count during a move, and when the source is released.
 
 use wmall_placement::Reason;
 use wmall_proto::feed::FeedItem;
@@ -13,7 +13,7 @@ fn row(m: &Machine) -> wmall_proto::PgRow {
     m.state.topology().pools[&POOL].rows[0].clone()
 }
 
-/// Gives slot 0 to a disk.
+/// Moves slot 0 to disk `to`.
 fn move_to(m: &mut Machine, to: u32) {
     let row_version = row(m).version;
     let planned = SlotMove { group: GROUP, slot: 0, to: DiskId(to), row_version, reason: Reason::Lost };
@@ -31,7 +31,8 @@ fn close(m: &mut Machine, disk: u32, chunks: &[ChunkId], clean: bool, as_of: u64
     .unwrap();
 }
 
-/// Whether a disk has been told to let go: in a life of the metadata, since an index.
+/// Returns whether the commit feed has a `Released` item for the disk after `place`, an epoch and a Raft
+/// index.
 fn released_since(m: &Machine, disk: u32, place: (u64, u64)) -> bool {
     let page = m.state.feed(place, &[DiskId(disk)]).1;
     let wmall_proto::feed::FeedPage::Items { items, .. } = page else { panic!("{page:?}") };
@@ -55,14 +56,15 @@ fn a_moving_slot_counts_by_its_source_until_its_disk_has_everything() {
         let g = m.state.grades(&silent).unwrap();
         (g.stable, g.warning, g.danger)
     };
-    // The chunk and the block of its manifest.
+    // Two chunks: the data chunk and the manifest block.
     assert_eq!(grades(&m, &[]), (2, 0, 0));
     assert_eq!(grades(&m, &[1]), (0, 2, 0), "without its source the slot has nothing");
     assert_eq!(grades(&m, &[4]), (0, 2, 0), "what comes from now on is on the new disk only");
     let (mut listed, groups, as_of) = m.missing(4);
     listed.sort();
     assert_eq!((listed.contains(&id(1)), groups), (true, vec![GROUP]));
-    // A put that began before has the source's promise: it counts, and the new disk gets a ticket.
+    // An upload that started before the move has the source's receipt. It counts, and the new disk gets a
+    // ticket.
     let mut before = chunk(2, &[0, 1]);
     before.promises[0].disk = DiskId(1);
     assert_eq!(code(m.commit(vec![before], Ack::Quorum)), Ok(()));
@@ -203,8 +205,8 @@ fn what_happens_by_itself_leaves_a_line_and_the_oldest_lines_go() {
     assert_eq!(auditor.finish().troubles, Vec::<String>::new());
 }
 
-/// A plan a second for hours must not push everything else out of the log; and the lines say in sum what
-/// moved.
+/// Hours of one plan per second must not push everything else out of the event log, and the aggregated events
+/// must add up to the slots moved.
 #[test]
 fn slots_that_move_one_after_the_other_are_told_of_once_a_minute_and_when_all_rest() {
     use wmall_proto::event::EventKind;
@@ -246,7 +248,7 @@ fn a_promise_of_a_disk_that_was_released_counts_and_makes_it_a_source_again() {
     let (left, _, as_of) = m.missing(4);
     close(&mut m, 4, &left, true, as_of);
     assert!(row(&m).sources[0].is_empty());
-    // It began when slot 0 was on disk 1, which keeps what it promised until the upload is fenced.
+    // The upload started while slot 0 was on disk 1, which keeps the piece until the upload is fenced.
     let few = Err(ErrorCode::TooFewReceipts);
     let mut late = chunk(1, &[0, 1]);
     late.promises[0].incarnation = Incarnation([77; 16]);
@@ -264,7 +266,7 @@ fn a_promise_of_a_disk_that_was_released_counts_and_makes_it_a_source_again() {
     m.assert_same_after_reload();
 }
 
-/// A disk failed: what it holds counts as on a disk that does not answer, until it has been looked through.
+/// After a disk failure, its pieces count as if the disk were unresponsive until it has re-verified them.
 #[test]
 fn a_disk_that_failed_counts_again_once_it_has_been_looked_through() {
     let mut m = Machine::new();
@@ -276,7 +278,7 @@ fn a_disk_that_failed_counts_again_once_it_has_been_looked_through() {
     let all: UnavailableDisks = [2, 3].map(DiskId).into();
     assert_eq!(m.state.grades(&all).unwrap().lost, 0, "it may well be all there");
     assert_eq!(m.state.work_of(&[DiskId(1)]), [DiskId(1)]);
-    // A piece known to be missing does not become a maybe.
+    // A dirty slot is not turned into a merely unverified one.
     m.run(Command::MarkDirty(DiskId(2))).unwrap();
     let marked = row(&m).dirty_at[1];
     m.run(Command::MarkUnverified(DiskId(2))).unwrap();

@@ -1,4 +1,5 @@
-//! Disks that come up as older or second copies of what they were, and the clock that entries carry.
+//! Tests node registration (stale and duplicate disks, duplicate processes, weight limits) and the cluster
+//! clock.
 
 use wmall_proto::event::EventKind;
 use wmall_proto::rpc::RegisteredDisk;
@@ -6,12 +7,12 @@ use wmall_proto::rpc::RegisteredDisk;
 use super::*;
 
 impl Machine {
-    /// Node and disk `i` in its first life, by a process that counts its starts so.
+    /// Registers node `i` from `process`, with its disk in the first incarnation and at start count `starts`.
     fn come_up(&mut self, i: u8, process: u8, starts: u64) -> RegisteredDisk {
         self.come_up_as(i, process, starts, &[])
     }
 
-    /// Registers a node whose disks the leader has heard further on.
+    /// Like `come_up`, with `older` listing the disks that the leader found to be stale copies.
     fn come_up_as(&mut self, i: u8, process: u8, starts: u64, older: &[DiskId]) -> RegisteredDisk {
         let mut registration = Registration { process: [process; 16], ..registration(i, i) };
         registration.disks[0].starts = starts;
@@ -42,23 +43,22 @@ fn a_disk_that_was_put_back_or_copied_does_not_count_before_it_is_looked_through
     assert_eq!(m.come_up(1, 10, 5), told(5), "a start counts on");
     assert_eq!(m.come_up(1, 10, 5), told(5), "the same process registers again");
     assert!(m.believes(1) && m.copies_seen() == 0);
-    // An older copy of the disk is put back.
+    // The disk is replaced by an older copy of itself.
     assert_eq!(m.come_up(1, 11, 3), told(6), "it goes on above all that any copy has had");
     assert!(!m.believes(1) && m.copies_seen() == 1);
     let all = m.missing(1);
     assert!(!all.0.is_empty() && !all.1.is_empty());
     m.close(1, &all.0, all.1, all.2);
     assert!(m.believes(1));
-    // It goes on as it was told to; then the one that it was put back over comes up.
+    // The older copy continues from the count it was given. Then the original disk registers again.
     assert_eq!(m.come_up(1, 12, 7), told(7));
     assert!(m.believes(1) && m.copies_seen() == 1);
     assert_eq!(m.come_up(1, 13, 6), told(8));
     assert!(!m.believes(1) && m.copies_seen() == 2);
-    // A copy that was taken while the disk was in use counts on as if nothing had been; its journal ends too
-    // early.
+    // A copy taken while the disk was in use has a plausible start count, but its journal ends too early.
     assert_eq!(m.come_up_as(3, 30, 2, &[DiskId(3)]), RegisteredDisk { id: DiskId(3), starts: 2 });
     assert!(!m.believes(3) && m.copies_seen() == 3);
-    // Two processes that count the same: the second is a copy.
+    // Two processes report the same start count, so the second has a duplicate.
     assert_eq!(m.come_up(2, 20, 9), RegisteredDisk { id: DiskId(2), starts: 9 });
     assert_eq!(m.come_up(2, 21, 9), RegisteredDisk { id: DiskId(2), starts: 10 });
     assert!(!m.believes(2));
@@ -92,7 +92,7 @@ fn the_clock_of_the_entries_only_rises_and_may_jump_once_in_each_life() {
     let at = |m: &Machine| m.state.clock();
     assert!(at(&m).now_ms > 0 && !at(&m).may_jump);
     let before = at(&m).now_ms;
-    // An entry by a leader of before, whose clock stood further back.
+    // An entry from a previous leader whose clock was behind.
     let items = vec![Envelope { request: None, by: None, command: Command::Note { act: "x".into() } }];
     m.index += 1;
     let log_id = LogId::new(1, 1, m.index);
@@ -110,7 +110,7 @@ fn the_clock_of_the_entries_only_rises_and_may_jump_once_in_each_life() {
     assert!(at(&m).now_ms > 1_000_000 && !at(&m).may_jump);
 }
 
-/// A registration of node `i` with disks of these names and weights, in this zone.
+/// Builds a registration of node `i` in `zone`, with the given disk names and weights.
 fn asking(i: u8, zone: &str, disks: &[(&str, u32)]) -> Registration {
     let node = registration(i, i);
     let disk = |&(name, weight): &(&str, u32)| DiskRegistration {
@@ -122,7 +122,7 @@ fn asking(i: u8, zone: &str, disks: &[(&str, u32)]) -> Registration {
 }
 
 impl Machine {
-    /// In force, asked for and waiting: weight by weight of a node's disks in the order of their numbers.
+    /// Returns the effective weight and any pending weight of each disk of a node, ordered by disk ID.
     fn weights(&self, node: &str) -> Vec<(u32, Option<u32>)> {
         let topology = self.state.topology();
         let disks = topology.disks.values().filter(|d| d.node.as_str() == node);
@@ -163,11 +163,11 @@ fn a_second_process_is_named_for_a_day_whoever_leads() {
 fn a_weight_above_the_usual_waits_for_an_operator_and_so_does_another_zone() {
     use crate::command::Operate;
     let mut m = Machine::new();
-    // All others have one disk with a weight of 1.
+    // Every other node has one disk of weight 1.
     m.register_as(asking(5, "z1", &[("d", 1_000_000)]), &[]).unwrap();
     assert_eq!(m.weights("data-5"), [(1, Some(1_000_000))]);
     let node = NodeName::new("data-5").unwrap();
-    // An operator may say no.
+    // An operator can decline the request.
     let no = DiskId(5);
     m.operate(Operate::StageWeight { disk: no, weight: 1 }).unwrap();
     let version = m.state.draft().version;
@@ -176,13 +176,13 @@ fn a_weight_above_the_usual_waits_for_an_operator_and_so_does_another_zone() {
     m.register_as(asking(5, "z1", &[("d", 999_999)]), &[]).unwrap();
     assert_eq!(m.weights("data-5"), [(1, Some(999_999))], "and is asked again for something else");
     m.register_as(asking(5, "z1", &[("d", 1_000_000)]), &[]).unwrap();
-    // As often as it asks, and by however many disks.
+    // The limit holds across repeated registrations and any number of disks.
     let many: Vec<String> = (0..10).map(|i| format!("d{i}")).collect();
     let many: Vec<(&str, u32)> = many.iter().map(|name| (name.as_str(), 2)).collect();
     m.register_as(asking(5, "z1", &many), &[]).unwrap();
     let taken: u32 = m.weights("data-5").iter().map(|(weight, _)| weight).sum();
     assert_eq!(taken, 3, "three times what others have: {:?}", m.weights("data-5"));
-    // Another zone than the one that it came with.
+    // The node requests a different zone than it first registered with.
     m.register_as(asking(5, "z0", &[("d", 1_000_000)]), &[]).unwrap();
     let zone = |m: &Machine| {
         let info = m.state.topology().nodes[&node].clone();
@@ -191,7 +191,7 @@ fn a_weight_above_the_usual_waits_for_an_operator_and_so_does_another_zone() {
     assert_eq!(zone(&m), ("z1".into(), Some("z0".into())));
     let again = asking(5, "z0", &[("d", 1_000_000)]);
     assert!(m.state.registered(&again).is_some(), "to ask again changes nothing");
-    // An operator applies the draft that was looked at; later wishes wait on.
+    // The operator applies the reviewed draft. Later requests stay pending.
     m.operate(Operate::StageWaiting { node: node.clone() }).unwrap();
     let draft = m.state.draft();
     assert_eq!(draft.zones, [(node.clone(), "z0".parse().unwrap())]);
@@ -200,7 +200,7 @@ fn a_weight_above_the_usual_waits_for_an_operator_and_so_does_another_zone() {
     m.operate(Operate::ApplyLayout { version: draft.version }).unwrap();
     assert_eq!(m.weights("data-5")[0], (1_000_000, None));
     assert_eq!(zone(&m), ("z0".into(), Some("z7".into())));
-    // It goes back to what counts, and nothing waits any more.
+    // The node reverts to its effective zone, so nothing is pending.
     m.register_as(asking(5, "z0", &[("d", 800_000)]), &[]).unwrap();
     assert_eq!((zone(&m), m.weights("data-5")[0]), (("z0".into(), None), (800_000, None)));
     m.assert_same_after_reload();
@@ -239,7 +239,8 @@ fn a_node_that_joined_by_a_token_that_says_so_waits_with_all_its_disks() {
 #[test]
 fn a_zone_that_would_have_a_part_of_every_group_waits() {
     let mut m = Machine::new();
-    // Two zones hold two and one of three copies; a third would hold one of each.
+    // With two zones, three replicas are split two and one. A third zone would get one replica of every
+    // group.
     m.register_as(asking(5, "z9", &[("d", 1)]), &[]).unwrap();
     assert_eq!(m.weights("data-5"), [(0, Some(1))]);
     assert_eq!(m.state.topology().zone_count(), 2);
@@ -260,7 +261,7 @@ fn disks_are_bounded_before_anything_is_registered() {
     };
     assert_eq!(come(&mut m, 5, &names(0, 60)), Ok(()));
     let before = version(&m);
-    // One of another name each time, as a node would that wants to fill the map.
+    // New disk names count toward the limit, so a node cannot fill the cluster map by renaming its disks.
     assert_eq!(come(&mut m, 5, &names(100, 5)), Err(ErrorCode::OutOfBounds));
     assert_eq!(come(&mut m, 5, &[]), Err(ErrorCode::OutOfBounds));
     assert_eq!(come(&mut m, 5, &["a".to_string(), "a".to_string()]), Err(ErrorCode::OutOfBounds));

@@ -1,4 +1,4 @@
-//! Decisions of operators, findings of challenges and comparisons, and grades by place.
+//! Tests administrative operations, storage challenges, range comparisons and grade queries.
 
 use wmall_placement::Reason;
 use wmall_proto::capacity::UsageSample;
@@ -10,7 +10,7 @@ use wmall_proto::range::{Range, RangeClaim, RangeSum, RangeVerdict};
 use super::*;
 use crate::command::{Operate, SlotMove};
 
-/// Opens a state from what is in the map.
+/// Returns a new machine loaded from a dump of `m`, as after a restart.
 fn reopened(m: &Machine) -> Machine {
     let mut pairs = Vec::new();
     m.state
@@ -78,7 +78,7 @@ fn a_job_marks_its_disks_is_paused_resumed_and_ends_when_they_are_empty() {
     assert_eq!((job.state, job.running_since_ms), (JobState::Paused, None));
     change(&mut m, 1, JobChange::Resume).unwrap();
     assert!(!disk(&m, 1).drain_paused);
-    // Not before it is empty, whatever the leader thought.
+    // The job does not end until the disk is empty, whatever the leader proposed.
     operate(&mut m, Operate::EndJobs(vec![1])).unwrap();
     assert_eq!(m.state.jobs()[0].state, JobState::Running);
     let planned =
@@ -102,7 +102,7 @@ fn a_job_marks_its_disks_is_paused_resumed_and_ends_when_they_are_empty() {
     assert!(events(&m).contains(&EventKind::JobDone { job: 1, what: "x".into() }));
     assert_eq!(change(&mut m, 1, JobChange::Pause), Err(ErrorCode::PreconditionFailed));
     assert_eq!(change(&mut m, 9, JobChange::Cancel), Err(ErrorCode::NotFound));
-    // Jobs and marks are in the map.
+    // Jobs survive a restart.
     let jobs = m.state.jobs();
     let again = reopened(&m);
     assert_eq!(again.state.jobs(), jobs);
@@ -163,7 +163,7 @@ fn a_disk_in_quarantine_promises_nothing_and_counts_again_once_looked_through() 
     quarantine(&mut m, 1);
     assert_eq!(disk(&m, 1).quarantined_ms, Some(m.index));
     assert!(events(&m).iter().any(|e| matches!(e, EventKind::DiskQuarantined { .. })));
-    // Two honest receipts are left of three, and the liar gets a ticket.
+    // Only two of the three receipts count, and the quarantined disk gets a ticket.
     assert_eq!(code(m.commit(vec![chunk(2, &[0, 1])], Ack::Quorum)), Err(ErrorCode::TooFewReceipts));
     m.commit(vec![chunk(2, &[0, 1, 2])], Ack::Quorum).unwrap();
     assert!(m.missing(1).0.contains(&id(2)));
@@ -176,7 +176,7 @@ fn a_disk_in_quarantine_promises_nothing_and_counts_again_once_looked_through() 
         "nothing of it is vouched for yet"
     );
     assert_eq!(release(&mut m), Err(ErrorCode::PreconditionFailed));
-    // A wiped disk begins anew.
+    // Wiping a disk ends its quarantine.
     quarantine(&mut m, 1);
     m.register(1, 42).unwrap();
     assert_eq!(disk(&m, 1).quarantined_ms, None);
@@ -260,7 +260,7 @@ fn a_range_is_the_same_or_is_listed_and_is_not_judged_while_it_changes() {
         let claim = RangeClaim { disk: DiskId(1), range: whole.clone(), feed, sum };
         m.state.check_range(&claim).unwrap()
     };
-    // The block of the manifest is a chunk too.
+    // The manifest block is a chunk too.
     let RangeVerdict::Chunks(all) = query(&m, &[], m.index) else { panic!() };
     assert!(
         all.len() == 3 && all.contains(&id(1)) && !all.contains(&id(3)),
@@ -284,7 +284,7 @@ fn grades_by_place_say_what_would_be_in_danger_without_it() {
         Ok(QueryReply::Grades(view)) => view,
         other => panic!("{other:?}"),
     };
-    // Two chunks and the block; one of them misses its piece on disk 1.
+    // Two chunks and the manifest block. One chunk is missing its piece on disk 1.
     let now = m.state.grades(&UnavailableDisks::new()).unwrap();
     assert_eq!((now.stable, now.warning), (2, 1));
     for of in [GradesOf::Pool(POOL), GradesOf::Group(POOL, PgId(0)), GradesOf::Disk(DiskId(2))] {

@@ -1,5 +1,5 @@
-//! Long files: what a part and its file cost in store operations, what they count for, and that every step on
-//! the way leaves books that agree.
+//! Tests multi-part files: the database operations per command, quota accounting, and consistent counters
+//! after every step.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -15,7 +15,7 @@ use super::*;
 const FULL: u64 = MAX_CHUNKS_PER_COMMIT as u64;
 const PART_BYTES: u64 = FULL * CHUNK as u64;
 
-/// Counts what is asked of a map.
+/// A store wrapper that counts operations.
 struct Counting(MemoryStore, Arc<AtomicU64>);
 
 impl Counting {
@@ -58,7 +58,7 @@ impl Store for Counting {
     }
 }
 
-/// A machine, and a number that tells the operations on its map.
+/// Returns a machine and the counter of its database operations.
 fn counted() -> (Machine, Arc<AtomicU64>) {
     let (m, count) = (Machine::new(), Arc::new(AtomicU64::new(0)));
     let state = State::open(Box::new(Counting(MemoryStore::default(), count.clone()))).unwrap();
@@ -66,7 +66,7 @@ fn counted() -> (Machine, Arc<AtomicU64>) {
     (Machine { state, ..m }, count)
 }
 
-/// Operations of one entry with this command, which is carried out.
+/// Runs a command, which must succeed, and returns the number of database operations it took.
 fn cost(m: &mut Machine, count: &AtomicU64, command: Command) -> u64 {
     let before = count.load(Ordering::Relaxed);
     m.run(command).unwrap();
@@ -77,7 +77,7 @@ fn upload(n: u8) -> UploadId {
     UploadId::new(10_000, [n; 10])
 }
 
-/// Chunks of these numbers, and their block.
+/// Builds a `CommitPart` command for the chunks in `numbers` and their manifest block.
 pub(crate) fn part(upload: UploadId, part: u32, bucket: Option<BucketName>, numbers: &[u64]) -> Command {
     let mut chunks: Vec<PromisedChunk> = numbers.iter().map(|&n| chunk(n, &[0, 1, 2])).collect();
     let block = Block::Part(chunks.iter().map(|c| c.id).collect()).encode();
@@ -93,7 +93,7 @@ fn parts(upload: UploadId, bucket: Option<&BucketName>, numbers: &[u64]) -> Vec<
     parts.map(|(n, numbers)| part(upload, n as u32, bucket.cloned(), numbers)).collect()
 }
 
-/// The commit of the file whose parts were sent, and its id.
+/// Builds the final `CommitFile` command of a multi-part file. Returns it with the file's ID.
 fn last(upload: UploadId, object: Option<&str>, numbers: &[u64]) -> (Command, FileId) {
     let ids: Vec<ChunkId> = numbers.iter().map(|&n| id(n)).collect();
     let size = u64::from(CHUNK) * ids.len() as u64;
@@ -241,7 +241,8 @@ fn parts_of_a_bucket_of_before_count_for_no_other() {
         let (name, pool, rules) = (b(), "3x".parse().unwrap(), BucketRules::default());
         Command::CreateBucket { name, pool, rules }
     };
-    // One after another, and both buckets in one entry, at one time of the clock.
+    // Run the commands in separate entries, then in one entry, where both buckets have the same creation
+    // time.
     for together in [false, true] {
         let mut m = Machine::new();
         let commands = [
@@ -266,7 +267,8 @@ fn parts_of_a_bucket_of_before_count_for_no_other() {
     }
 }
 
-/// One long file twice, under two names: the second one's parts are of no use, and go.
+/// A large file is uploaded twice under different names. The second upload's parts are redundant and are
+/// released.
 #[test]
 fn parts_of_a_file_that_is_there_are_released() {
     let mut m = Machine::new();
@@ -310,7 +312,7 @@ fn a_part_is_of_one_chunk_size_and_has_its_block() {
     m.recount();
 }
 
-/// Of the places of one chunk, those with promises count, wherever they are.
+/// If a chunk occurs several times in a commit, the occurrence with the best receipts counts, wherever it is.
 #[test]
 fn one_place_with_promises_is_enough_for_all() {
     let mut m = Machine::new();
@@ -333,7 +335,8 @@ fn references_go_past_four_billion() {
     assert_eq!(references(&m, 1), u64::from(u32::MAX) + 2);
 }
 
-/// Its chunks may have been deleted in the life that the snapshot does not know of.
+/// A part staged before a restore must be sent again, since its chunks may have been deleted after the
+/// snapshot was taken.
 #[test]
 fn a_part_of_a_former_life_is_no_part_of_a_file() {
     const ROWS_FROM: u64 = 1 << 50;

@@ -1,4 +1,4 @@
-//! A state that was made from pieces alone.
+//! Tests rebuilding the state from the pieces on the data nodes.
 
 use std::collections::BTreeMap;
 
@@ -24,7 +24,8 @@ fn file(state: &State, id: FileId) -> Option<Vec<ChunkId>> {
 fn files_come_back_with_what_is_there_and_tickets_for_what_is_not() {
     let old = Machine::new();
     let map = old.state.topology();
-    // Chunk 1 is on all disks of its row, 2 on one of them and on one that it does not belong to, 3 on none.
+    // Chunk 1 is on every disk of its replica set. Chunk 2 is on one of them and on an unrelated disk. Chunk
+    // 3 is on none.
     let mut holders: BTreeMap<(PoolId, ChunkId), Vec<DiskId>> = BTreeMap::new();
     holders.insert((POOL, id(1)), vec![DiskId(1), DiskId(2), DiskId(3)]);
     holders.insert((POOL, id(2)), vec![DiskId(2), DiskId(4)]);
@@ -56,7 +57,7 @@ fn files_come_back_with_what_is_there_and_tickets_for_what_is_not() {
     m.pairs().iter().for_each(|(key, value)| auditor.take(key, value).unwrap());
     let audit = auditor.finish();
     assert_eq!((audit.files, audit.chunks, audit.troubles), (2, 5, vec![]));
-    // Chunk 1 as a file by itself is found while it is there, and holds nothing.
+    // Chunk 1 can be read as a single-chunk file while it exists. That file holds no reference.
     let alone = file_of_one_chunk(id(1), CHUNK).unwrap();
     assert_eq!(file(&m.state, alone), Some(vec![id(1)]));
     assert_eq!(file(&m.state, file_of_one_chunk(id(2), CHUNK).unwrap()), None);

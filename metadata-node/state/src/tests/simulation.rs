@@ -1,11 +1,16 @@
-//! Histories of puts, deaths (some for good), joins, wipes, rot, full disks, drains, quarantine, moves, halts
-//! and fills, drawn from seeds, of purges, deletions, fences and restores, of leaders whose last plan comes
-//! when another one leads, and of a client that repeats every commit ever seen (`replays.rs`); on the real
-//! state machine and the real planner with simulated disks. After every step: no piece counts that is not
-//! there, no grade is better than a count of the disks themselves, and the tally is the sum of what is said
-//! of each chunk (`oracle.rs`). In the end all are back that can be, and all of it must heal by itself.
+//! Randomized simulation of the real state machine and repair planner on simulated disks.
 //!
-//! `WMALL_HISTORIES=n` and `WMALL_FROM=seed` say how many and which; a failure names its seed.
+//! Each seed generates a history of uploads, purges, deletions, fences, restores, slot moves, backfills and
+//! repair halts. It mixes in disk faults (outages, permanent failures, wipes, bit rot, full disks), joins,
+//! drains, quarantine, late plans from previous leaders, and a client that replays old commits
+//! (`replays.rs`).
+//!
+//! After every step, `oracle.rs` checks that every piece that counts exists, that no grade is better than the
+//! disks justify, and that the totals equal the sum of the per-chunk grades. At the end, all surviving disks
+//! return and the cluster must heal on its own.
+//!
+//! `WMALL_HISTORIES=n` sets the number of histories and `WMALL_FROM=seed` the first seed. A failure prints
+//! its seed.
 
 mod mishaps;
 mod operators;
@@ -46,7 +51,7 @@ struct SimPiece {
     /// Whether the chunk is known to be committed.
     committed: bool,
     row_version: u64,
-    /// Latest start of any upload that was promised the piece.
+    /// Retention timestamp: the latest start time of any upload that got a receipt for the piece.
     held_until_ms: u64,
 }
 
@@ -54,9 +59,9 @@ struct SimPiece {
 struct SimDisk {
     life: u8,
     alive: bool,
-    /// It will not be back.
+    /// Whether the disk has failed permanently.
     dead: bool,
-    /// It takes nothing.
+    /// Whether the disk is full and rejects writes.
     full: bool,
     since_ms: Option<u64>,
     pieces: BTreeMap<ChunkId, SimPiece>,
@@ -66,8 +71,8 @@ struct SimDisk {
 }
 
 impl SimDisk {
-    /// Takes a piece in and promises to keep it, as `data-node/src/disk/index.rs` does: a write by a row of
-    /// before does not replace what came by a later one.
+    /// Stores a piece and returns a receipt, as `data-node/src/disk/index.rs` does. A write under an older
+    /// replica set version does not replace a piece of another slot.
     fn take(
         &mut self,
         (chunk, upload): (ChunkId, UploadId),
@@ -100,10 +105,10 @@ struct Sim {
     committed: BTreeSet<ChunkId>,
     replays: replays::Replays,
     next: u64,
-    /// A row of before, for puts that began then.
+    /// An earlier cluster map, for uploads that started under it.
     old: Option<std::sync::Arc<Topology>>,
     moves: u64,
-    /// Moves that a leader of before has planned, and that are still on their way.
+    /// Moves planned by a previous leader that have not been applied yet.
     late: Vec<SlotMove>,
     late_moves: u64,
     stale_moves: u64,
@@ -112,16 +117,17 @@ struct Sim {
     deaths: u64,
     full: u64,
     halts: u64,
-    /// Wipes, pieces that rotted, restores.
+    /// Number of events that can destroy data: wipes, corrupted pieces and restores.
     harm: u64,
-    /// Chunks of which pieces were wiped, rotted, or deleted behind the back of a snapshot.
+    /// Chunks that lost pieces to a wipe, to corruption, or to a deletion that a restored snapshot does not
+    /// know of.
     damaged: BTreeSet<ChunkId>,
-    /// Pieces that rotted.
+    /// Pieces that were corrupted.
     rotted: BTreeSet<(DiskId, ChunkId)>,
-    /// The map of a data node that hears of changes.
+    /// The cluster map of a simulated data node that applies deltas.
     follower: Topology,
     followed: u64,
-    /// A history without wipes and rot, in which nothing may ever be lost.
+    /// Whether the history excludes wipes, corruption and restores, so that no data may ever be lost.
     strict: bool,
 }
 
@@ -186,7 +192,7 @@ impl Sim {
         *self.disks.keys().nth(n).unwrap()
     }
 
-    /// A chunk comes in, by the row of now or of a while ago; some of its disks answer.
+    /// Uploads and commits a chunk, using the current or an earlier cluster map. Some disks miss the write.
     fn put(&mut self) {
         let n = if self.next > 0 && self.rng.one_in(5) { self.rng.roll(self.next) } else { self.next };
         self.next = self.next.max(n + 1);
@@ -217,7 +223,7 @@ impl Sim {
         };
         (file.pool, file.upload) = (SIM, upload);
         file.object = Some(("s".parse().unwrap(), format!("n{n}").parse().unwrap()));
-        // The block of the manifest goes the same way, as the same pieces under another name.
+        // Upload the manifest block as another chunk, reusing the same digests.
         let block = chunks[1].id;
         let mut promises = Vec::new();
         let (_, row) = topology.row_of(SIM, &block).unwrap();
@@ -232,7 +238,7 @@ impl Sim {
         self.replays.seen.push((n, commit));
     }
 
-    /// A disk hears of commits and releases, all that there is.
+    /// Makes a disk process the commit feed up to the latest entry.
     fn follow(&mut self, disk: DiskId) {
         let there = self.disks.get_mut(&disk).unwrap();
         let (epoch, page) = self.m.state.feed((there.feed_epoch, there.feed), &[disk]);
@@ -270,7 +276,7 @@ impl Sim {
         if fenced {
             self.sweep(disk, |piece| !piece.committed);
         }
-        // Pieces that a disk lets go of are there without it.
+        // Every chunk that the disk dropped must still have enough pieces elsewhere.
         for chunk in removed.iter().filter(|c| self.committed.contains(c)) {
             let (left, needed) = (self.existing(chunk), self.scheme.needed());
             assert!(
@@ -281,7 +287,7 @@ impl Sim {
         }
     }
 
-    /// Pieces of a chunk that exist anywhere, on disks that answer or not, as far as they count apart.
+    /// Counts a chunk's pieces on all disks, whether up or down. Duplicates of one shard count once.
     fn existing(&self, chunk: &ChunkId) -> usize {
         let pieces = self.disks.values().filter_map(|d| d.pieces.get(chunk));
         if self.scheme.is_striped() {
@@ -291,7 +297,8 @@ impl Sim {
         }
     }
 
-    /// Of these, those that the row leads to.
+    /// Like `existing`, but counts only pieces on the replica set's disks and sources that have not failed
+    /// permanently.
     fn reachable(&self, chunk: &ChunkId) -> usize {
         let topology = self.m.state.topology();
         let (_, row) = topology.row_of(SIM, chunk).unwrap();
@@ -313,7 +320,7 @@ impl Sim {
         piece.is_some_and(|p| !self.scheme.is_striped() || p.slot == slot)
     }
 
-    /// Whether a piece can be had from others.
+    /// Returns whether `disk` has the piece, or can copy or reconstruct it from disks that are up.
     fn obtainable(&self, chunk: &ChunkId, disk: DiskId, slot: u8) -> bool {
         if self.has(disk, chunk, slot) {
             return true;
@@ -326,14 +333,13 @@ impl Sim {
         slots.contains(&slot) || slots.len() >= self.scheme.needed()
     }
 
-    /// A disk fetches what it lacks; it may be cut off in the middle.
+    /// Backfills a disk's missing pieces. The backfill may be interrupted at random.
     fn fill(&mut self, disk: DiskId) {
         if !self.disks[&disk].alive || self.m.state.work_of(&[disk]).is_empty() {
             return;
         }
         self.follow(disk);
-        // Pieces that can't be had are not asked for again; nor, more than once, those that were listed
-        // before.
+        // Exclude groups that failed, and groups that have been listed twice.
         let (mut exclude, mut seen) = (BTreeSet::new(), BTreeSet::new());
         loop {
             let asked: Vec<(PoolId, PgId)> = exclude.iter().copied().collect();
@@ -347,8 +353,8 @@ impl Sim {
         }
     }
 
-    /// Fills the most urgent groups. Returns which those were, and which could not be had; none if it was cut
-    /// off.
+    /// Backfills the most urgent placement groups. Returns the groups listed and those that failed, or `None`
+    /// if interrupted.
     fn backfill_batch(&mut self, disk: DiskId, exclude: &[PgKey]) -> Option<(Vec<PgKey>, BTreeSet<PgKey>)> {
         let (mut after, mut begun, mut failed) = (None, None, BTreeSet::new());
         loop {
@@ -434,7 +440,8 @@ impl Sim {
             zones: topology.zone_count(),
             now_ms: self.m.index,
         };
-        // The disk's work is not looked at for a while; in the end an operator has it go on.
+        // Repair halts take effect only some of the time. During the final healing, an operator always
+        // overrides them.
         let policy =
             Policy { together_ms: 3, override_halt: !may_be_late || !self.m.index.is_multiple_of(3) };
         let plan = plan_repairs(&snapshot, &policy, &Budget { to_disk: 2, from_disk: 2, ..Budget::ALL });
@@ -444,7 +451,8 @@ impl Sim {
         let moves: Vec<SlotMove> = plan.moves.iter().map(SlotMove::from).collect();
         self.moves += moves.len() as u64;
         if !moves.is_empty() && may_be_late && self.rng.one_in(4) {
-            // Its leader is none any more when this arrives, and others have planned meanwhile.
+            // Delay the moves: they are applied after their leader has been replaced and others have made new
+            // plans.
             self.late = moves;
         } else if !moves.is_empty() {
             self.m.run(Command::MoveSlots(moves)).unwrap();
@@ -464,7 +472,7 @@ impl Sim {
             19 if !self.strict && self.rng.one_in(3) => self.wipe(disk),
             20 | 21 => self.die_or_return(disk),
             22 => self.operate(disk),
-            // A disk that failed and is back: what it holds is looked through.
+            // A failed disk returns and has to re-verify its pieces.
             23 if self.rng.one_in(3) => drop(self.m.run(Command::MarkUnverified(disk)).unwrap()),
             23 if self.rng.one_in(3) => self.join(),
             23 if self.rng.one_in(4) => self.die_for_good(disk),
@@ -488,7 +496,7 @@ fn candidate(topology: &Topology, disk: DiskId) -> Candidate {
 }
 
 #[test]
-#[allow(clippy::disallowed_methods)] // The length of the run is no input of the state machine.
+#[allow(clippy::disallowed_methods)] // The environment is not an input of the state machine.
 fn histories_of_moves_never_count_what_is_not_there_and_heal() {
     let number = |name: &str, default: u64| std::env::var(name).map_or(default, |n| n.parse().unwrap());
     let (count, from) = (number("WMALL_HISTORIES", 3_000), number("WMALL_FROM", 0));

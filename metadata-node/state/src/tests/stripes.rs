@@ -1,10 +1,10 @@
-//! Chunks whose pieces are shards: their digests are bound, and nothing else passes for them.
+//! Tests erasure-coded chunks: shard digests are fixed by the first commit, and other digests are rejected.
 
 use super::*;
 
 const RS: PoolId = PoolId(2);
 
-/// With a second pool of `rs:2+1` on disks 2, 3 and 4.
+/// Returns a machine with a second pool, `rs:2+1`, on disks 2, 3 and 4.
 fn machine() -> Machine {
     let mut m = Machine::new();
     let based_on = m.state.topology().version;
@@ -31,7 +31,7 @@ fn shard_chunk(n: u64, slots: &[u8]) -> PromisedChunk {
     PromisedChunk { id: id(n), length: CHUNK, row_version: 1, digests, promises }
 }
 
-/// A file of one such chunk; the blocks of its manifest are whole.
+/// Commits a single-chunk file to the erasure-coded pool. Its manifest block has receipts for all slots.
 fn commit(m: &mut Machine, chunk: PromisedChunk, ack: Ack) -> Result<Response, RpcError> {
     let Command::CommitFile { mut file, mut chunks } = file(vec![chunk], ack) else { panic!() };
     file.pool = RS;

@@ -1,4 +1,4 @@
-//! Mishaps of disks: they die, for a while or for good, fill up, are wiped, and rot.
+//! Simulated disk faults: outages, permanent failures, full disks, wipes and corruption.
 
 use super::*;
 
@@ -13,9 +13,9 @@ impl Sim {
         there.since_ms = (!there.alive).then_some(now);
     }
 
-    /// It does not come back: where that leaves enough of everything, by the word of the state machine,
-    /// nothing may be lost by it. A piece that nobody vouches for does not count: its disk may have yet to
-    /// hear that it is to drop it.
+    /// Fails a disk permanently, but only if the state machine reports that all chunks stay readable without
+    /// it. No data may be lost as a result. Pieces that the state machine does not count are ignored, since
+    /// their disks may be about to drop them.
     pub(crate) fn die_for_good(&mut self, disk: DiskId) {
         let left = self.disks.iter().filter(|(id, d)| **id != disk && !d.dead).count();
         let gone: UnavailableDisks =
@@ -54,7 +54,7 @@ impl Sim {
         (there.feed, there.feed_epoch, there.fenced_before_ms) = (index, epoch, 0);
     }
 
-    /// Its node finds a piece rotten, and says so.
+    /// Corrupts a random piece on a disk, whose node detects and reports it.
     pub(crate) fn rot(&mut self, disk: DiskId) {
         let there = self.disks.get_mut(&disk).unwrap();
         let chunk =

@@ -1,10 +1,10 @@
-//! Acts of operators and of other leaders: nodes that join, quarantine and its end, jobs, and moves that were
-//! planned before.
+//! Simulated actions of operators and previous leaders: node joins, quarantine and release, jobs, and late
+//! moves.
 
 use super::*;
 
 impl Sim {
-    /// Another node comes, with an empty disk.
+    /// Adds a node with an empty disk.
     pub(crate) fn join(&mut self) {
         let n = self.disks.len() as u8 + 1;
         if n <= 12 {
@@ -16,7 +16,7 @@ impl Sim {
         }
     }
 
-    /// A disk has failed challenges; or somebody has looked at it, and believes it again.
+    /// Quarantines a disk, or releases it if it is already quarantined.
     pub(crate) fn quarantine_or_release(&mut self, disk: DiskId) {
         if self.m.state.topology().disks[&disk].quarantined_ms.is_some() {
             self.m.run(Command::Operate(Operate::Release { what: disk.to_string(), disk })).unwrap();
@@ -27,14 +27,14 @@ impl Sim {
         }
     }
 
-    /// A plan of an earlier leader arrives.
+    /// Applies the delayed moves of a previous leader.
     pub(crate) fn hear_the_late(&mut self) {
         let moves = std::mem::take(&mut self.late);
         if moves.is_empty() {
             return;
         }
         let before = self.m.state.topology();
-        // It may be of rows of before: then nothing may come of it.
+        // A move planned against an outdated replica set must have no effect.
         let _ = self.m.run(Command::MoveSlots(moves.clone()));
         let after = self.m.state.topology();
         let row = |topology: &Topology, pg: PgId| topology.pools[&SIM].rows[pg.0 as usize].clone();
@@ -52,7 +52,7 @@ impl Sim {
         }
     }
 
-    /// Somebody drains a disk, replaces it, pauses that, or gives it up.
+    /// Starts a drain or replace job on a disk. If it already has a job, pauses, resumes or cancels that.
     pub(crate) fn operate(&mut self, disk: DiskId) {
         let disks: Vec<DiskId> = self.disks.keys().copied().collect();
         let successor = disks[self.rng.roll(disks.len() as u64) as usize];
@@ -69,7 +69,7 @@ impl Sim {
                 Operate::StartJob { kind, what, disks: vec![disk], successor, slots: 0, bytes: 0, based_on }
             }
         };
-        // Another job may be about the successor.
+        // This may fail, since the successor may be part of another job.
         let _ = self.m.run(Command::Operate(operate));
         let ended: Vec<u64> = self.m.state.jobs().iter().map(|j| j.number).collect();
         self.m.run(Command::Operate(Operate::EndJobs(ended))).unwrap();

@@ -1,11 +1,11 @@
-//! Invariants after every step, and when all nodes are back that can come back; counted on the simulated
-//! disks themselves.
+//! Checks invariants against the contents of the simulated disks, after every step and after the final
+//! healing.
 
 use super::*;
 
 impl Sim {
-    /// The grade of a chunk by a count of its pieces on the disks themselves, as DESIGN says it: no word of
-    /// the state machine's but the row is taken for it.
+    /// Computes a chunk's redundancy grade from the pieces on the simulated disks. Takes only the cluster map
+    /// from the state machine.
     fn recount(&self, chunk: &ChunkId) -> Grade {
         let (topology, silent) = (self.m.state.topology(), self.silent());
         let (_, row) = topology.row_of(SIM, chunk).unwrap();
@@ -27,9 +27,9 @@ impl Sim {
         }
     }
 
-    /// A data node that hears of changes alone has the same map as one that gets all of it.
+    /// Checks that a data node that applies deltas has the same cluster map as one that fetches it in full.
     fn follow_the_map(&mut self, seed: u64) {
-        // Not with each step, so that there are several changes to hear of.
+        // Skip some steps, so that a delta covers several changes.
         if !self.rng.one_in(3) {
             return;
         }
@@ -44,8 +44,8 @@ impl Sim {
         assert_eq!(self.follower, *now, "seed {seed}: the map by its changes");
     }
 
-    /// Whether a piece that rotted before its chunk was committed counts for as long as its disk has yet to
-    /// hear of the commit, which makes it say so.
+    /// Returns whether a corrupted piece of the chunk may still count. A piece lost before its commit is
+    /// reported only once its disk sees the commit in the feed.
     fn is_unheard(&self, chunk: &ChunkId) -> bool {
         let behind = |disk: &DiskId| self.disks[disk].feed < self.m.index || !self.disks[disk].alive;
         self.rotted
@@ -53,7 +53,7 @@ impl Sim {
             .any(|(disk, rotted)| rotted == chunk && !self.has_any(*disk, chunk) && behind(disk))
     }
 
-    /// Every piece that counts is there.
+    /// Checks the invariants that must hold after every step, above all that every piece that counts exists.
     pub(crate) fn check(&mut self, seed: u64) {
         self.follow_the_map(seed);
         let silent = self.silent();
@@ -75,7 +75,7 @@ impl Sim {
                     piece.disk
                 );
             }
-            // After a restore nobody has looked for the pieces yet, so none is known to be gone.
+            // After a restore the pieces are unverified, so a lost chunk may be graded as merely unavailable.
             let worst = if self.replays.restores > 0 { Grade::Unavailable } else { Grade::Lost };
             let recounted = self.recount(chunk).min(worst);
             assert!(
@@ -92,7 +92,8 @@ impl Sim {
         }
     }
 
-    /// Everybody is back: all that can be had comes to where it should be, and nowhere else.
+    /// Brings all surviving disks back and runs repairs to completion. Then checks that every recoverable
+    /// chunk is stored where it belongs and nowhere else.
     pub(crate) fn heal(&mut self, seed: u64) {
         self.hear_the_late();
         self.allow_deletion();
@@ -103,12 +104,12 @@ impl Sim {
             }
             let there = self.disks.get_mut(&disk).unwrap();
             there.full = false;
-            // The grace of what is gone for good is over.
+            // Dead disks have been down for longer than the grace period.
             (there.alive, there.since_ms) = (!there.dead, there.dead.then_some(0));
         }
         self.m.run(Command::Operate(Operate::Undrain { what: "all".into(), disks: all.clone() })).unwrap();
         for round in 0.. {
-            // With its feed a disk may find that it lacks a piece.
+            // The commit feed may show a disk that it is missing a piece.
             all.iter().for_each(|&disk| self.follow(disk));
             let alive = all.iter().filter(|d| self.disks[d].alive);
             let works = alive.copied().any(|d| !self.m.state.work_of(&[d]).is_empty());
@@ -125,7 +126,8 @@ impl Sim {
         let grades = self.m.state.grades(&self.silent()).unwrap();
         let gone = self.committed.iter().any(|c| self.reachable(c) < self.scheme.needed());
         if gone {
-            // More was wiped or rotten than the scheme stands; what is said of it is checked above.
+            // Wipes and corruption exceeded what the scheme tolerates. The reported grades were checked
+            // above.
             assert!(self.harm > 0, "seed {seed}: lost without a wipe or rot");
             return;
         }
@@ -148,7 +150,7 @@ impl Sim {
 }
 
 impl Sim {
-    /// Whether the disks that are left can have a row that keeps the zone rule.
+    /// Returns whether the surviving disks can form a replica set that satisfies the zone rule.
     fn can_keep_the_zone_rule(&self) -> bool {
         let topology = self.m.state.topology();
         let mut zones: BTreeMap<&wmall_proto::ZoneName, usize> = BTreeMap::new();

@@ -1,36 +1,37 @@
-//! Removal and repetition: purges, deletions, fences, restores, and a client that repeats every commit and
-//! every claim ever seen. Every repeated commit that is taken must have its pieces.
+//! Simulates purges, deletions, fences, restores, and a client that replays old commits and claims. Every
+//! replayed commit that is accepted must have its pieces on the disks.
 
 use wmall_proto::feed::PoolChunk;
 use wmall_proto::rpc::NameCommand;
 
 use super::*;
 
-/// A snapshot of the metadata: its pairs, and the chunks that were committed.
+/// A metadata snapshot: its key-value pairs, and the chunks committed at the time.
 type Saved = (Vec<(Vec<u8>, Vec<u8>)>, BTreeSet<ChunkId>);
 
 #[derive(Default)]
 pub(crate) struct Replays {
-    /// Every commit ever sent, with the number of its name.
+    /// Every commit ever sent, with the number in its object name.
     pub(crate) seen: Vec<(u64, Command)>,
-    /// Every request of the present life, with its answer.
+    /// Every request sent since the last restore, with its response.
     sent: Vec<(Envelope, Result<Response, RpcError>)>,
     saved: Option<Saved>,
-    /// Present life of the metadata.
+    /// Current feed epoch.
     pub(crate) epoch: u64,
     pub(crate) deletions: u64,
     pub(crate) accepted: u64,
     pub(crate) refused: u64,
     pub(crate) restores: u64,
-    /// Requests that came again when their answers were forgotten.
+    /// Number of retries that arrived after their response was evicted.
     pub(crate) expired: u64,
 }
 
-/// Between an upload's begin and its fence, in entries.
+/// Time from the start of an upload until it can be fenced, in Raft entries.
 const GRACE: u64 = 25;
 
 impl SimDisk {
-    /// The chunk is not committed any more, or not this disk's to have.
+    /// Drops a piece whose chunk was deleted or moved away. Keeps it as uncommitted if the fence has not
+    /// passed its retention timestamp.
     pub(crate) fn release(&mut self, chunk: &ChunkId) {
         let fence = self.fenced_before_ms;
         match self.pieces.get_mut(chunk) {
@@ -41,8 +42,8 @@ impl SimDisk {
 }
 
 impl Sim {
-    /// A commit goes out; true if it is taken. All of its chunks can be read then, unless a mishap is known
-    /// that took their pieces.
+    /// Sends a commit and returns whether it was accepted. If so, asserts that all its chunks are readable,
+    /// except those known to be damaged.
     pub(crate) fn send(&mut self, commit: Command) -> bool {
         let Command::CommitFile { chunks, .. } = &commit else { panic!("no commit") };
         let ids: Vec<ChunkId> = chunks.iter().map(|c| c.id).collect();
@@ -64,8 +65,8 @@ impl Sim {
         taken
     }
 
-    /// A request that has its answer comes again, and most answers are forgotten. It is told the same or
-    /// refused, and changes nothing.
+    /// Retries an earlier request with a tiny response cache. The retry must get the same response or expire,
+    /// and must change nothing.
     pub(crate) fn retry(&mut self) {
         if self.replays.sent.is_empty() {
             return;
@@ -87,7 +88,8 @@ impl Sim {
         assert!(books(&self.m) == before, "a request that was answered before took effect");
     }
 
-    /// Earlier receipts again, by a new request; or the claim that all of it is there.
+    /// Retries an earlier commit, or resends it as a new request, either with its old receipts or as a claim
+    /// without receipts.
     pub(crate) fn replay(&mut self) {
         let count = self.replays.seen.len() as u64;
         if count == 0 {
@@ -107,7 +109,7 @@ impl Sim {
         self.replays.refused += u64::from(!taken);
     }
 
-    /// A name goes for good.
+    /// Permanently deletes a random object.
     pub(crate) fn purge(&mut self) {
         let n = self.rng.roll(self.next.max(1));
         let (bucket, name) = ("s".parse().unwrap(), format!("n{n}").parse().unwrap());
@@ -115,7 +117,7 @@ impl Sim {
         let _ = self.m.run(Command::Name(NameCommand::Remove { bucket, name, condition, purge }));
     }
 
-    /// Chunks that nothing refers to are deleted.
+    /// Deletes the condemned chunks.
     pub(crate) fn delete_condemned(&mut self) {
         let condemned = self.m.state.condemned(self.m.index, 100).unwrap();
         self.m.run(Command::DeleteChunks(condemned)).unwrap();
@@ -130,7 +132,8 @@ impl Sim {
         self.m.run(Command::FenceUploads { before_ms }).unwrap();
     }
 
-    /// Asks about pieces, and lets go of what nothing holds.
+    /// Asks the state machine about the disk's pieces that `asked` selects, and releases those that are not
+    /// committed.
     pub(crate) fn sweep(&mut self, disk: DiskId, asked: impl Fn(&SimPiece) -> bool) {
         let there = self.disks.get_mut(&disk).unwrap();
         let of_these = there.pieces.iter().filter(|(_, piece)| asked(piece));
@@ -146,7 +149,8 @@ impl Sim {
         }
     }
 
-    /// The place in the feed is of another life of the metadata: all pieces are asked about.
+    /// Rechecks all pieces of a disk whose feed position is no longer valid, then resumes the feed in
+    /// `epoch`.
     pub(crate) fn walk(&mut self, disk: DiskId, epoch: u64) {
         let index = self.m.index;
         self.sweep(disk, |_| true);
@@ -154,7 +158,8 @@ impl Sim {
         (there.feed, there.feed_epoch) = (index, epoch);
     }
 
-    /// The metadata are saved; or go back to what was saved, and an operator lets data be deleted again.
+    /// Takes a metadata snapshot or restores the last one. After a restore, an operator may allow deletion
+    /// again.
     pub(crate) fn snapshot_or_restore(&mut self) {
         if self.rng.one_in(3) || self.replays.saved.is_none() {
             self.replays.saved = Some((self.m.pairs().into_iter().collect(), self.committed.clone()));
@@ -165,14 +170,14 @@ impl Sim {
         self.m.state.begin_again(Membership::default()).unwrap();
         self.replays.epoch += 2;
         self.replays.restores += 1;
-        // Pieces deleted since are gone, and later ones are not known.
+        // Pieces deleted since the snapshot are gone, and chunks committed since are unknown.
         self.harm += 1;
         self.committed = committed;
         let gone = self.committed.iter().filter(|chunk| self.existing(chunk) < self.scheme.needed());
         self.damaged.extend(gone.copied().collect::<Vec<_>>());
         self.late.clear();
         self.replays.sent.clear();
-        // A data node drops the map of another life.
+        // A data node discards the cluster map of an earlier metadata incarnation.
         self.follower = Topology::empty();
         let (epoch, rows_from) = (self.replays.epoch, self.m.index << 16);
         self.m.run(Command::BeginEpoch { epoch, rows_from }).unwrap();
@@ -183,7 +188,7 @@ impl Sim {
         }
     }
 
-    /// An operator has looked at what was restored.
+    /// Resumes deletion, as an operator would after checking a restore.
     pub(crate) fn allow_deletion(&mut self) {
         if self.m.state.counters().1.deletion_held {
             self.replays.epoch += 1;
