@@ -65,7 +65,8 @@ impl Client {
 
     /// A job.
     pub async fn job(&self, number: u64) -> Result<JobView, ClientError> {
-        let missing = || RpcError::not_found(format!("job {number}")).hint("`wmall job ls` lists them");
+        let missing =
+            || RpcError::not_found(format!("job {number}")).hint("list the jobs with `wmall job ls`");
         Ok(self.jobs().await?.into_iter().find(|j| j.job.number == number).ok_or_else(missing)?)
     }
 
@@ -124,7 +125,7 @@ impl Client {
             (None, Some(data)) => Target::data(&data.name, &data.address),
             (None, None) => {
                 let reason = format!("metadata or data node named {node}");
-                return Err(RpcError::not_found(reason).hint("`wmall status` names them").into());
+                return Err(RpcError::not_found(reason).hint("list the nodes with `wmall status`").into());
             }
         };
         let request = MetadataRequest::ChangeSetting { key: key.into(), value: value.into() };
@@ -452,11 +453,11 @@ async fn receive_snapshot<W: AsyncWrite + Unpin>(mut reply: Reply, out: &mut W) 
         out.flush().await.map_err(failed)?;
         Ok::<_, ClientError>(())
     };
-    let late = |_| RpcError::new(ErrorCode::Timeout, "the snapshot comes too slowly");
+    let late = |_| RpcError::new(ErrorCode::Timeout, "timed out while receiving the snapshot");
     tokio::time::timeout(SNAPSHOT_TIMEOUT, receiving).await.map_err(late)??;
     if written == length {
         return Ok(written);
     }
-    let reason = format!("{written} of {length} bytes of the snapshot came");
+    let reason = format!("the snapshot transfer ended after {written} of {length} bytes");
     Err(RpcError::new(ErrorCode::Unreachable, reason).hint("try again").into())
 }

@@ -72,7 +72,7 @@ impl ClientInner {
     /// Asks disks that should have a chunk until enough have signed.
     async fn promises(&self, pool: PoolId, chunk: ChunkId, length: u32, ack: Ack) -> Result<(), RpcError> {
         let topology = self.map.topology();
-        let unknown = || RpcError::not_found(format!("pool number {} in this client's map", pool.0));
+        let unknown = || RpcError::not_found(format!("pool number {} in this client's cluster map", pool.0));
         let (_, row) = topology.row_of(pool, &chunk).ok_or_else(unknown)?;
         let scheme = topology.pools.get(&pool).ok_or_else(unknown)?.pool.scheme;
         let (mut signed, mut slots, mut last) = (Vec::<DiskId>::new(), Vec::<u8>::new(), None);
@@ -94,13 +94,13 @@ impl ClientInner {
                 return Ok(());
             }
         }
-        let why = last.map_or(String::new(), |error| format!("; last: {error}"));
+        let why = last.map_or(String::new(), |error| format!("; last error: {error}"));
         let Promised { disks, disks_needed, zones, zones_needed } = counted;
         let reason = format!(
-            "{disks} disks in {zones} zones have signed for chunk {chunk}, of {disks_needed} in {zones_needed} \
-             that it takes{why}"
+            "only {disks} disks in {zones} zones confirmed that they hold chunk {chunk}; {disks_needed} \
+             disks in {zones_needed} zones are required{why}"
         );
         Err(RpcError::new(ErrorCode::TooFewReceipts, reason)
-            .hint("nodes may be away, or the cluster still makes copies; `wmall health` tells"))
+            .hint("data nodes may be down, or repair may still be running; check `wmall health`"))
     }
 }

@@ -11,8 +11,8 @@ use wmall_transport::Identity;
 use crate::chain::ChainConfig;
 use crate::error::ClientError;
 
-pub(crate) const CHAIN_ONLY: &str = "the store needs `metadata` and `identity_dir`, which `wmall user init` writes; \
-                                     `[chain]` alone serves only chain commands";
+pub(crate) const CHAIN_ONLY: &str = "using the store requires `metadata` and `identity_dir`, which `wmall user init` writes; a \
+     configuration with only `[chain]` supports only chain commands";
 
 /// The configuration of a client.
 ///
@@ -75,7 +75,11 @@ impl ClientConfig {
 
     /// The text of a new configuration.
     pub fn to_text(&self) -> Result<String, ConfigError> {
-        config::to_text(self, &["Who one is, and where the cluster is: `wmall --config FILE`."], &["timeout"])
+        config::to_text(
+            self,
+            &["Client identity and cluster addresses. Use with `wmall --config FILE`."],
+            &["timeout"],
+        )
     }
 
     /// Loads and checks a file.
@@ -84,7 +88,7 @@ impl ClientConfig {
         config::beside(path, &mut config.identity_dir);
         config.chain.iter_mut().for_each(|chain| chain.resolve(path));
         if config.metadata.is_empty() && config.chain.is_none() {
-            let why = "`metadata` names no metadata node, and there is no `[chain]` section".to_string();
+            let why = "`metadata` lists no metadata nodes, and there is no `[chain]` section".to_string();
             return Err(ConfigError::Invalid { path: path.display().to_string(), why });
         }
         Ok(config)

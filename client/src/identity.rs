@@ -29,7 +29,7 @@ impl Client {
             }
         }
         if metadata.is_empty() {
-            let reason = "no metadata node that answers has a join port";
+            let reason = "none of the responding metadata nodes has a join port";
             return Err(RpcError::new(ErrorCode::Unsupported, reason)
                 .hint("set `join_listen` in the configuration of the metadata nodes")
                 .into());
@@ -59,9 +59,12 @@ impl Client {
             }
         }
         if links.is_empty() {
-            let reason = "no metadata node that answers has a dashboard";
+            let reason = "none of the responding metadata nodes has a dashboard";
             return Err(RpcError::new(ErrorCode::Unsupported, reason)
-                .hint("give them a section `[dashboard]` with `listen`: docs/configuration.md")
+                .hint(
+                    "set `listen` under `[dashboard]` in the configuration of the metadata nodes: see \
+                     docs/configuration.md",
+                )
                 .into());
         }
         Ok(links)

@@ -102,7 +102,7 @@ impl Client {
         if identity.peer().is_due(wmall_base::clock::now_ms()) {
             let trying = renew(&renewal, &endpoint);
             if tokio::time::timeout(RENEWAL, trying).await.is_err() {
-                tracing::warn!("the certificate is due for renewal and was not renewed in time");
+                tracing::warn!("the certificate is due for renewal, and the renewal timed out");
             }
         }
         let renewal = tokio::spawn(renewal.run(endpoint.clone(), |_| {}));
@@ -259,7 +259,7 @@ impl ClientInner {
                 return Ok(());
             }
         }
-        Err(RpcError::new(ErrorCode::Busy, "the leader keeps changing").hint("try again"))
+        Err(RpcError::new(ErrorCode::Busy, "the metadata leader keeps changing").hint("try again"))
     }
 
     /// Has a pool in the map that a bucket or a file names: the map may be older than the pool.
@@ -305,14 +305,16 @@ impl ClientInner {
         }
         self.refresh_from_leader().await?;
         choose_pool(&self.map.topology(), name, scheme)?.ok_or_else(|| match (name, scheme) {
-            (Some(name), _) => RpcError::not_found(format!("pool named {name}")).hint("`wmall pool ls`"),
+            (Some(name), _) => {
+                RpcError::not_found(format!("pool named {name}")).hint("list the pools with `wmall pool ls`")
+            }
             (None, Some(scheme)) => {
                 let name = scheme.to_string().replace([':', '+'], "-");
                 RpcError::not_found(format!("pool with the scheme {scheme}"))
-                    .hint(format!("`wmall pool create {name} --scheme {scheme}` makes one"))
+                    .hint(format!("create one with `wmall pool create {name} --scheme {scheme}`"))
             }
             (None, None) => {
-                RpcError::not_found("pool yet").hint("`wmall pool create 3x --scheme 3x` makes one")
+                RpcError::not_found("pool yet").hint("create one with `wmall pool create 3x --scheme 3x`")
             }
         })
     }
@@ -346,7 +348,7 @@ async fn renew(renewal: &Renewal, endpoint: &Endpoint) {
     match renewal.renew().await {
         Ok(identity) => {
             if let Err(error) = endpoint.renew(&identity) {
-                tracing::warn!(%error, "the new certificate can't be shown");
+                tracing::warn!(%error, "cannot switch to the renewed certificate");
             }
         }
         Err(error) => tracing::warn!(%error, "the certificate is due for renewal and could not be renewed"),
@@ -370,13 +372,13 @@ fn choose_pool(
         (Some(_), Some(_)) => {
             let which = scheme.map_or(String::new(), |scheme| format!(" with the scheme {scheme}"));
             Err(RpcError::new(ErrorCode::BadRequest, format!("there are several pools{which}"))
-                .hint("name one with --pool; `wmall pool ls` lists them"))
+                .hint("choose one with --pool; list them with `wmall pool ls`"))
         }
     }
 }
 
 pub(crate) fn unexpected() -> RpcError {
-    RpcError::internal("the answer is of another kind than the question")
+    RpcError::internal("the response type does not match the request")
 }
 
 /// Gives a command another id.

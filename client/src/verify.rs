@@ -180,7 +180,7 @@ impl ClientInner {
             report.troubles.push(trouble(Some(piece.node.clone()), what));
         }
         let topology = self.map.topology();
-        let unknown = || RpcError::not_found(format!("pool number {} in this client's map", pool.0));
+        let unknown = || RpcError::not_found(format!("pool number {} in this client's cluster map", pool.0));
         let (_, row) = topology.row_of(pool, &chunk).ok_or_else(unknown)?;
         let scheme = topology.pools.get(&pool).ok_or_else(unknown)?.pool.scheme;
         let piece_length = scheme.piece_length(length);
@@ -224,7 +224,7 @@ impl ClientInner {
         let readable = proven || self.fetch_chunk(pool, chunk, length).await.is_ok();
         if !readable {
             report.unreadable = 1;
-            report.troubles.push(trouble(None, "too few slots deliver it".into()));
+            report.troubles.push(trouble(None, "too few pieces are readable to recover the chunk".into()));
         }
         Ok(report)
     }
@@ -246,7 +246,7 @@ impl ClientInner {
             _ => return Err(unexpected()),
         };
         let disk = topology.disks.get(&slot.disk);
-        let disk = disk.ok_or_else(|| RpcError::internal("a slot without a disk"))?;
+        let disk = disk.ok_or_else(|| RpcError::internal("the slot's disk is not in the cluster map"))?;
         let expected = Attestation {
             disk: disk.id,
             incarnation: disk.incarnation,
@@ -258,7 +258,8 @@ impl ClientInner {
         };
         let cluster = self.endpoint.peer().cluster;
         let right = signed.attestation == expected && signed.verify(&cluster, &disk.public_key).is_ok();
-        let wrong = || RpcError::new(ErrorCode::BadReceipt, format!("{} signed something else", disk.id));
+        let wrong =
+            || RpcError::new(ErrorCode::BadReceipt, format!("{} returned an invalid attestation", disk.id));
         if right { Ok(()) } else { Err(wrong()) }
     }
 
@@ -281,7 +282,7 @@ fn says_nothing_of_a_piece(code: ErrorCode) -> bool {
 fn state_word(state: PieceState) -> &'static str {
     match state {
         PieceState::Live => "live",
-        PieceState::Suspect => "on a node that does not answer",
+        PieceState::Suspect => "on an unresponsive node",
         PieceState::Missing => "missing",
     }
 }

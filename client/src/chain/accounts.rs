@@ -154,8 +154,8 @@ impl ChainClient {
         prove: impl FnOnce(&[(Key, Vec<u8>)]) -> P,
     ) -> Result<(P, ProvenState), ChainError> {
         if self.genesis.predecessor.is_some() {
-            let why =
-                "accounts of this chain go on from another one; its first checkpoint proves what they have";
+            let why = "this chain inherits its accounts from a predecessor; balances cannot be proven before its \
+                 first checkpoint";
             return Err(ChainError::NotFound(why.into()));
         }
         let state = self.genesis.state().map_err(|e| ChainError::Genesis(e.into()))?;

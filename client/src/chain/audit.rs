@@ -46,7 +46,8 @@ impl ChainClient {
         if let Some(trusted) = trusted {
             let now = self.proven_block(&client, trusted.sequence.0, &mut light).await?;
             if now.block.header.hash() != trusted.block {
-                let why = format!("block {} is another one than that of the checkpoint", trusted.sequence);
+                let why =
+                    format!("block {} differs from the block of the trusted checkpoint", trusted.sequence);
                 return Err(ChainError::NotProven(why));
             }
         }
@@ -59,7 +60,7 @@ impl ChainClient {
             };
             if before.is_some_and(|before| before != header.parent) {
                 return Err(ChainError::NotProven(format!(
-                    "block {height} does not follow the one before it"
+                    "block {height} does not link to the previous block"
                 )));
             }
             before = Some(header.hash());
@@ -69,7 +70,9 @@ impl ChainClient {
         let others = self.ask_each(|client| async move { self.proven_block(&client, last, &mut None).await });
         for (address, other) in others.await {
             if other.is_ok_and(|other| before.is_some_and(|hash| hash != other.block.header.hash())) {
-                return Err(ChainError::forked(&format!("{address} proves another block {last}")));
+                return Err(ChainError::forked(&format!(
+                    "{address} proves a different block at height {last}"
+                )));
             }
         }
         sum.last = before.map(|hash| hash.into());
@@ -85,7 +88,7 @@ impl ChainClient {
     ) -> Result<FinalBlock, ChainError> {
         let found: FinalBlock = decode(&client.block_proof(height).await.map_err(failed)?.0)?;
         if found.block.header.sequence.0 != height {
-            return Err(ChainError::NotProven("a proof of another block".into()));
+            return Err(ChainError::NotProven("the proof is for a different block".into()));
         }
         let epoch = found.checkpoint.checkpoint.epoch;
         let followed = match known.take().filter(|(light, _)| light.newest() == epoch) {

@@ -15,7 +15,7 @@ use super::{ChainClient, Followed};
 /// Advances `light` past the end of `epoch`.
 fn follow_end(light: &mut LightClient, epoch: u64, end: &CertifiedCheckpoint) -> Result<(), ChainError> {
     if end.checkpoint.epoch.0 != epoch || !end.is_last_of_its_epoch() {
-        return Err(ChainError::NotProven(format!("a checkpoint that does not end epoch {epoch}")));
+        return Err(ChainError::NotProven(format!("the checkpoint is not the last one of epoch {epoch}")));
     }
     Ok(light.follow(end, &Zip215)?)
 }

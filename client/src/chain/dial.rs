@@ -60,7 +60,7 @@ impl Dialer {
         limit: Duration,
     ) -> Result<(WsClient, StatusView), ChainError> {
         let client = self.dial(validator).await?;
-        let late = |_| ChainError::Unreachable(format!("{validator}: no answer in time"));
+        let late = |_| ChainError::Unreachable(format!("{validator}: timed out"));
         let status =
             tokio::time::timeout(limit.max(PROMPT), client.status()).await.map_err(late)?.map_err(failed)?;
         Ok((client, self.same_chain(status)?))
@@ -74,7 +74,7 @@ impl Dialer {
             WsClientBuilder::default().connection_timeout(DIAL).request_timeout(self.timeout + DIAL);
         let builder = builder.max_response_size(MAX_ANSWER);
         let url = format!("ws://{validator}");
-        let late = |_| unreachable(&"no answer in time");
+        let late = |_| unreachable(&"timed out");
         let stream = tokio::time::timeout(DIAL, connect(validator)).await.map_err(late)?;
         let stream = stream.map_err(|e| unreachable(&e))?;
         let connected = match &self.tls {
@@ -135,7 +135,7 @@ fn load(access: &ChainAccess) -> Result<(TlsConnector, HeaderMap), ChainError> {
     let mut roots = rustls::RootCertStore::empty();
     let pem = text::read_trimmed(authorities).map_err(|e| at(authorities, &e))?;
     for certificate in CertificateDer::pem_slice_iter(pem.as_bytes()) {
-        let certificate = certificate.map_err(|_| at(authorities, &"no certificate in PEM format"))?;
+        let certificate = certificate.map_err(|_| at(authorities, &"not a valid PEM certificate"))?;
         roots.add(certificate).map_err(|e| at(authorities, &e))?;
     }
     let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());

@@ -19,7 +19,7 @@ pub enum ChainError {
     #[error(transparent)]
     Validators(#[from] ValidatorSetError),
     /// No validator answers.
-    #[error("no validator answers; the last one: {0}")]
+    #[error("no validator responds; last error: {0}")]
     Unreachable(String),
     /// A local file can't be used: an access file, an input, or a genesis that belongs to another chain.
     #[error("{path}: {why}")]
@@ -30,7 +30,7 @@ pub enum ChainError {
         why: String,
     },
     /// A validator does not know the token.
-    #[error("{0} does not know this client's token")]
+    #[error("{0} rejected this client's access token")]
     Denied(Address),
     /// The request was rejected.
     #[error("{0}")]
@@ -47,7 +47,7 @@ pub enum ChainError {
         after: Duration,
     },
     /// A response has a wrong proof, or is [unconfirmed](Self::is_unconfirmed).
-    #[error("a validator's answer does not prove itself: {0}")]
+    #[error("cannot verify a validator's response: {0}")]
     NotProven(String),
 }
 

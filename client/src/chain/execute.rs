@@ -109,8 +109,8 @@ impl ChainClient {
                 () = self.until_void(&attempt) => {}
             }
             if Instant::now() >= deadline {
-                let why =
-                    "other transactions of this account took its nonces until the timeout; it had no effect";
+                let why = "the operation was not executed: other transactions of this account kept taking its \
+                     nonce until the timeout";
                 return Err(SendError { error: ChainError::Refused(why.into()), in_doubt: None });
             }
         }
@@ -163,13 +163,15 @@ async fn is_absent(
         let count = PAGE.min(height - first + 1);
         let blocks = client.blocks(height + 1 - count, count as u32).await.map_err(failed)?;
         if blocks.len() as u64 != count {
-            return Err(ChainError::NotProven("final blocks are missing".into()));
+            return Err(ChainError::NotProven(
+                "the validator returned fewer final blocks than requested".into(),
+            ));
         }
         for block in blocks.iter().rev() {
             let header: Header = decode(&block.header.0)?;
             let ids: Vec<Digest> = block.transactions.iter().map(|id| Digest(id.0)).collect();
             if header.hash() != hash || !header.lists(&ids) {
-                return Err(ChainError::NotProven(format!("block {height} is not that of the checkpoint")));
+                return Err(ChainError::NotProven(format!("block {height} does not match the checkpoint")));
             }
             if ids.contains(&Digest(id.0)) {
                 return Ok(false);

@@ -34,7 +34,7 @@ impl FileParts {
         let failed = |error| unreadable(path, &error);
         let file = File::open(path).map_err(failed)?;
         let metadata = file.metadata().map_err(failed)?;
-        let too_long = |_| ChainError::Refused(format!("{} has too many bytes", path.display()));
+        let too_long = |_| ChainError::Refused(format!("{} is too large", path.display()));
         let count = u32::try_from(metadata.len().div_ceil(PART as u64).max(1)).map_err(too_long)?;
         let (mut hasher, mut hashes, mut data) = (blake3::Hasher::new(), Vec::new(), Vec::new());
         for _ in 0..count {

@@ -29,94 +29,107 @@ pub struct ChainPromise {
 }
 
 /// The first eight of [`CHAIN_CHECKS`]. Deprecated: the length of an array is part of its type.
-pub const CHAIN_PROMISES: [ChainPromise; 8] = *CHAIN_CHECKS.first_chunk().expect("there are more than eight");
+pub const CHAIN_PROMISES: [ChainPromise; 8] =
+    *CHAIN_CHECKS.first_chunk().expect("CHAIN_CHECKS has at least eight entries");
 
 /// All health checks of a chain.
 pub const CHAIN_CHECKS: &[ChainPromise] = &[
     ChainPromise {
         code: "CHAIN_UNREACHABLE",
         severity: Severity::Error,
-        promise: "Some validator of the configuration answers",
-        advice: "see whether they run, and `[chain]` in the client's configuration: addresses, authorities, token",
+        promise: "At least one configured validator responds",
+        advice: "check that the validators are running, then check the addresses, `authorities` and `token` \
+             under `[chain]` in the client's configuration",
         broken: |answers| {
             let first = answers.first()?.1.as_ref().err()?;
-            (!any_responds(answers)).then(|| format!("no validator answers: {first}"))
+            (!any_responds(answers)).then(|| format!("cannot reach the chain: {first}"))
         },
     },
     ChainPromise {
         code: "CHAIN_STOPPED",
         severity: Severity::Error,
-        promise: "Enough validators agree on blocks",
-        advice: "start the validators that are down; if too many have lost their votes, resume the chain: docs/runbook.md",
+        promise: "A quorum of validators is producing blocks",
+        advice: "start the validators that are down; if too many were wiped or restored from a backup, resume \
+             the chain: see docs/runbook.md",
         broken: stopped,
     },
     ChainPromise {
         code: "CHAIN_AT_RISK",
         severity: Severity::Error,
-        promise: "The next loss of a validator does not stop the chain",
-        advice: "start the validators that are down; `wmall chain status`",
+        promise: "The chain can lose one more validator without stopping",
+        advice: "start the validators that are down, and restart no others until they are back; `wmall chain \
+             status` lists them",
         broken: |answers| {
             let Voters { count, size, quorum } = voters(answers)?;
-            (count == quorum)
-                .then(|| format!("{count} of {size} validators vote: the next loss stops the chain"))
+            (count == quorum).then(|| {
+                format!("only {count} of {size} validators are voting; losing one more stops the chain")
+            })
         },
     },
     ChainPromise {
         code: "CHAIN_WAITS",
         severity: Severity::Error,
-        promise: "Blocks are archived in time",
-        advice: "see why the store takes none: the other findings here, and `wmall chain status`",
+        promise: "Archiving keeps up with block production",
+        advice: "find out why the store is not accepting blocks: check the other health findings and `wmall \
+             chain status`; do not restart the validators",
         broken: |answers| {
             let waiting = heard(answers).find(|status| status.state == "waiting")?;
-            let why = waiting.archive_error.as_deref().unwrap_or("it is slow");
-            Some(format!("no block comes until the archive has taken more: {why}"))
+            let why = waiting.archive_error.as_deref().unwrap_or("archiving is slow");
+            Some(format!("block production is paused until more blocks are archived: {why}"))
         },
     },
     ChainPromise {
         code: "VALIDATOR_DIVERGED",
         severity: Severity::Error,
-        promise: "All validators have one state",
-        advice: "keep its folder for an inquiry, and begin anew with an empty one: docs/guides/validator.md",
-        broken: |answers| named("at odds with a quorum", answers, |s| s.state == "diverged"),
+        promise: "All validators compute the same state",
+        advice: "stop the validator, keep its data directory for investigation, and start it with a new one: \
+             see docs/guides/validator.md",
+        broken: |answers| named("state differs from the quorum's", answers, |s| s.state == "diverged"),
     },
     ChainPromise {
         code: "VALIDATORS_SILENT",
         severity: Severity::Warning,
-        promise: "Every validator of the configuration answers",
-        advice: "start them, or take those out of the configuration that are gone for good",
+        promise: "Every configured validator responds",
+        advice: "start these validators or check the network; remove permanently retired ones from the \
+             client's configuration",
         broken: |answers| {
             heard(answers).next()?;
             let silent =
                 answers.iter().filter(|(_, answer)| answer.as_ref().is_err_and(|e| !e.is_other_chain()));
             let silent: Vec<String> = silent.map(|(address, _)| address.to_string()).collect();
-            (!silent.is_empty()).then(|| format!("no answer from {}", silent.join(", ")))
+            (!silent.is_empty()).then(|| format!("no response from {}", silent.join(", ")))
         },
     },
     ChainPromise {
         code: "ARCHIVE_FAILS",
         severity: Severity::Warning,
         promise: "Validators can write to the archive",
-        advice: "see whether the store takes writes, and whether the validators' certificates may",
-        broken: |answers| named("failing to archive", answers, |s| s.archive_error.is_some()),
+        advice: "check that the store accepts writes, and that the validators' certificates are valid and have \
+             write access",
+        broken: |answers| named("cannot write to the archive", answers, |s| s.archive_error.is_some()),
     },
     ChainPromise {
         code: "VALIDATOR_CLOCK_SKEW",
         severity: Severity::Warning,
         promise: "Each validator's clock is within 2.5 s of the primary's",
-        advice: "set the clock by NTP, and start the validator again; if all others are named, that of the primary",
-        broken: |answers| named("with another time than the primary", answers, StatusView::is_clock_off),
+        advice: "synchronise the clock with NTP and restart the validator; if all validators but the primary \
+             are listed, fix the primary's clock",
+        broken: |answers| {
+            named("clock differs from the primary's by more than 2.5 s", answers, StatusView::is_clock_off)
+        },
     },
     ChainPromise {
         code: "CHAIN_FORKED",
         severity: Severity::Error,
-        promise: "There is one certified history",
-        advice: "stop accepting payments and keep every data directory; the members must choose a history: docs/runbook.md",
+        promise: "The chain has a single certified history",
+        advice: "stop accepting payments and keep every data directory; the chain's members must decide which \
+             history to keep: see docs/runbook.md",
         broken: |answers| explained(answers, |s| s.fork.clone()),
     },
     ChainPromise {
         code: "CHAIN_MISMATCH",
         severity: Severity::Error,
-        promise: "The client's genesis is that of the validators' chain",
+        promise: "The client's genesis matches the chain that the validators run",
         advice: "correct `genesis` or `validators` under `[chain]` in the client's configuration",
         broken: |answers| {
             let mut errors = answers.iter().filter_map(|(_, answer)| answer.as_ref().err());
@@ -127,13 +140,14 @@ pub const CHAIN_CHECKS: &[ChainPromise] = &[
         code: "ARCHIVE_GAP",
         severity: Severity::Error,
         promise: "Every archived block is in the store",
-        advice: "keep deletion held and all data nodes running while the validators rewrite the missing files",
+        advice: "do not run `wmall meta allow-deletion`; keep all validators and data nodes running while the \
+             validators rewrite the missing files",
         broken: |answers| explained(answers, |s| s.archive.as_ref()?.gap.clone()),
     },
     ChainPromise {
         code: "ARCHIVE_WEAK",
         severity: Severity::Warning,
-        promise: "The archive is durable enough for validators to prune",
+        promise: "The archive is durable enough for validators to prune their blocks",
         advice: "keep the chain's buckets in a pool that survives the loss of a node, with `--retain forever`",
         broken: |answers| explained(answers, |s| s.archive.as_ref()?.weakness.clone()),
     },
@@ -165,7 +179,8 @@ pub const CHAIN_CHECKS: &[ChainPromise] = &[
         code: "CHAIN_TIME_AHEAD",
         severity: Severity::Warning,
         promise: "Chain time is not ahead of the validators' wall clocks",
-        advice: "check the clocks; if they are right, wait until they reach the chain's time, which never goes back",
+        advice: "check the validators' clocks; if they are correct, wait until they catch up, because chain \
+             time never goes back",
         broken: |answers| {
             let most =
                 heard(answers).filter(|s| s.is_chain_time_ahead()).max_by_key(|s| s.chain_time_ahead_ms)?;
@@ -181,12 +196,13 @@ pub const CHAIN_CHECKS: &[ChainPromise] = &[
         code: "VALIDATOR_REJOINING",
         severity: Severity::Warning,
         promise: "No validator is waiting to rejoin",
-        advice: "keep it running; one validator may rejoin every ten minutes, and only while a quorum votes",
+        advice: "keep the validator running; only one validator can rejoin every ten minutes, and only while a \
+             quorum is voting",
         broken: |answers| {
             explained(answers, |s| {
                 Some(match s.rejoin?.wait_ms.div_ceil(1000) {
-                    0 => "votes lost; waiting for a quorum to allow a rejoin".into(),
-                    seconds => format!("votes lost; the turn to rejoin comes in {}", show_ms(seconds * 1000)),
+                    0 => "lost its vote log; waiting for a quorum to let it rejoin".into(),
+                    seconds => format!("lost its vote log; can ask to rejoin in {}", show_ms(seconds * 1000)),
                 })
             })
         },
@@ -196,7 +212,11 @@ pub const CHAIN_CHECKS: &[ChainPromise] = &[
         severity: Severity::Warning,
         promise: "Only listed followers can read the chain",
         advice: "list the followers' keys in `[followers] allow` of each validator, or set `allow = []`",
-        broken: |answers| named("open to any peer that has the genesis", answers, |s| s.followers_open),
+        broken: |answers| {
+            named("any peer that has the genesis can connect and read the chain", answers, |s| {
+                s.followers_open
+            })
+        },
     },
 ];
 
@@ -225,27 +245,29 @@ fn stopped(answers: &Answers) -> Option<String> {
     let Voters { count, size, quorum } = voters(answers)?;
     if count < quorum && heard(answers).all(|status| status.seat.is_none()) {
         return Some(format!(
-            "only followers respond, and they reach {count} of {size} validators; the others are down, or do not \
-         list them in `followers.allow`"
+            "only followers respond, and they are connected to {count} of {size} validators; the other \
+             validators are down, or do not list these followers in `followers.allow`"
         ));
     }
     if count < quorum {
         let causes = [
             named("; stopped by a fork", answers, |s| s.fork.is_some()),
-            named("; votes lost", answers, |s| s.rejoin.is_some()),
+            named("; vote log lost", answers, |s| s.rejoin.is_some()),
             explained(answers, |s| {
-                Some(format!("catching up with the archive's certificate of block {}", s.adopting_height?))
+                Some(format!("catching up to block {}, which the archive has certified", s.adopting_height?))
             })
             .map(|why| format!("; {why}")),
         ];
         let causes: String = causes.into_iter().flatten().collect();
-        return Some(format!("{count} of {size} validators vote, and it takes {quorum}{causes}"));
+        return Some(format!(
+            "only {count} of {size} validators are voting, and a quorum needs {quorum}{causes}"
+        ));
     }
     // A validator that lags behind is stalled by itself, and CHAIN_WAITS covers a full archive window.
     let height = heard(answers).map(|status| status.height).max()?;
     let stalled = heard(answers).find(|s| s.is_stalled() && s.height == height && s.state != "waiting")?;
     let waited = show_ms(stalled.stalled_ms / 1000 * 1000);
-    Some(format!("transactions have waited at {} for {waited} without a new block", stalled.name))
+    Some(format!("transactions have been pending at {} for {waited} without a new block", stalled.name))
 }
 
 fn any_responds(answers: &Answers) -> bool {

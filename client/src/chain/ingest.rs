@@ -133,12 +133,16 @@ impl ChainClient {
             if found.len() > before {
                 moved = Instant::now();
             } else if moved.elapsed() > self.timeout.max(ROUND) {
-                let why = format!("{} of {} parts are not final{refused}", missing.len(), parts.count);
+                let why = format!(
+                    "{} of {} parts did not become final in time{refused}",
+                    missing.len(),
+                    parts.count
+                );
                 return Err(ChainError::Refused(why));
             }
             let (taken, why) = self.send_parts(key, (&parts, from), &missing).await?;
             sent += taken;
-            refused = why.map_or(String::new(), |why| format!("; the last one was refused: {why}"));
+            refused = why.map_or(String::new(), |why| format!("; last rejection: {why}"));
         }
     }
 
@@ -163,7 +167,11 @@ impl ChainClient {
             }
         }
         if proven.len() < parts.count as usize {
-            let why = format!("the indexed blocks have {} of {} parts of it", proven.len(), parts.count);
+            let why = format!(
+                "the indexed blocks contain only {} of the file's {} parts",
+                proven.len(),
+                parts.count
+            );
             return Err(ChainError::NotFound(why));
         }
         let blocks = heights.first().copied().zip(heights.last().copied());

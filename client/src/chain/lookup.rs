@@ -79,7 +79,7 @@ impl ChainClient {
             });
         }
         let (mut witnesses, mut unreachable, mut best) = (self.witnesses(), Vec::new(), None);
-        let mut error = ChainError::Unreachable("the configuration names none".into());
+        let mut error = ChainError::Unreachable("the configuration lists no validators".into());
         while let Some((address, response)) = responses.next().await {
             match response {
                 Ok((_, found)) if found.state == TransactionState::Final => return Ok(found),
@@ -134,7 +134,7 @@ impl ChainClient {
         let why = match (status.state, status.reason) {
             (TransactionState::Dropped, Some(why)) => format!("was dropped: {why}"),
             (TransactionState::Expired, _) => "has expired".into(),
-            (TransactionState::Dropped | TransactionState::Unknown, _) => "is not known".into(),
+            (TransactionState::Dropped | TransactionState::Unknown, _) => "is unknown".into(),
             _ => return Ok(status.receipt),
         };
         Err(ChainError::NotFound(format!("transaction {id} {why}")))

@@ -124,7 +124,7 @@ impl ChainClient {
     /// Connects to the first validator that is not behind and lacks nothing; else to the best that answers.
     async fn choose(&self, first: usize, lacks: impl Fn(&StatusView) -> u64) -> Result<WsClient, ChainError> {
         let (mut others, mut last) =
-            (Vec::new(), ChainError::Unreachable("the configuration names none".into()));
+            (Vec::new(), ChainError::Unreachable("the configuration lists no validators".into()));
         for i in 0..self.validators.len() {
             let is_only_one_left = i + 1 == self.validators.len() && others.is_empty();
             let limit = if is_only_one_left { self.timeout } else { PROMPT };
@@ -218,7 +218,7 @@ impl ChainClient {
     async fn check(&self, client: &WsClient, id: Hex, proof: &Bytes) -> Result<FinalReceipt, ChainError> {
         let receipt: FinalReceipt = decode(&proof.0)?;
         if Hex::from(receipt.receipt.id) != id {
-            return Err(ChainError::NotProven("a proof of another transaction".into()));
+            return Err(ChainError::NotProven("the proof is for a different transaction".into()));
         }
         let (light, _) = self.light_at(client, receipt.checkpoint.checkpoint.epoch.0).await?;
         light.check_receipt(&receipt, &Zip215)?;

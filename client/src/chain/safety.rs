@@ -13,7 +13,8 @@ pub fn harm_of_stop(answers: &Answers, names: &[&str]) -> Option<String> {
     // One that was just started again is connected, and can't stand in yet.
     let left = count.saturating_sub(seated().filter(|s| is_named(s) || s.is_behind()).count() as u64);
     let is_needed = left < quorum && seated().any(|s| is_named(s) && !s.is_behind());
-    is_needed.then(|| format!("{left} of {size} validators would vote, and it takes {quorum}"))
+    is_needed
+        .then(|| format!("only {left} of {size} validators would be voting, and a quorum needs {quorum}"))
 }
 
 /// Explains why changing the validators from `seats` to `keys` would halt the chain, if it would.
@@ -33,7 +34,10 @@ pub fn harm_of_membership(answers: &Answers, seats: &[SeatView], keys: &[PublicK
     let down: Vec<String> = down.iter().map(ToString::to_string).collect();
     (running < quorum).then(|| {
         let down = down.join(", ");
-        format!("{running} of the {size} new validators are running, and a quorum takes {quorum}; not running: {down}")
+        format!(
+            "only {running} of the {size} new validators are running, and a quorum needs {quorum}; not \
+             running: {down}"
+        )
     })
 }
 

@@ -33,7 +33,7 @@ impl Acknowledged {
     pub(super) fn into_final(self) -> Result<FinalReceipt, ChainError> {
         match self {
             Self::Final(receipt) => Ok(*receipt),
-            Self::Ordered(_) => Err(ChainError::NotProven("it is not final".into())),
+            Self::Ordered(_) => Err(ChainError::NotProven("the transaction is not final".into())),
         }
     }
 }
@@ -117,7 +117,8 @@ impl ChainClient {
             return Err(Unsent::Other(ChainError::Refused(why.to_string())));
         }
         let (home, count) = (self.home(&transaction.unsigned.sender), self.validators.len());
-        let (mut taken, mut last) = (false, ChainError::Unreachable("the configuration names none".into()));
+        let (mut taken, mut last) =
+            (false, ChainError::Unreachable("the configuration lists no validators".into()));
         // Validators that reject it for good, and those that have declined it for any reason.
         let (mut rejecting, mut declining, mut rejection) = (self.witnesses(), self.witnesses(), None);
         let (mut is_any_busy, mut busy) = (false, None);
@@ -184,7 +185,7 @@ impl ChainClient {
         let (client, status) = self.dial_witness(validator, limit).await?;
         // One that is behind would judge by an old state. If all are, any has to do.
         if tries < count && status.is_behind() {
-            return Err(ChainError::Refused(format!("{validator} is behind the others")));
+            return Err(ChainError::Refused(format!("{validator} is lagging behind the other validators")));
         }
         Ok((client, status))
     }
@@ -219,7 +220,9 @@ impl ChainClient {
             }
         }
         let proof = client.wait(named, Stage::Final, patience).await.map_err(failed)?.proof;
-        let proof = proof.ok_or_else(|| ChainError::NotProven("it has no proof".into()))?;
+        let proof = proof.ok_or_else(|| {
+            ChainError::NotProven("the final transaction was returned without a proof".into())
+        })?;
         Ok(Acknowledged::Final(Box::new(self.check(client, named, &proof).await?)))
     }
 

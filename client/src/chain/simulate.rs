@@ -38,12 +38,12 @@ impl ChainClient {
         let unsigned = Unsigned { signatures: signatures.len() as u8, ..unsigned.clone() };
         let home = self.home(&unsigned.sender);
         let bytes = Bytes(encode(&Transaction { unsigned, signatures }));
-        let mut outcome = Err(ChainError::Unreachable("the configuration names none".into()));
+        let mut outcome = Err(ChainError::Unreachable("the configuration lists no validators".into()));
         let mut witnesses = self.witnesses();
         for validator in self.validators.iter().cycle().skip(home).take(self.validators.len()) {
             let response = async {
                 let (client, status) = self.dial_witness(validator, PROMPT).await?;
-                let late = |_| ChainError::Unreachable(format!("{validator}: no answer in time"));
+                let late = |_| ChainError::Unreachable(format!("{validator}: timed out"));
                 let simulated =
                     tokio::time::timeout(PROMPT, simulate_at(&client, &bytes)).await.map_err(late)??;
                 Ok::<_, ChainError>((status, simulated))
@@ -51,8 +51,9 @@ impl ChainClient {
             match response.await {
                 Ok((_, simulated)) if simulated.code == 0 => return Ok(simulated),
                 Ok((status, _)) if status.is_behind() => {
-                    outcome =
-                        outcome.or(Err(ChainError::Unreachable(format!("{validator} is behind the others"))));
+                    outcome = outcome.or(Err(ChainError::Unreachable(format!(
+                        "{validator} is lagging behind the other validators"
+                    ))));
                 }
                 Ok((status, simulated)) => {
                     witnesses.add(validator, &status);

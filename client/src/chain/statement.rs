@@ -34,8 +34,8 @@ impl ChainClient {
         let (now, state) =
             self.entry(self.indexed(PlaceView::default()).await?, account, Some(asset)).await?;
         if self.genesis.predecessor.is_some() {
-            let why =
-                "a statement begins with the genesis, and the accounts of this chain with another one's";
+            let why = "statements are not available on this chain: they start at the genesis, but its accounts \
+                 were inherited from a predecessor";
             return Err(ChainError::NotFound(why.into()));
         }
         let (height, time) = (state.height, state.time);
@@ -54,7 +54,7 @@ impl ChainClient {
             next = part.next;
             if is_behind {
                 if begun.elapsed() > self.timeout {
-                    let why = format!("the validator's index has not come to block {height} in time");
+                    let why = format!("timed out waiting for the validator's index to reach block {height}");
                     return Err(ChainError::Refused(why));
                 }
                 tokio::time::sleep(PAUSE).await;

@@ -65,9 +65,9 @@ impl ClientInner {
                 Err(error) => error,
             };
             if self.running.since(begun) + PAUSE >= CHUNK_DEADLINE {
-                let reason = format!("chunk {chunk}: no slot delivers it; the last one: {error}");
+                let reason = format!("cannot read chunk {chunk} from its data nodes; last error: {error}");
                 return Err(RpcError::new(ErrorCode::Unavailable, reason)
-                    .hint("`wmall chunk show` tells where its pieces are"));
+                    .hint("`wmall chunk show` lists the disks that should hold its pieces"));
             }
             tokio::time::sleep(PAUSE).await;
             let _ = Box::pin(self.refresh()).await;
@@ -83,7 +83,7 @@ impl ClientInner {
     ) -> Result<Vec<Bytes>, RpcError> {
         let mut waiting = slots.into_iter();
         let mut running = FuturesUnordered::new();
-        let mut last = RpcError::new(ErrorCode::Unavailable, "the row has no slots");
+        let mut last = RpcError::new(ErrorCode::Unavailable, "the replica set has no disks");
         loop {
             if let Some(slot) = waiting.next() {
                 running.push(async move { self.read_slot(&slot, Wanted::copy(pool, chunk, length)).await });
@@ -116,7 +116,8 @@ impl ClientInner {
         // One that failed at once says nothing of how fast the disk is.
         timing.ended = Some(matches!(outcome, Ok(Ok(_)) | Err(_)) && !stopped);
         drop(timing);
-        let late = |_| RpcError::new(ErrorCode::Timeout, format!("{} is too slow", slot.target.node));
+        let late =
+            |_| RpcError::new(ErrorCode::Timeout, format!("reading from {} timed out", slot.target.node));
         let outcome = outcome.map_err(late).and_then(|o| o);
         if let Err(error) = &outcome {
             match error.code {
@@ -160,8 +161,8 @@ impl ClientInner {
         if digest.is_none_or(|digest| hasher.finish() == digest) {
             return Ok(parts);
         }
-        tracing::warn!(node = %slot.target.node, %chunk, "wrong bytes; asking another node");
-        let reason = format!("{} sent bytes that are not those of chunk {chunk}", slot.target.node);
+        tracing::warn!(node = %slot.target.node, %chunk, "received data that fails its hash check; trying another node");
+        let reason = format!("{} sent data that does not match the hash of chunk {chunk}", slot.target.node);
         Err(RpcError::new(ErrorCode::HashMismatch, reason))
     }
 }

@@ -93,20 +93,28 @@ impl Client {
         let FilePage { id, record, mut chunks, .. } = page;
         // Any member may have answered, and none is believed: the id that was asked for is what counts.
         if matches!(source, Source::File(asked) if *asked != id) {
-            return Err(RpcError::new(ErrorCode::Corrupt, format!("file {id} came for another one")).into());
+            return Err(RpcError::new(
+                ErrorCode::Corrupt,
+                format!("a metadata node returned file {id} instead of the requested file"),
+            )
+            .into());
         }
         let count = record.chunk_count();
         while (chunks.len() as u64) < count {
             let next = self.inner.file_page(id, chunks.len() as u64).await?;
             if next.chunks.is_empty() {
-                return Err(RpcError::new(ErrorCode::Corrupt, format!("file {id} lacks chunk ids")).into());
+                return Err(RpcError::new(
+                    ErrorCode::Corrupt,
+                    format!("the chunk list of file {id} is incomplete"),
+                )
+                .into());
             }
             chunks.extend(next.chunks);
         }
         let FileRecord { size, chunk_size, pools, .. } = record;
         let manifest = Manifest::verified(id, size, chunk_size, chunks)?;
         let pool = pool.or(pools.first().copied());
-        let pool = pool.ok_or_else(|| RpcError::internal("a file that is in no pool"))?;
+        let pool = pool.ok_or_else(|| RpcError::internal("the file's record lists no pool"))?;
         self.inner.need_pool(pool).await?;
         Ok((manifest, pool))
     }
@@ -134,10 +142,13 @@ fn check_range(range: Option<Range<u64>>, size: u64) -> Result<Range<u64>, RpcEr
     if range.start < range.end.min(size) {
         return Ok(range.start..range.end.min(size));
     }
-    let reason =
-        format!("bytes {} to {} of a file of {size} bytes", range.start, range.end.saturating_sub(1));
+    let reason = format!(
+        "cannot read bytes {} to {} of a file of {size} bytes",
+        range.start,
+        range.end.saturating_sub(1)
+    );
     Err(RpcError::new(ErrorCode::RangeOutOfBounds, reason)
-        .hint("a range is inclusive and begins within the file: 0-99 are its first 100 bytes"))
+        .hint("a range must start within the file; both ends are inclusive, so 0-99 is the first 100 bytes"))
 }
 
 fn cuts(manifest: &Manifest, range: Range<u64>) -> VecDeque<ChunkSlice> {

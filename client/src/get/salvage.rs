@@ -60,7 +60,7 @@ impl ClientInner {
                 }
             }
         }
-        Err(RpcError::new(ErrorCode::Unavailable, format!("no data node has chunk {chunk}")))
+        Err(RpcError::new(ErrorCode::Unavailable, format!("no reachable data node can supply chunk {chunk}")))
     }
 
     async fn find_piece(&self, places: &[SlotTarget], wanted: Wanted) -> Option<Vec<Bytes>> {

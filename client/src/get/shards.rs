@@ -97,7 +97,10 @@ impl ShardRead {
             if *hasher.finalize().as_bytes() == chunk.0 {
                 return Ok(parts);
             }
-            let reason = format!("the pieces of chunk {chunk} are what was committed, and make other bytes");
+            let reason = format!(
+                "the shards of chunk {chunk} match their committed digests, but the reconstructed chunk \
+                 fails its hash check"
+            );
             Err(RpcError::new(ErrorCode::Corrupt, reason))
         };
         tokio::task::spawn_blocking(computing).await.map_err(RpcError::internal)?
@@ -120,7 +123,7 @@ impl ClientInner {
         let mut gathering = ShardRead { scheme, pool, chunk, length, pieces, from, digests, doubted: false };
         let mut waiting = slots.iter();
         let mut running = JoinSet::new();
-        let mut last = RpcError::new(ErrorCode::Unavailable, "the row has too few slots");
+        let mut last = RpcError::new(ErrorCode::Unavailable, "the replica set has too few disks");
         // Reads that are late have company by others.
         let mut late = 0;
         loop {
@@ -168,7 +171,7 @@ impl ClientInner {
             None => self.digests(gathering.pool, gathering.chunk).await?,
         };
         for slot in gathering.drop_wrong(&digests) {
-            tracing::warn!(slot, chunk = %gathering.chunk, "a wrong piece; asking for another one");
+            tracing::warn!(slot, chunk = %gathering.chunk, "a shard does not match its digest; fetching another shard");
             let from = gathering.from.get(usize::from(slot)).copied().flatten();
             if let Some(target) = slots.iter().find(|s| s.slot == slot && Some(s.disk) == from) {
                 let digest = digests.get(usize::from(slot)).copied().filter(|d| *d != UNKNOWN_DIGEST);

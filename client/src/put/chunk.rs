@@ -79,12 +79,18 @@ impl ChunkPut {
             }
             if running.since(begun) + PAUSE >= CHUNK_DEADLINE {
                 let reason = match running.stopped_since(attempt) {
-                    Some(time) => format!("this process was stopped for {} s meanwhile", time.as_secs()),
+                    Some(time) => {
+                        format!("this process was suspended for {} s during the upload", time.as_secs())
+                    }
                     None => error.to_string(),
                 };
-                let reason = format!("chunk {id}: {} of {} slots; {reason}", receipts.len(), row.slots.len());
+                let reason = format!(
+                    "cannot store chunk {id}: only {} of {} disks confirmed it; {reason}",
+                    receipts.len(),
+                    row.slots.len()
+                );
                 return Err(RpcError::new(ErrorCode::TooFewReceipts, reason)
-                    .hint("`wmall status` shows which data nodes do not answer"));
+                    .hint("`wmall status` shows which data nodes are unresponsive"));
             }
             tokio::time::sleep(PAUSE).await;
             // The map may have moved on, and the leader may know by now who is silent.
@@ -155,7 +161,7 @@ impl ChunkPut {
                     if digest == *right && fits {
                         receipts.insert(slot, signed.into_proof());
                     } else {
-                        tracing::warn!(slot, chunk = %id, "a receipt for other bytes, or of another form");
+                        tracing::warn!(slot, chunk = %id, "ignoring a receipt with the wrong digest or signature format");
                     }
                 }
                 for failure in outcome.failures.iter().filter(|_| !stopped) {
@@ -210,6 +216,6 @@ fn is_retryable(code: ErrorCode) -> bool {
 }
 
 fn too_few(row: &PgRow, receipts: &BTreeMap<u8, ReceiptProof>) -> RpcError {
-    let reason = format!("{} of {} slots gave a receipt", receipts.len(), row.slots.len());
+    let reason = format!("only {} of {} disks returned a receipt", receipts.len(), row.slots.len());
     RpcError::new(ErrorCode::TooFewReceipts, reason)
 }

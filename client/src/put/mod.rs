@@ -46,8 +46,9 @@ impl Client {
         match self.put_once(reader, options, upload, false).await? {
             Put::Done(summary) => Ok(summary),
             Put::NeedChunks => {
-                let reason = "the metadata were restored while the file was put; what was sent may be gone";
-                Err(RpcError::new(ErrorCode::UploadFenced, reason).hint("put the file again").into())
+                let reason =
+                    "the metadata was restored during the upload, so the uploaded chunks may be lost";
+                Err(RpcError::new(ErrorCode::UploadFenced, reason).hint("upload the file again").into())
             }
         }
     }

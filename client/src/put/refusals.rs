@@ -33,7 +33,7 @@ impl Refusals {
         let reasons: Vec<String> = words.iter().map(ToString::to_string).collect();
         Some(
             RpcError::new(ErrorCode::TooFewReceipts, reasons.join("; "))
-                .hint("`wmall health` and `wmall disk ls` show what is wrong with nodes and disks"),
+                .hint("check the nodes and disks with `wmall health` and `wmall disk ls`"),
         )
     }
 
