@@ -1,4 +1,4 @@
-//! Everything but the bytes: pools, buckets, listings, status.
+//! Metadata calls: pools, buckets, object names, listings, status and cluster administration.
 
 use std::time::Duration;
 
@@ -27,11 +27,11 @@ use wmall_transport::{Reply, Target};
 use crate::error::ClientError;
 use crate::store::{Client, unexpected};
 
-/// How long a change of the metadata nodes may take: a new one has to catch up.
+/// Timeout for a change of the metadata membership. A new member has to catch up within it.
 const MEMBER_TIMEOUT: Duration = Duration::from_secs(100);
-/// How long a process may take to tell of itself.
+/// Timeout for a node to return its diagnostic report or change a setting.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long a snapshot may take, to write and to send.
+/// Timeout for the metadata node to write a snapshot, and again for the transfer.
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(110);
 
 impl Client {
@@ -40,7 +40,14 @@ impl Client {
         Ok(())
     }
 
-    /// Has something done with nodes or disks. The number of the job that it began, if it did.
+    /// Runs an admin operation, such as draining a disk. Returns the number of the job that it started, if
+    /// any.
+    ///
+    /// # Errors
+    ///
+    /// `Unsafe` if it would put data at risk, `NotFound` for an unknown node, disk or job, `AlreadyExists` or
+    /// `PreconditionFailed` if the current state rules it out, `BadRequest` or `OutOfBounds` for a bad
+    /// argument.
     pub async fn operate(&self, operation: Operation) -> Result<Option<u64>, ClientError> {
         let command = UserCommand::Operate(operation);
         match self.inner.command(|request| MetadataRequest::Administer { request, command }).await? {
@@ -49,13 +56,21 @@ impl Client {
         }
     }
 
-    /// Whether that would be done now; if not, the error that it would end with. The cluster stays as it is.
+    /// Runs all checks of [`Client::operate`] without changing the cluster.
+    ///
+    /// # Errors
+    ///
+    /// Returns the error that the operation would fail with now.
     pub async fn dry_run(&self, operation: Operation) -> Result<(), ClientError> {
         self.inner.read(Query::DryRun(operation)).await?;
         Ok(())
     }
 
-    /// All jobs, the newest first.
+    /// Lists all jobs, newest first.
+    ///
+    /// # Errors
+    ///
+    /// Only the [common errors](Client#errors).
     pub async fn jobs(&self) -> Result<Vec<JobView>, ClientError> {
         match self.inner.read(Query::Jobs).await? {
             QueryReply::Jobs(jobs) => Ok(jobs),
@@ -63,14 +78,22 @@ impl Client {
         }
     }
 
-    /// A job.
+    /// Returns the job with this number.
+    ///
+    /// # Errors
+    ///
+    /// `NotFound` if there is no such job.
     pub async fn job(&self, number: u64) -> Result<JobView, ClientError> {
         let missing =
             || RpcError::not_found(format!("job {number}")).hint("list the jobs with `wmall job ls`");
         Ok(self.jobs().await?.into_iter().find(|j| j.job.number == number).ok_or_else(missing)?)
     }
 
-    /// The layout, and what its draft would do.
+    /// Returns the disk weights and zones, and the data movement that the staged changes would cause.
+    ///
+    /// # Errors
+    ///
+    /// Only the [common errors](Client#errors).
     pub async fn layout(&self) -> Result<LayoutView, ClientError> {
         match self.inner.read(Query::Layout).await? {
             QueryReply::Layout(view) => Ok(view),
@@ -78,7 +101,11 @@ impl Client {
         }
     }
 
-    /// Asks how full the cluster would be with other hardware.
+    /// Estimates how full the cluster would be after the hardware changes in `plan`.
+    ///
+    /// # Errors
+    ///
+    /// `NotFound` if the plan names an unknown data node, `OutOfBounds` if it adds too much hardware.
     pub async fn plan_capacity(&self, plan: CapacityPlan) -> Result<PlannedCapacity, ClientError> {
         match self.inner.read(Query::CapacityPlan(plan)).await? {
             QueryReply::CapacityPlan(planned) => Ok(planned),
@@ -86,16 +113,16 @@ impl Client {
         }
     }
 
-    /// Asks the wanted metadata and data nodes for their settings, metrics and last log lines. Returns each
-    /// node's name with its report, or with the reason why there is none; sorted by name.
+    /// Fetches settings, metrics and recent log lines from the metadata and data nodes whose names
+    /// `is_wanted` accepts. Returns each node's name with its report or error, sorted by name.
     pub async fn reports(
         &self,
         is_wanted: impl Fn(&str) -> bool,
     ) -> Vec<(String, Result<ProcessReport, RpcError>)> {
-        // Without an answer it asks those that it knows.
+        // If the refresh fails, use the cached cluster map.
         let _ = self.inner.refresh().await;
         let topology = self.topology();
-        // Those of the configuration, where no member has told of all.
+        // These are the configured members if the full list has never been fetched.
         let members = self.inner.members.targets().into_iter();
         let nodes = topology.nodes.values().map(|node| Target::data(&node.name, &node.address));
         let mut asked = JoinSet::new();
@@ -116,7 +143,12 @@ impl Client {
         reports
     }
 
-    /// Changes a setting of a metadata or data node, until its process ends or reads its file again.
+    /// Changes a setting of a metadata or data node until the node restarts or reloads its configuration.
+    ///
+    /// # Errors
+    ///
+    /// `NotFound` if the cached cluster map has no such node, `BadRequest` if the setting cannot be changed
+    /// at run time or the value is invalid.
     pub async fn change_setting(&self, node: &NodeName, key: &str, value: &str) -> Result<(), ClientError> {
         let topology = self.topology();
         let member = topology.members.iter().find(|member| member.name == *node);
@@ -135,7 +167,11 @@ impl Client {
         }
     }
 
-    /// Asks for the effect of a stop of these data nodes.
+    /// Predicts how stopping these metadata or data nodes would affect redundancy and writes.
+    ///
+    /// # Errors
+    ///
+    /// `NotFound` for an unknown node, `Unsafe` if the metadata nodes would lose their quorum.
     pub async fn stop_view(&self, nodes: Vec<NodeName>) -> Result<StopView, ClientError> {
         match self.inner.read(Query::Stop(nodes)).await? {
             QueryReply::Stop(view) => Ok(view),
@@ -143,7 +179,11 @@ impl Client {
         }
     }
 
-    /// Grades of a part of what there is.
+    /// Counts by redundancy grade the chunks of a disk, node, pool, placement group or file.
+    ///
+    /// # Errors
+    ///
+    /// `NotFound` if the subject does not exist.
     pub async fn grades(&self, of: GradesOf) -> Result<GradesView, ClientError> {
         match self.inner.read(Query::Grades(of)).await? {
             QueryReply::Grades(view) => Ok(view),
@@ -151,7 +191,11 @@ impl Client {
         }
     }
 
-    /// Grades of all groups of a pool, by number.
+    /// Returns the redundancy grades of each placement group of a pool, in order. Empty for an unknown pool.
+    ///
+    /// # Errors
+    ///
+    /// Only the [common errors](Client#errors).
     pub async fn group_grades(&self, pool: PoolId) -> Result<Vec<GradesView>, ClientError> {
         let mut all: Vec<GradesView> = Vec::new();
         loop {
@@ -163,7 +207,11 @@ impl Client {
         }
     }
 
-    /// Objects of a bucket by the worst grade of their chunks. Walks through all of them.
+    /// Counts a bucket's objects by the worst redundancy grade of their chunks. Queries every object.
+    ///
+    /// # Errors
+    ///
+    /// `NotFound` if the bucket does not exist, or if a file is deleted during the scan.
     pub async fn bucket_grades(&self, bucket: BucketName) -> Result<GradeCounts, ClientError> {
         let (mut counts, mut after) = (GradeCounts::default(), None);
         loop {
@@ -180,8 +228,14 @@ impl Client {
         }
     }
 
-    /// Grades of all chunks of a file, of which there are at most so many. Without the node that is the worst
-    /// for each 4,096 of them, which for longer files is a bound for what the loss of any node may do.
+    /// Counts a file's chunks by redundancy grade. `chunks` is an upper bound on their number.
+    ///
+    /// The `without` counts assume the worst node loss separately for each page of 4,096 chunks. For a longer
+    /// file they are therefore an upper bound on the damage from losing any one node.
+    ///
+    /// # Errors
+    ///
+    /// `NotFound` if the file does not exist.
     pub async fn file_grades(&self, id: FileId, chunks: u64) -> Result<GradesView, ClientError> {
         let mut all: Option<GradesView> = None;
         let mut first = 0;
@@ -197,7 +251,7 @@ impl Client {
                     all.now += page.now;
                     all.chunks += page.chunks;
                     all.without += page.without;
-                    // Another node may be the worst for another page: then it is a bound, and no node's.
+                    // The worst node differs between pages, so the sum is only a bound and names no node.
                     if all.lost != page.lost {
                         all.lost = None;
                     }
@@ -207,18 +261,43 @@ impl Client {
         all.ok_or_else(|| unexpected().into())
     }
 
-    /// Makes a pool with `1 << pg_bits` placement groups.
+    /// Creates a pool with `1 << pg_bits` placement groups.
+    ///
+    /// # Errors
+    ///
+    /// `AlreadyExists` if the name is taken, `TooFewNodes` if the cluster is too small for the scheme,
+    /// `OutOfBounds` for an invalid scheme or too many pools or placement groups.
     pub async fn create_pool(&self, name: PoolName, scheme: Scheme, pg_bits: u8) -> Result<(), ClientError> {
         self.administer(UserCommand::CreatePool { name, scheme, pg_bits }).await?;
         Ok(self.inner.refresh().await?)
     }
 
-    /// All pools.
+    /// Lists all pools.
+    ///
+    /// # Errors
+    ///
+    /// Only the [common errors](Client#errors).
     pub async fn pools(&self) -> Result<Vec<Pool>, ClientError> {
         Ok(self.status().await?.pools)
     }
 
-    /// Makes a bucket in a pool; in the only one, if none is named.
+    /// Creates a bucket in `pool`, or in the cluster's oldest pool if `pool` is `None`.
+    ///
+    /// # Errors
+    ///
+    /// `AlreadyExists` if the name is taken, `NotFound` if there is no such pool, `Busy` while a removed
+    /// bucket of the same name is still being purged.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// use wmall_proto::pool::BucketRules;
+    ///
+    /// # async fn example(client: wmall_client::Client) -> Result<(), Box<dyn std::error::Error>> {
+    /// let rules = BucketRules { max_bytes: Some(10 << 30), ..BucketRules::default() };
+    /// client.create_bucket("reports".parse()?, None, rules).await?;
+    /// # Ok(()) }
+    /// ```
     pub async fn create_bucket(
         &self,
         name: BucketName,
@@ -229,12 +308,20 @@ impl Client {
         self.administer(UserCommand::CreateBucket { name, pool, rules }).await
     }
 
-    /// Changes what a bucket's owner asks of it.
+    /// Changes a bucket's retention, undelete period or quotas.
+    ///
+    /// # Errors
+    ///
+    /// `NotFound` if the bucket does not exist, `Locked` if the change would shorten the retention.
     pub async fn change_bucket(&self, name: BucketName, change: BucketChange) -> Result<(), ClientError> {
         self.administer(UserCommand::ChangeBucket { name, change }).await
     }
 
-    /// A page of the event log from this line on, and whether there is more.
+    /// Returns up to `limit` (at most 1,000) events, starting at number `first`, and whether more follow.
+    ///
+    /// # Errors
+    ///
+    /// Only the [common errors](Client#errors).
     pub async fn events(&self, first: u64, limit: u32) -> Result<(Vec<Event>, bool), ClientError> {
         match self.inner.read(Query::Events { first, limit }).await? {
             QueryReply::Events { events, more } => Ok((events, more)),
@@ -242,7 +329,11 @@ impl Client {
         }
     }
 
-    /// Previews the emptying of a data node or a disk, and tells how far it is.
+    /// Previews draining a data node or disk, or reports the progress of a running drain.
+    ///
+    /// # Errors
+    ///
+    /// `NotFound` for an unknown node or disk.
     pub async fn drain_view(&self, place: NodeOrDisk) -> Result<DrainView, ClientError> {
         match self.inner.read(Query::Drain(place)).await? {
             QueryReply::Drain(view) => Ok(view),
@@ -250,22 +341,40 @@ impl Client {
         }
     }
 
-    /// Lets data be deleted again after a restore; with `force` although chunks can't be read.
+    /// Resumes deleting data, which is suspended after a metadata restore.
+    ///
+    /// # Errors
+    ///
+    /// `Unsafe` if some chunks are unreadable, unless `force` is set.
     pub async fn allow_deletion(&self, force: bool) -> Result<(), ClientError> {
         self.administer(UserCommand::AllowDeletion { force }).await
     }
 
-    /// Takes a metadata node in that runs, empty, with `join = true`; returns once it is one of the voters.
+    /// Adds a metadata node that is running, empty and configured with `join = true`. Returns once it is a
+    /// voter.
+    ///
+    /// # Errors
+    ///
+    /// `AlreadyExists` if the id, name or address is in use, `OutOfBounds` if there are too many members,
+    /// `Timeout` if the node has not caught up within 90 seconds.
     pub async fn add_member(&self, id: u64, name: NodeName, address: Address) -> Result<(), ClientError> {
         self.member(MemberCommand::Add { id, name, address }).await
     }
 
-    /// Says where the others reach a metadata node from now on.
+    /// Changes the address at which the cluster reaches a metadata node.
+    ///
+    /// # Errors
+    ///
+    /// `NotFound` for an unknown member, `AlreadyExists` if another member has the address.
     pub async fn set_member_address(&self, member: MetadataAddress) -> Result<(), ClientError> {
         self.member(MemberCommand::SetAddress(member)).await
     }
 
-    /// Lets a metadata node go. Its id is never used again.
+    /// Removes a metadata node from the cluster. Its id must never be reused.
+    ///
+    /// # Errors
+    ///
+    /// `NotFound` for an unknown id, `OutOfBounds` for the last member.
     pub async fn remove_member(&self, id: u64) -> Result<(), ClientError> {
         self.member(MemberCommand::Remove { id }).await
     }
@@ -275,13 +384,24 @@ impl Client {
         Ok(())
     }
 
-    /// Writes all metadata, as of now, to a file. Returns its bytes.
+    /// Writes a snapshot of the current metadata to `out`. Returns its size in bytes.
+    ///
+    /// # Errors
+    ///
+    /// [`ClientError::Local`] if writing fails, `Timeout` or `Unreachable` if the transfer stalls or breaks
+    /// off.
     pub async fn save_snapshot<W: AsyncWrite + Unpin>(&self, out: &mut W) -> Result<u64, ClientError> {
         let request = MetadataRequest::Snapshot { local: false }.into();
         receive_snapshot(self.inner.members.open(&request, SNAPSHOT_TIMEOUT).await?, out).await
     }
 
-    /// Writes the metadata of one member, as far as it has got; for when none leads.
+    /// Writes a snapshot of one member's metadata, which may be stale, to `out`. Returns its size in bytes.
+    /// Use this when the metadata nodes have no leader.
+    ///
+    /// # Errors
+    ///
+    /// As [`Client::save_snapshot`]. Also `NotFound` for an unknown member, and `PreconditionFailed` if the
+    /// member knows of another leader.
     pub async fn save_local_snapshot<W: AsyncWrite + Unpin>(
         &self,
         member: &NodeName,
@@ -291,7 +411,11 @@ impl Client {
         receive_snapshot(self.inner.members.open_at(member, &request, SNAPSHOT_TIMEOUT).await?, out).await
     }
 
-    /// The snapshots and backups that the metadata nodes keep; of those that answer.
+    /// Lists the snapshots and backups stored on the metadata nodes. Skips nodes that do not respond.
+    ///
+    /// # Errors
+    ///
+    /// Only the [common errors](Client#errors), and only if every metadata node fails.
     pub async fn list_snapshots(&self) -> Result<Vec<SnapshotInfo>, ClientError> {
         let mut all = Vec::new();
         for answer in self.inner.members.call_each(&MetadataRequest::ListSnapshots.into()).await? {
@@ -308,7 +432,24 @@ impl Client {
         Ok(())
     }
 
-    /// Removes a name. Its former target can be restored for the bucket's grace, unless it is purged.
+    /// Removes an object. Unless `purge` is set, [`Client::restore`] can bring it back during the bucket's
+    /// undelete period.
+    ///
+    /// # Errors
+    ///
+    /// `NotFound` if the bucket or object does not exist, `PreconditionFailed` if `condition` does not hold,
+    /// `Locked` if the bucket's retention still protects the object.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// use wmall_proto::rpc::Condition;
+    ///
+    /// # async fn example(client: wmall_client::Client) -> Result<(), Box<dyn std::error::Error>> {
+    /// let purge = false;
+    /// client.remove("reports".parse()?, "2026/q1.pdf".parse()?, Condition::None, purge).await?;
+    /// # Ok(()) }
+    /// ```
     pub async fn remove(
         &self,
         bucket: BucketName,
@@ -319,7 +460,12 @@ impl Client {
         self.name(NameCommand::Remove { bucket, name, condition, purge }).await
     }
 
-    /// Points a removed name again to what it pointed to: to its newest former version, if none is named.
+    /// Restores a removed object from a noncurrent `version`, or from the newest one if `version` is `None`.
+    ///
+    /// # Errors
+    ///
+    /// `NotFound` if there is no such bucket or version, `AlreadyExists` if the name is in use,
+    /// `QuotaExceeded` if the bucket is over its quota.
     pub async fn restore(
         &self,
         bucket: BucketName,
@@ -329,18 +475,30 @@ impl Client {
         self.name(NameCommand::Restore { bucket, name, version }).await
     }
 
-    /// Lets go of a file that was put without a name. It can be had back for a day, unless it is purged.
+    /// Releases a file that was uploaded without a name. Unless `purge` is set, [`Client::repin`] can bring
+    /// it back for one day.
+    ///
+    /// # Errors
+    ///
+    /// `NotFound` if the file does not exist or is not pinned.
     pub async fn unpin(&self, file: FileId, purge: bool) -> Result<(), ClientError> {
         self.name(NameCommand::Unpin { file, purge }).await
     }
 
-    /// Holds a file again that was let go.
+    /// Undoes [`Client::unpin`].
+    ///
+    /// # Errors
+    ///
+    /// `NotFound` unless the file was unpinned within the last day and not purged.
     pub async fn repin(&self, file: FileId) -> Result<(), ClientError> {
         self.name(NameCommand::Repin(file)).await
     }
 
-    /// Permanently deletes the removed versions in a bucket, and returns how many there were. Needs feature
-    /// level 3.
+    /// Permanently deletes a bucket's noncurrent versions, and returns how many there were.
+    ///
+    /// # Errors
+    ///
+    /// `NotFound` if the bucket does not exist, `Unsupported` below feature level 3.
     pub async fn purge_trash(&self, bucket: BucketName) -> Result<u64, ClientError> {
         let (mut count, mut after) = (0, None);
         loop {
@@ -357,13 +515,24 @@ impl Client {
         }
     }
 
-    /// Adds a name, a removed version or a pin to a stored file, with the times that it had in another cluster.
-    /// Needs an operator's certificate and feature level 3.
+    /// Adds a name, a noncurrent version or a pin to a stored file, keeping its timestamps from another
+    /// cluster.
+    ///
+    /// # Errors
+    ///
+    /// `NotFound` for an unknown bucket or a file that is not in its pool, `PreconditionFailed` if the name
+    /// is taken, `Locked` if the bucket has a retention, `QuotaExceeded`, or `Unsupported` below feature
+    /// level 3.
     pub async fn import(&self, file: FileId, reference: Reference) -> Result<(), ClientError> {
         self.name(NameCommand::Import { file, reference }).await
     }
 
-    /// A page of what the names of a bucket pointed to before, and whether there is more.
+    /// Returns a page of a bucket's noncurrent versions (removed or overwritten objects), and whether more
+    /// follow. Paging works as in [`Client::list`].
+    ///
+    /// # Errors
+    ///
+    /// `NotFound` if the bucket does not exist.
     pub async fn trash(
         &self,
         bucket: BucketName,
@@ -377,14 +546,22 @@ impl Client {
         }
     }
 
-    /// Removes a bucket without objects; with `purge` also one from which something was removed that could
-    /// still be had back. One that holds objects stays as it is (`not_empty`).
+    /// Removes an empty bucket. With `purge`, also permanently deletes its noncurrent versions.
+    ///
+    /// # Errors
+    ///
+    /// `NotFound` if the bucket does not exist, `NotEmpty` if it holds objects, or holds noncurrent versions
+    /// and `purge` is not set.
     pub async fn remove_bucket(&self, name: BucketName, purge: bool) -> Result<(), ClientError> {
         self.inner.forget_bucket(&name);
         self.administer(UserCommand::RemoveBucket { name, purge }).await
     }
 
-    /// All buckets.
+    /// Lists all buckets.
+    ///
+    /// # Errors
+    ///
+    /// Only the [common errors](Client#errors).
     pub async fn buckets(&self) -> Result<Vec<Bucket>, ClientError> {
         let mut all: Vec<Bucket> = Vec::new();
         loop {
@@ -401,7 +578,11 @@ impl Client {
         }
     }
 
-    /// A bucket.
+    /// Returns a bucket's pool, rules and usage.
+    ///
+    /// # Errors
+    ///
+    /// `NotFound` if the bucket does not exist.
     pub async fn bucket(&self, name: BucketName) -> Result<Bucket, ClientError> {
         match self.inner.read(Query::Bucket(name)).await? {
             QueryReply::Bucket(bucket) => Ok(bucket),
@@ -409,7 +590,30 @@ impl Client {
         }
     }
 
-    /// A page of a bucket's objects and whether there are more.
+    /// Returns up to `limit` (at most 1,000) objects whose names start with `prefix`, sorted by name, and
+    /// whether more follow. To get the next page, pass the last name as `after`.
+    ///
+    /// # Errors
+    ///
+    /// `NotFound` if the bucket does not exist.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # async fn example(client: wmall_client::Client) -> Result<(), Box<dyn std::error::Error>> {
+    /// let mut after = None;
+    /// loop {
+    ///     let (page, more) = client.list("reports".parse()?, "2026/".into(), after, 1000).await?;
+    ///     for entry in &page {
+    ///         println!("{}: {} bytes", entry.name, entry.record.size);
+    ///     }
+    ///     if !more {
+    ///         break;
+    ///     }
+    ///     after = page.last().map(|entry| entry.name.clone());
+    /// }
+    /// # Ok(()) }
+    /// ```
     pub async fn list(
         &self,
         bucket: BucketName,
@@ -423,7 +627,11 @@ impl Client {
         }
     }
 
-    /// A chunk, in every pool that has it, with the places of its pieces.
+    /// Returns the location and state of a chunk's pieces in every pool that stores the chunk.
+    ///
+    /// # Errors
+    ///
+    /// `NotFound` if no pool stores the chunk.
     pub async fn chunk(&self, id: ChunkId) -> Result<Vec<ChunkView>, ClientError> {
         match self.inner.read(Query::Chunk(id)).await? {
             QueryReply::Chunk(views) => Ok(views),
@@ -431,7 +639,11 @@ impl Client {
         }
     }
 
-    /// The cluster's status.
+    /// Returns the cluster's status, as the metadata leader sees it.
+    ///
+    /// # Errors
+    ///
+    /// Only the [common errors](Client#errors).
     pub async fn status(&self) -> Result<ClusterStatus, ClientError> {
         match self.inner.ask(MetadataRequest::Status).await? {
             Response::Status(status) => Ok(*status),
@@ -440,7 +652,7 @@ impl Client {
     }
 }
 
-/// Writes a snapshot's bytes, all of which have to come. Returns how many there are.
+/// Copies a snapshot from `reply` to `out` and returns its size in bytes. Fails if it is incomplete.
 async fn receive_snapshot<W: AsyncWrite + Unpin>(mut reply: Reply, out: &mut W) -> Result<u64, ClientError> {
     let Response::Snapshot { length } = reply.response else { return Err(unexpected().into()) };
     let failed = |source| ClientError::Local { what: "writing the snapshot", source };

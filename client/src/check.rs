@@ -1,5 +1,6 @@
-//! Whether a file is durable now, by the signed word of disks and by bytes that are read back. The metadata
-//! nodes are not believed: they say where disks are, and each disk signs for itself.
+//! Checks that a file is durable now, using signed attestations from the disks and by reading chunks back.
+//!
+//! The metadata nodes are trusted only to locate the disks. Each disk signs for its own pieces.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -14,16 +15,18 @@ use crate::get::Source;
 use crate::store::{Client, ClientInner};
 use crate::verify::all_chunks;
 
-/// Chunks that are checked side by side.
+/// Number of chunks checked concurrently.
 const PARALLEL: usize = 8;
 
 impl Client {
-    /// Checks that as many disks have each chunk of a file as a put with this acknowledgement waits for: each
-    /// signs for its piece now, with a nonce of this call. Of the chunks, so many are read back, chosen anew
-    /// for each call.
+    /// Checks that each chunk of a file is on as many disks as an upload with `ack` requires. Each disk signs
+    /// an attestation for its piece with a fresh nonce. Also reads back `sample` chunks, chosen at random on
+    /// each call.
     ///
-    /// The error `too_few_receipts` says that too few disks have signed. Every other error says nothing of
-    /// the file.
+    /// # Errors
+    ///
+    /// `TooFewReceipts` if too few disks attest to a chunk. Any other error, such as those of
+    /// [`Client::manifest`] or `Unavailable` for a sampled chunk, leaves the check inconclusive.
     pub async fn check(&self, file: FileId, ack: Ack, sample: usize) -> Result<(), ClientError> {
         let (manifest, pool) = self.manifest(&Source::File(file)).await?;
         let count = manifest.chunks().len();
@@ -69,7 +72,7 @@ impl ClientInner {
         }
     }
 
-    /// Asks disks that should have a chunk until enough have signed.
+    /// Requests attestations from the disks that should hold a chunk, until enough have signed.
     async fn promises(&self, pool: PoolId, chunk: ChunkId, length: u32, ack: Ack) -> Result<(), RpcError> {
         let topology = self.map.topology();
         let unknown = || RpcError::not_found(format!("pool number {} in this client's cluster map", pool.0));
@@ -78,7 +81,7 @@ impl ClientInner {
         let (mut signed, mut slots, mut last) = (Vec::<DiskId>::new(), Vec::<u8>::new(), None);
         let mut counted = Promised::count(&topology, row, (scheme, ack), signed.iter().copied());
         for place in self.map.places(&topology, row, usize::from(chunk.0[31])) {
-            // A slot that is on its way between two disks counts once.
+            // A slot that is moving between two disks counts once.
             if slots.contains(&place.slot) {
                 continue;
             }

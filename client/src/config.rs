@@ -1,4 +1,4 @@
-//! `client.toml`: who one is and where the metadata nodes are.
+//! The client's configuration file, `client.toml`: its identity and the addresses of the cluster.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -16,22 +16,24 @@ pub(crate) const CHAIN_ONLY: &str = "using the store requires `metadata` and `id
 
 /// The configuration of a client.
 ///
-/// A client of the chain alone needs only `chain`. Its `metadata` is then empty.
+/// A client that uses only the ledger needs only `chain`. Its `metadata` is then empty.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(try_from = "ClientFile")]
 pub struct ClientConfig {
-    /// Folder with `ca.pem`, `cert.pem` and `key.pem`. A path is relative to the folder of this file.
+    /// Directory with `ca.pem`, `cert.pem` and `key.pem`. A relative path is resolved against the
+    /// configuration file's directory.
     pub identity_dir: PathBuf,
-    /// Metadata nodes to begin with; from them the client learns of all.
+    /// Metadata nodes to contact first. The client discovers the other members from them.
     pub metadata: Vec<MetadataAddress>,
-    /// How long a call to them may take in all, retries included.
+    /// Total timeout for a call to the metadata nodes, including retries, in milliseconds. Defaults to 15
+    /// seconds.
     #[serde(rename = "timeout", with = "wmall_base::human::duration")]
     pub timeout_ms: u64,
-    /// The chain; none if there is none to be used.
+    /// The ledger's configuration, or `None` if the client does not use the ledger.
     pub chain: Option<ChainConfig>,
 }
 
-/// The file as it may be written.
+/// The file's contents before validation and defaults.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct ClientFile {
@@ -68,12 +70,16 @@ fn default_timeout_ms() -> u64 {
 }
 
 impl ClientConfig {
-    /// The defaults, for an identity and these metadata nodes.
+    /// Creates a configuration with the default timeout and no ledger.
     pub fn new(identity_dir: PathBuf, metadata: Vec<MetadataAddress>) -> Self {
         Self { identity_dir, metadata, timeout_ms: default_timeout_ms(), chain: None }
     }
 
-    /// The text of a new configuration.
+    /// Renders the configuration as the text of a `client.toml`.
+    ///
+    /// # Errors
+    ///
+    /// [`ConfigError::Write`] if a value cannot be represented in TOML.
     pub fn to_text(&self) -> Result<String, ConfigError> {
         config::to_text(
             self,
@@ -82,7 +88,12 @@ impl ClientConfig {
         )
     }
 
-    /// Loads and checks a file.
+    /// Loads and validates a configuration file, and resolves its relative paths.
+    ///
+    /// # Errors
+    ///
+    /// [`ConfigError::Read`] or [`ConfigError::Parse`] if the file is unreadable or malformed,
+    /// [`ConfigError::Invalid`] if it has neither `metadata` nor `[chain]`.
     pub fn load(path: &Path) -> Result<Self, ConfigError> {
         let mut config: Self = config::load_file(path)?;
         config::beside(path, &mut config.identity_dir);
@@ -94,7 +105,11 @@ impl ClientConfig {
         Ok(config)
     }
 
-    /// Like [`Self::load`], and rejects a file that has only a `[chain]` section.
+    /// Loads a configuration file for use with the store.
+    ///
+    /// # Errors
+    ///
+    /// As [`Self::load`]. Also [`ConfigError::Invalid`] if the file has only a `[chain]` section.
     pub fn load_for_store(path: &Path) -> Result<Self, ConfigError> {
         let config = Self::load(path)?;
         if config.metadata.is_empty() {
@@ -103,8 +118,12 @@ impl ClientConfig {
         Ok(config)
     }
 
-    /// Until the certificate ends by which a cluster knows this client, as it is on disk now: one that runs
-    /// has it renewed.
+    /// Returns the time until the client's certificate expires. Reads the certificate from disk on each call,
+    /// because a running client renews it.
+    ///
+    /// # Errors
+    ///
+    /// [`ClientError::Identity`] if the files in `identity_dir` are unreadable or malformed.
     pub fn certificate_left(&self) -> Result<Duration, ClientError> {
         Ok(Identity::load(&self.identity_dir)?.peer().remaining(wmall_base::clock::now_ms()))
     }

@@ -37,12 +37,20 @@ impl From<Client> for Store {
 }
 
 impl Store {
-    /// See [`Client::connect`].
+    /// Connects to the cluster.
+    ///
+    /// # Errors
+    ///
+    /// Fails like [`Client::connect`].
     pub async fn connect(config: &ClientConfig) -> Result<Self, ClientError> {
         Client::connect(config).await.map(Self)
     }
 
-    /// See [`Client::put_seekable`].
+    /// Uploads a file, skipping chunks that the cluster already stores.
+    ///
+    /// # Errors
+    ///
+    /// Fails like [`Client::put_seekable`].
     pub async fn put_again<R: AsyncRead + AsyncSeek + Unpin>(
         &self,
         reader: &mut R,
@@ -51,22 +59,38 @@ impl Store {
         self.0.put_seekable(reader, options).await
     }
 
-    /// See [`Client::dry_run`].
+    /// Checks an admin operation without running it.
+    ///
+    /// # Errors
+    ///
+    /// Fails like [`Client::dry_run`].
     pub async fn rehearse(&self, operation: Operation) -> Result<(), ClientError> {
         self.0.dry_run(operation).await
     }
 
-    /// Removes a bucket that has no objects and no removed versions.
+    /// Removes a bucket that has no objects and no noncurrent versions.
+    ///
+    /// # Errors
+    ///
+    /// Fails like [`Client::remove_bucket`] without `purge`.
     pub async fn remove_bucket(&self, name: BucketName) -> Result<(), ClientError> {
         self.0.remove_bucket(name, false).await
     }
 
-    /// See [`Client::add_member`].
+    /// Adds a metadata node to the cluster.
+    ///
+    /// # Errors
+    ///
+    /// Fails like [`Client::add_member`].
     pub async fn add_member(&self, id: u64, name: NodeName, address: SocketAddr) -> Result<(), ClientError> {
         self.0.add_member(id, name, address.into()).await
     }
 
-    /// See [`Client::create_token`].
+    /// Creates a join token.
+    ///
+    /// # Errors
+    ///
+    /// Fails like [`Client::create_token`].
     pub async fn create_token(
         &self,
         role: Role,
@@ -77,7 +101,11 @@ impl Store {
         self.0.create_token(role, name, scopes, ttl, false).await
     }
 
-    /// See [`Client::revoke`].
+    /// Revokes the current certificates of `actor`.
+    ///
+    /// # Errors
+    ///
+    /// Fails like [`Client::revoke`].
     pub async fn revoke(&self, actor: Actor) -> Result<(), ClientError> {
         self.0.revoke(actor.name, Some(actor.role)).await.map(drop)
     }

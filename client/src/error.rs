@@ -1,13 +1,14 @@
-//! Errors of the SDK.
+//! Errors of the store client.
 
 use wmall_manifest::ManifestError;
 use wmall_proto::{ErrorCode, RpcError};
 use wmall_transport::{BindError, IdentityError};
 
-/// Why a call failed.
+/// The error returned by [`Client`](crate::Client) calls. Match on [`ClientError::code`] to handle specific
+/// cases.
 #[derive(Debug, thiserror::Error)]
 pub enum ClientError {
-    /// The cluster said no, or could not be reached.
+    /// The cluster rejected the request, or could not be reached.
     #[error(transparent)]
     Cluster(#[from] RpcError),
     /// The caller's own reader or writer failed.
@@ -15,22 +16,25 @@ pub enum ClientError {
     Local {
         /// The step that failed.
         what: &'static str,
-        /// Why it failed.
+        /// The underlying I/O error.
         source: std::io::Error,
     },
-    /// The source names no file.
+    /// The chunk size is out of bounds, or a manifest does not match its file id.
     #[error(transparent)]
     Manifest(#[from] ManifestError),
-    /// The identity can't be loaded.
+    /// The client's certificates or key cannot be loaded.
     #[error(transparent)]
     Identity(#[from] IdentityError),
-    /// No socket could be had.
+    /// The client's network endpoint cannot be created.
     #[error(transparent)]
     Bind(#[from] BindError),
 }
 
 impl ClientError {
-    /// The stable code.
+    /// Returns the error code, which is stable across releases.
+    ///
+    /// `Identity` maps to `Denied`, and `Local` and `Bind` to `Internal`. `Manifest` maps to `OutOfBounds`
+    /// for a bad chunk size and to `Corrupt` otherwise.
     pub fn code(&self) -> ErrorCode {
         match self {
             Self::Cluster(error) => error.code,
@@ -41,7 +45,7 @@ impl ClientError {
         }
     }
 
-    /// Advice; may be empty.
+    /// Returns advice on what to try, or an empty string if there is none.
     pub fn hint(&self) -> &str {
         match self {
             Self::Cluster(error) => &error.hint,

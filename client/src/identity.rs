@@ -1,4 +1,4 @@
-//! Tokens for joiners, scopes of users, and the audit log.
+//! Access control: join tokens, certificate revocation, user scopes and the audit log.
 
 use std::time::Duration;
 
@@ -11,8 +11,17 @@ use crate::error::ClientError;
 use crate::store::{Client, unexpected};
 
 impl Client {
-    /// Makes a join token. Its secret is drawn here; the metadata nodes learn its id only. With
-    /// `wait_for_layout` every disk of the data node that joins with it waits for an operator.
+    /// Creates a single-use join token that is valid for `ttl`. The secret is generated locally; the metadata
+    /// nodes learn only the token's id.
+    ///
+    /// With `wait_for_layout`, the disks of a data node that joins with this token receive no data until an
+    /// operator applies a layout.
+    ///
+    /// # Errors
+    ///
+    /// `OutOfBounds` if `ttl` is outside 1 second to 30 days or there are too many scopes or tokens.
+    /// `BadRequest` if a token that is not for a node has no `name`, or the role takes no scopes.
+    /// `Unsupported` if no metadata node has a join port, or for a viewer below feature level 2.
     pub async fn create_token(
         &self,
         role: Role,
@@ -48,8 +57,12 @@ impl Client {
         Ok(token)
     }
 
-    /// Links by which the caller signs in to the dashboards of the metadata nodes that have one. Each is good
-    /// once, for five minutes.
+    /// Returns a sign-in link for each metadata node that serves a dashboard. Each link works once, within
+    /// five minutes.
+    ///
+    /// # Errors
+    ///
+    /// `Unsupported` if no responding metadata node has a dashboard.
     pub async fn dashboards(&self) -> Result<Vec<String>, ClientError> {
         let mut links = Vec::new();
         for answer in self.inner.members.call_each(&MetadataRequest::OpenDashboard.into()).await? {
@@ -70,7 +83,11 @@ impl Client {
         Ok(links)
     }
 
-    /// Tokens that have not expired, used ones among them.
+    /// Lists the join tokens on record, including used ones.
+    ///
+    /// # Errors
+    ///
+    /// Only the [common errors](Client#errors).
     pub async fn tokens(&self) -> Result<Vec<TokenRecord>, ClientError> {
         match self.inner.read(Query::Tokens).await? {
             QueryReply::Tokens(tokens) => Ok(tokens),
@@ -78,13 +95,23 @@ impl Client {
         }
     }
 
-    /// Makes a token void.
+    /// Deletes a join token, so that it can no longer be used.
+    ///
+    /// # Errors
+    ///
+    /// `NotFound` if there is no such token.
     pub async fn drop_token(&self, id: TokenId) -> Result<(), ClientError> {
         self.administer(UserCommand::DropToken(id)).await
     }
 
-    /// Has everybody refuse the certificates that somebody has now, and returns who that is. Without a role
-    /// the name has to be known in one role only: else `not_found`, or `bad_request` if there are several.
+    /// Revokes all current certificates of a node or user, and returns the revoked principal. `role` may be
+    /// `None` if the name is known in exactly one role.
+    ///
+    /// # Errors
+    ///
+    /// `NotFound` if `role` is `None` and the name is unknown. `BadRequest` if the name is ambiguous or is
+    /// the caller's own. `Locked` for a current metadata member. `OutOfBounds` if the revocation list is
+    /// full.
     pub async fn revoke(&self, name: NodeName, role: Option<Role>) -> Result<Actor, ClientError> {
         let command = UserCommand::Revoke { name, role };
         match self.inner.command(|request| MetadataRequest::Administer { request, command }).await? {
@@ -93,12 +120,20 @@ impl Client {
         }
     }
 
-    /// Says what a user may do from now on; with no scopes, nothing.
+    /// Replaces a user's scopes (bucket permissions). An empty list removes all access.
+    ///
+    /// # Errors
+    ///
+    /// `OutOfBounds` for more than 256 scopes.
     pub async fn set_scopes(&self, user: User) -> Result<(), ClientError> {
         self.administer(UserCommand::SetScopes(user)).await
     }
 
-    /// All users.
+    /// Lists all users with their scopes.
+    ///
+    /// # Errors
+    ///
+    /// Only the [common errors](Client#errors).
     pub async fn users(&self) -> Result<Vec<User>, ClientError> {
         let mut all: Vec<User> = Vec::new();
         loop {
@@ -115,7 +150,12 @@ impl Client {
         }
     }
 
-    /// A page of the audit log from this line on, and whether there is more.
+    /// Returns up to `limit` (at most 1,000) audit records, starting at number `first`, and whether more
+    /// follow.
+    ///
+    /// # Errors
+    ///
+    /// Only the [common errors](Client#errors).
     pub async fn audit_log(&self, first: u64, limit: u32) -> Result<(Vec<AuditRecord>, bool), ClientError> {
         match self.inner.read(Query::Audit { first, limit }).await? {
             QueryReply::Audit { lines, more } => Ok((lines, more)),

@@ -1,53 +1,53 @@
-//! How long nodes take, so that a reader knows when to stop waiting for one.
+//! Tracks read latency, to decide when to hedge a read and which disks to try last.
 //!
-//! Two things are kept: the times of the last reads of all disks together, whose 95th percentile says when a
-//! read is late; and a running mean for each disk, by which slow ones are asked last. A read that was beaten
-//! by its hedge counts with the time that it had taken by then. Readers avoid a slow disk, so that verdict is
-//! good for [`RETRY`] only. Times are by the mebibyte for large chunks, so that sizes compare.
+//! The 95th percentile of recent reads from all disks sets the hedge delay. A moving average per disk
+//! identifies slow disks. A read that lost to its hedge counts with the time it had taken so far. Readers
+//! avoid a slow disk and so get no new samples from it, which is why the classification expires after
+//! [`RETRY`]. Latencies are normalised per MiB, so that chunks of different sizes are comparable.
 
 use std::collections::{HashMap, VecDeque};
 use std::time::{Duration, Instant};
 
 use wmall_proto::DiskId;
 
-/// Reads that are remembered.
+/// Number of recent reads kept for the percentile.
 const SAMPLES: usize = 256;
-/// Fewer say nothing yet.
+/// Minimum number of samples before the percentile is used.
 const ENOUGH: usize = 16;
-/// Before anything is known, and at most, a read is late after this.
+/// Maximum hedge delay. Also the delay used until there are enough samples.
 const LATEST: Duration = Duration::from_millis(500);
-/// And never before this: a hedge costs a second read.
+/// Minimum hedge delay, because each hedge costs a second read.
 const EARLIEST: Duration = Duration::from_millis(10);
-/// A node that takes so many times the mean of all is slow.
+/// A disk is slow if its average latency exceeds the median of the other disks by this factor.
 const SLOW: f64 = 4.0;
-/// How much a new time counts in a node's mean.
+/// Weight of a new sample in a disk's moving average.
 const WEIGHT: f64 = 0.1;
 
-/// After so long a slow disk is given another try.
+/// Time without a new sample after which a slow disk is tried again.
 const RETRY: Duration = Duration::from_secs(30);
 
-/// A disk's times.
+/// A disk's average latency in seconds per MiB, and when it was last updated.
 #[derive(Debug)]
 struct Disk {
     mean: f64,
     noted: Instant,
 }
 
-/// Times of reads, by disk.
+/// Read latency statistics.
 #[derive(Debug, Default)]
 pub(crate) struct Latency {
     recent: VecDeque<f64>,
-    // Bounded by the disks of the map.
+    // Bounded by the number of disks in the cluster map.
     disks: HashMap<DiskId, Disk>,
 }
 
-/// Seconds for each begun mebibyte.
+/// Converts a duration to seconds per MiB, rounding the size up to whole MiB.
 fn scaled(time: Duration, bytes: u32) -> f64 {
     time.as_secs_f64() / f64::from(bytes.div_ceil(1 << 20).max(1))
 }
 
 impl Latency {
-    /// A read of so many bytes took so long.
+    /// Records the duration of a completed read.
     pub(crate) fn record(&mut self, disk: DiskId, bytes: u32, took: Duration, now: Instant) {
         let seconds = scaled(took, bytes);
         if self.recent.len() >= SAMPLES {
@@ -57,8 +57,8 @@ impl Latency {
         self.weigh(disk, seconds, now);
     }
 
-    /// Records a read that was given up after `took` because a second one was faster. Its full duration is
-    /// unknown. So it can only raise the disk's mean, and is no sample for the percentile.
+    /// Records a read that was cancelled after `took` because its hedge was faster. Its full duration is
+    /// unknown, so it can only raise the disk's average and is not a sample for the percentile.
     pub(crate) fn record_beaten(&mut self, disk: DiskId, bytes: u32, took: Duration, now: Instant) {
         let seconds = scaled(took, bytes);
         if self.disks.get(&disk).is_none_or(|d| d.mean < seconds) {
@@ -72,7 +72,8 @@ impl Latency {
         known.noted = now;
     }
 
-    /// When a read of so many bytes is late: at the 95th percentile of what reads took.
+    /// Returns how long to wait for a read of `bytes` before hedging: the 95th percentile of recent reads,
+    /// clamped.
     pub(crate) fn late_after(&self, bytes: u32) -> Duration {
         if self.recent.len() < ENOUGH {
             return LATEST;
@@ -83,7 +84,7 @@ impl Latency {
         Duration::from_secs_f64(seconds).clamp(EARLIEST, LATEST)
     }
 
-    /// Whether a disk takes much longer than the others do.
+    /// Returns whether a disk is much slower than the others.
     pub(crate) fn is_slow(&self, disk: DiskId, now: Instant) -> bool {
         let Some(own) = self.disks.get(&disk) else { return false };
         if now.saturating_duration_since(own.noted) > RETRY {
@@ -118,7 +119,7 @@ mod tests {
         assert_eq!(latency.late_after(1000), EARLIEST);
     }
 
-    /// Disks 0 to 2 answer within 5 ms.
+    /// Returns statistics in which disks 0 to 2 respond in 5 ms.
     fn three_that_are_fast(now: Instant) -> Latency {
         let mut latency = Latency::default();
         for _ in 0..20 {
@@ -149,7 +150,7 @@ mod tests {
         assert!(latency.is_slow(DiskId(3), now));
         assert_eq!(latency.late_after(1 << 20), usual, "what is usual is what reads that ended took");
         assert!(!latency.is_slow(DiskId(3), now + RETRY + Duration::from_secs(1)));
-        // One that was slow and is beaten early says nothing.
+        // A read that is cancelled early must not lower a slow disk's average.
         latency.record_beaten(DiskId(3), 1 << 20, Duration::from_millis(1), now);
         assert!(latency.is_slow(DiskId(3), now));
     }

@@ -1,4 +1,4 @@
-//! The client's copy of the cluster's map, and whom it found silent itself.
+//! The client's cached cluster map, and its own record of failed or slow nodes and disks.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -10,28 +10,28 @@ use wmall_transport::Target;
 
 use crate::latency::Latency;
 
-/// A node or disk that failed is asked last for so long.
+/// How long a node or disk is tried last after a failure.
 const AVOID: Duration = Duration::from_secs(2);
 
 struct TopologyView {
     topology: Arc<Topology>,
     suspects: HashSet<NodeName>,
-    // Bounded by the nodes and disks of the map.
+    // Bounded by the number of nodes and disks in the cluster map.
     avoided: HashMap<Avoided, Instant>,
     latency: Latency,
-    /// The cluster's clock as it was heard last, and when.
+    /// The last reading of the cluster's clock in milliseconds, and when it was received.
     time: Option<(u64, Instant)>,
 }
 
-/// A node or a disk that is asked last.
+/// A node or disk to try last.
 #[derive(PartialEq, Eq, Hash)]
 enum Avoided {
     Node(NodeName),
-    /// The node's other disks are as good as before.
+    /// One disk only. The node's other disks are unaffected.
     Disk(DiskId),
 }
 
-/// The copy.
+/// The cached cluster map, shared by all calls of a client.
 pub(crate) struct TopologyCache(Mutex<TopologyView>);
 
 impl TopologyCache {
@@ -49,19 +49,19 @@ impl TopologyCache {
         self.lock().topology.clone()
     }
 
-    /// The cluster's clock, in milliseconds since the Unix epoch: moved on from where it was heard last, and
-    /// this machine's own before it was heard at all.
+    /// Returns the cluster's time in milliseconds since the Unix epoch, extrapolated from the last reading.
+    /// Falls back to the local clock if there is no reading.
     pub(crate) fn now_ms(&self) -> u64 {
         let moved = |(ms, at): (u64, Instant)| ms.saturating_add(at.elapsed().as_millis() as u64);
         self.lock().time.map_or_else(wmall_base::clock::now_ms, moved)
     }
 
-    /// Whether the cluster's clock was heard so lately.
+    /// Returns whether the last reading of the cluster's clock is more recent than `lately`.
     pub(crate) fn has_heard_time_within(&self, lately: Duration) -> bool {
         self.lock().time.is_some_and(|(_, at)| at.elapsed() < lately)
     }
 
-    /// Forgets the cluster's clock: it was misleading.
+    /// Discards the last reading of the cluster's clock after it proved wrong.
     pub(crate) fn forget_time(&self) {
         self.lock().time = None;
     }
@@ -74,7 +74,7 @@ impl TopologyCache {
         {
             known.topology = Arc::new(topology);
         }
-        // A cluster that has just begun has no clock yet.
+        // A newly started cluster reports 0 until its clock is set.
         if reply.now_ms > 0 {
             known.time = Some((reply.now_ms, Instant::now()));
         }
@@ -84,7 +84,8 @@ impl TopologyCache {
         Ok(())
     }
 
-    /// A call for a slot failed, by a fault of its disk or of the whole node.
+    /// Records a failed call, so that the disk or its whole node, depending on `error`, is tried last for a
+    /// while.
     pub(crate) fn avoid(&self, slot: &SlotTarget, error: ErrorCode) {
         let avoided = match error.is_of_disk() {
             true => Avoided::Disk(slot.disk),
@@ -93,12 +94,12 @@ impl TopologyCache {
         self.lock().avoided.insert(avoided, Instant::now() + AVOID);
     }
 
-    /// A read from this disk took so long.
+    /// Records the duration of a completed read.
     pub(crate) fn record_read(&self, disk: DiskId, bytes: u32, took: Duration) {
         self.lock().latency.record(disk, bytes, took, Instant::now());
     }
 
-    /// A read from this disk was given up after so long; one that was not late yet says nothing.
+    /// Records a read that was cancelled after `took`. Ignores it if it had not yet reached the hedge delay.
     pub(crate) fn record_given_up(&self, disk: DiskId, bytes: u32, took: Duration) {
         let mut known = self.lock();
         if took >= known.latency.late_after(bytes) {
@@ -106,21 +107,21 @@ impl TopologyCache {
         }
     }
 
-    /// When a read of so many bytes is late.
+    /// Returns how long to wait for a read of `bytes` before hedging.
     pub(crate) fn late_after(&self, bytes: u32) -> Duration {
         self.lock().latency.late_after(bytes)
     }
 
-    /// The slots of a row with their nodes, for who writes: those that answer as fast as the others first,
-    /// then the slow, then the silent.
+    /// Lists the slots of a replica set for a writer: healthy ones first, then slow ones, then unresponsive
+    /// ones.
     pub(crate) fn slots(&self, topology: &Topology, row: &PgRow) -> Vec<SlotTarget> {
         let known = self.lock();
         let places = row.slots.iter().enumerate().map(|(slot, &disk)| (slot as u8, disk, false));
         known.in_order(topology, places)
     }
 
-    /// Lists the slots for a reader, with the disks that moving slots come from, and those before the disks
-    /// that they go to, which have little yet. `rotate` spreads readers.
+    /// Lists the slots of a replica set for a reader. For a moving slot, the source disks come before the
+    /// destination, which holds little data yet. `rotate` spreads readers across the slots.
     pub(crate) fn places(&self, topology: &Topology, row: &PgRow, rotate: usize) -> Vec<SlotTarget> {
         let known = self.lock();
         let width = row.slots.len().max(1);
@@ -130,7 +131,7 @@ impl TopologyCache {
             sources.chain([(slot as u8, row.slots[slot], moving)])
         });
         let mut places = known.in_order(topology, places);
-        // A disk that a slot is on its way to is asked when the others have been.
+        // Try the destination of a moving slot after the other responsive disks.
         places.sort_by_key(|p| (p.silent, p.moving && row.slots.contains(&p.disk)));
         places
     }
@@ -158,7 +159,7 @@ impl TopologyView {
     }
 }
 
-/// A slot and whom to call for it.
+/// A slot, with the disk and node that serve it.
 #[derive(Debug, Clone)]
 pub(crate) struct SlotTarget {
     pub(crate) slot: u8,
@@ -166,6 +167,6 @@ pub(crate) struct SlotTarget {
     pub(crate) target: Target,
     pub(crate) silent: bool,
     pub(crate) slow: bool,
-    /// The slot is on its way from or to this disk, which need not have the piece.
+    /// Whether the slot is moving from or to this disk, in which case the disk may not have the piece.
     pub(crate) moving: bool,
 }

@@ -1,18 +1,21 @@
-//! Time in which this process ran. One that was stopped (a debugger, a full cgroup, the lid of a laptop)
-//! finds all its deadlines over at once when it goes on, and would blame nodes that did nothing wrong.
+//! A clock that counts only the time in which this process was running.
 //!
-//! A task looks at the clock a few times a second. When a look comes far too late, the time since the one
-//! before counts as one look's, so that deadlines end also where every look is late.
+//! A process that was suspended (by a debugger, a cgroup limit or laptop sleep) would otherwise find all its
+//! deadlines expired on resuming, and would blame healthy nodes.
+//!
+//! A task ticks the clock several times a second. A gap that is far too long counts as one tick, so that
+//! deadlines still expire even if every tick is late.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-/// Between looks.
+/// Interval between ticks.
 pub(crate) const LOOK: Duration = Duration::from_millis(250);
-/// A look that is later than this was not made by a process that ran. A busy machine delays by less.
+/// A gap between ticks of at least this length means that the process was suspended. Load causes shorter
+/// delays.
 const STOPPED: Duration = Duration::from_secs(3);
 
-/// The clock.
+/// The clock of running time.
 #[derive(Debug)]
 pub(crate) struct Running(Mutex<Looks>);
 
@@ -23,12 +26,12 @@ struct Looks {
     stopped: Duration,
 }
 
-/// A moment of the clock.
+/// A reading of the clock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Moment {
-    /// How long the process had run.
+    /// Total time that the process had been running.
     ran: Duration,
-    /// How long it had been stopped, in all.
+    /// Total time that the process had been suspended.
     stopped: Duration,
 }
 
@@ -41,23 +44,23 @@ impl Running {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Looks at the clock.
+    /// Ticks the clock and returns the current reading.
     pub(crate) fn now(&self) -> Moment {
         self.looks().look(Instant::now())
     }
 
-    /// How long the process has run since.
+    /// Returns how long the process has been running since `then`.
     pub(crate) fn since(&self, then: Moment) -> Duration {
         self.now().ran.saturating_sub(then.ran)
     }
 
-    /// How long it has been stopped since; none if it was not.
+    /// Returns how long the process has been suspended since `then`, or `None` if not at all.
     pub(crate) fn stopped_since(&self, then: Moment) -> Option<Duration> {
         let stopped = self.now().stopped.saturating_sub(then.stopped);
         Some(stopped).filter(|s| !s.is_zero())
     }
 
-    /// Goes on looking, for as long as it is not aborted.
+    /// Ticks the clock until the task is aborted.
     pub(crate) async fn keep_looking(&self) {
         loop {
             tokio::time::sleep(LOOK).await;

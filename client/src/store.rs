@@ -1,4 +1,4 @@
-//! The connection to a cluster.
+//! The store client: its connection to the cluster, and retries of calls to the metadata nodes.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -16,28 +16,58 @@ use crate::error::ClientError;
 use crate::map::TopologyCache;
 use crate::running::Running;
 
-/// Buckets whose pool is remembered.
+/// Maximum number of buckets whose pool is cached.
 const MAX_BUCKETS: usize = 4096;
 
-/// Tries to have the map from the leader.
+/// Maximum attempts to fetch the cluster map from the leader.
 const MAP_TRIES: usize = 5;
 
-/// How long a command may be held up by the renewal of its certificate.
+/// Maximum time that opening a client waits for certificate renewal.
 const RENEWAL: Duration = Duration::from_secs(2);
 
-/// The cluster's clock is heard anew for a command if that was longer ago.
+/// Maximum age of the cluster clock reading that a request id is based on. An older one is refreshed first.
 const HEARD_TIME: Duration = Duration::from_secs(5);
 
-/// A command is repeated for no longer, whatever its user's timeout is: its answer is kept for so long.
+/// Upper limit on retrying a command, whatever the configured timeout. The metadata nodes remember a
+/// command's response for this long.
 const LONGEST_RETRY: Duration = Duration::from_millis(LONGEST_RETRY_MS);
 
-/// Called with the bytes that are done, as they are.
+/// A progress callback. It receives a running total: bytes, unless the call documents another unit.
 pub type Progress = Arc<dyn Fn(u64) + Send + Sync>;
 
-/// A question that is asked so soon after the map has come is the one that it was read for.
+/// A request made this soon after a cluster map refresh shares its timeout with that refresh.
 const AT_ONCE: Duration = Duration::from_secs(1);
 
-/// A cluster, from the outside. Clones share the connections.
+/// A client of the storage cluster. Clones are cheap and share their connections.
+///
+/// # Errors
+///
+/// Calls fail with a [`ClientError`]. Names such as `NotFound` in this documentation are the [`ErrorCode`]
+/// variants that [`ClientError::code`] returns. Any call that contacts the cluster can fail with the codes
+/// below; each call documents only its additional cases.
+///
+/// - `Unreachable`, `Timeout`: the nodes did not respond in time. Most calls retry until
+///   [`ClientConfig::timeout_ms`] has passed.
+/// - `NoQuorum`, `NotLeader`: the metadata nodes have no leader.
+/// - `Busy`, `ShuttingDown`: a node is overloaded or stopping. Try again later.
+/// - `Denied`: the client's certificate was rejected, or lacks the permission for the call.
+/// - `RequestExpired`: a write was delayed for so long that it can no longer be retried safely.
+/// - `Internal`: a bug, or a local failure on a node.
+///
+/// A write may have taken effect even though the call failed with `Unreachable`, `Timeout`, `NoQuorum`,
+/// `ShuttingDown` or `RequestExpired`.
+///
+/// # Permissions
+///
+/// An operator's certificate allows every call. A viewer's allows only reading the cluster's state, such as
+/// status, jobs, layout, events and redundancy grades, and opening dashboards. Any other user can read the
+/// cluster's status, pools and map, and otherwise needs scopes:
+///
+/// - `read` on a bucket to list and download its objects, or on any bucket to download a file by id;
+/// - `write` on a bucket to upload, remove and restore its objects;
+/// - `admin` on a bucket to purge its objects, change its rules or remove it;
+/// - a scope on all buckets to list buckets (`read`), to upload, unpin or repin unnamed files (`write`), and
+///   to purge those or create buckets (`admin`).
 #[derive(Clone)]
 pub struct Client {
     pub(crate) inner: Arc<ClientInner>,
@@ -47,23 +77,23 @@ pub(crate) struct ClientInner {
     pub(crate) endpoint: Endpoint,
     pub(crate) members: Arc<Members>,
     pub(crate) map: TopologyCache,
-    /// Keeps the certificate valid, for those who stay connected.
+    /// Background task that renews the certificate of a long-lived client.
     renewal: JoinHandle<()>,
     pub(crate) running: Arc<Running>,
-    /// Looks at that clock.
+    /// Background task that ticks `running`.
     looking: JoinHandle<()>,
     timeout: Duration,
-    /// The present wait for the metadata nodes; none if there is none.
+    /// The current wait for the metadata nodes, if any.
     wait: Mutex<Option<Wait>>,
     buckets: Mutex<HashMap<BucketName, PoolId>>,
 }
 
-/// A wait for the metadata nodes. Reading the map and the question that it was read for share one timeout, so
-/// that a command ends when its user said.
+/// A wait for the metadata nodes. A cluster map refresh and the request that follows it share one timeout, so
+/// that the whole call ends within the configured time.
 #[derive(Clone, Copy)]
 struct Wait {
     since: Instant,
-    /// When the map came, if the question has not followed yet.
+    /// When the cluster map arrived, if the request has not followed yet.
     map_at: Option<Instant>,
 }
 
@@ -72,14 +102,34 @@ impl Wait {
         Self { since, map_at: None }
     }
 
-    /// The question follows the map at once. One that comes later waits for its own sake.
+    /// Returns whether the cluster map arrived too long ago for the next request to share its timeout.
     fn is_over(&self) -> bool {
         self.map_at.is_some_and(|at| at.elapsed() >= AT_ONCE)
     }
 }
 
 impl Client {
-    /// Loads the identity, binds a socket and reads the map. Needs a tokio runtime around it.
+    /// Loads the client's certificate and key, binds a socket and fetches the cluster map. Must be called
+    /// within a Tokio runtime.
+    ///
+    /// # Errors
+    ///
+    /// As [`Client::open`]. Also `Unreachable` if no metadata node responds within the configured timeout,
+    /// and `Denied` if the cluster rejects the certificate.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// use std::path::Path;
+    /// use wmall_client::{Client, ClientConfig};
+    ///
+    /// # async fn example() -> Result<(), Box<dyn std::error::Error>> {
+    /// let config = ClientConfig::load(Path::new("client.toml"))?;
+    /// let client = Client::connect(&config).await?;
+    /// println!("{} pools", client.pools().await?.len());
+    /// client.close().await;
+    /// # Ok(()) }
+    /// ```
     pub async fn connect(config: &ClientConfig) -> Result<Self, ClientError> {
         let begun = Instant::now();
         let store = Self::open(config).await?;
@@ -88,9 +138,14 @@ impl Client {
         Ok(store)
     }
 
-    /// As [`Client::connect`], for a cluster that may be away: the map is read by the first call that needs
-    /// it. Each call fails after the configuration's timeout, or sooner if it is dropped sooner, and the next
-    /// one begins anew.
+    /// Like [`Client::connect`], but succeeds while the cluster is down. The first call that needs the
+    /// cluster map fetches it. While the cluster is down, each call fails after the configured timeout, and
+    /// the next call tries again.
+    ///
+    /// # Errors
+    ///
+    /// [`ClientError::Identity`] if the certificates or key cannot be loaded, [`ClientError::Bind`] if the
+    /// network endpoint cannot be created, `BadRequest` if `config` lists no metadata nodes.
     pub async fn open(config: &ClientConfig) -> Result<Self, ClientError> {
         if config.metadata.is_empty() {
             return Err(RpcError::new(ErrorCode::BadRequest, CHAIN_ONLY).into());
@@ -125,18 +180,23 @@ impl Client {
         Ok(Self { inner: Arc::new(inner) })
     }
 
-    /// Closes the connections; what is under way fails.
+    /// Closes the connections of this client and all its clones. Calls in progress fail.
     pub async fn close(&self) {
         self.inner.renewal.abort();
         self.inner.endpoint.close().await;
     }
 
-    /// The map of the cluster, as of the last answer.
+    /// Returns the cached cluster map, which may be stale. After [`Client::open`] it is empty until first
+    /// fetched.
     pub fn topology(&self) -> Arc<Topology> {
         self.inner.map.topology()
     }
 
-    /// The map with every change that was acknowledged before this call. It takes a leader.
+    /// Fetches a cluster map that includes every change acknowledged before this call.
+    ///
+    /// # Errors
+    ///
+    /// `NoQuorum` if the metadata nodes have no leader, `Busy` if the leader keeps changing.
     pub async fn current_topology(&self) -> Result<Arc<Topology>, ClientError> {
         self.inner.refresh_from_leader().await?;
         Ok(self.topology())
@@ -162,21 +222,22 @@ impl ClientInner {
         wait.since + self.timeout
     }
 
-    /// Asks the leader, again and again until the deadline.
+    /// Sends a request to the leader, retrying until the deadline.
     pub(crate) async fn ask(&self, request: MetadataRequest) -> Result<Response, RpcError> {
         let request = Request::from(request);
         let answer = loop {
             let begun = self.running.now();
             let answer = self.members.call_until(&request, self.deadline()).await;
-            // A process that was stopped has seen no member fail. Every request may come twice.
+            // If this process was suspended, the failure says nothing about the nodes, so retry. Every
+            // request is safe to repeat.
             let failed = answer.as_ref().is_err_and(|e| e.code.is_transient());
             if !failed || self.running.stopped_since(begun).is_none() {
                 break answer;
             }
             *self.waiting() = None;
         };
-        // The map comes from any member and so tells nothing of the leader: what it cost counts. Any other
-        // answer, and giving up, end the wait.
+        // Any member can serve the cluster map, so getting it does not show that there is a leader, and its
+        // time counts against the next request. Any other response, or an error, ends the wait.
         let is_map = matches!(request, Request::Metadata(MetadataRequest::GetTopology { .. }));
         let map_at = (answer.is_ok() && is_map).then(Instant::now);
         let mut waiting = self.waiting();
@@ -185,16 +246,17 @@ impl ClientInner {
         answer
     }
 
-    /// Has the leader carry out a command, again and again until the deadline, all tries under one id: a
-    /// command that took effect unseen answers the same again. The id is born by the cluster's clock, which
-    /// is heard anew where that is a while ago.
+    /// Sends a command to the leader, retrying until the deadline. All attempts share one request id, so a
+    /// command whose response was lost returns the same response again. The id carries the cluster's time,
+    /// which is refreshed first if the last reading is old.
     pub(crate) async fn command(
         &self,
         request: impl FnOnce(RequestId) -> MetadataRequest,
     ) -> Result<Response, RpcError> {
         let mut request = Request::from(request(self.new_request().await?));
         match self.command_once(&request).await {
-            // The clock was heard of a member that is behind. The command was not tried before.
+            // The clock reading came from a lagging member. No attempt can have taken effect, so a new id is
+            // safe.
             Err(Refused { error, may_have_effect: false }) if error.code == ErrorCode::RequestExpired => {
                 renumber(&mut request, self.new_request().await?);
                 self.command_once(&request).await
@@ -206,7 +268,8 @@ impl ClientInner {
 
     async fn new_request(&self) -> Result<RequestId, RpcError> {
         if !self.map.has_heard_time_within(HEARD_TIME) {
-            // Both share one timeout; without an answer to this one the command would have none either.
+            // The refresh and the command share one timeout. If the refresh fails, the command would fail
+            // too.
             self.refresh().await?;
         }
         Ok(RequestId::new(self.map.now_ms(), wmall_base::random::bytes()))
@@ -217,14 +280,14 @@ impl ClientInner {
         let answer = self.members.try_until(request, deadline).await;
         *self.waiting() = None;
         answer.inspect_err(|Refused { error, .. }| {
-            // This machine may have slept, and its monotonic clock with it.
+            // This machine may have been asleep, which stops its monotonic clock.
             if error.code == ErrorCode::RequestExpired {
                 self.map.forget_time();
             }
         })
     }
 
-    /// A read that includes every write acknowledged before it.
+    /// Performs a linearizable read, which sees every write acknowledged before it.
     pub(crate) async fn read(&self, query: Query) -> Result<QueryReply, RpcError> {
         match self.ask(MetadataRequest::Read { linearizable: true, query }).await? {
             Response::Read(reply) => Ok(reply),
@@ -232,7 +295,7 @@ impl ClientInner {
         }
     }
 
-    /// A read that any member may answer from what it has; for what proves itself.
+    /// Reads possibly stale state from any member. Use only for data that is verified afterwards.
     pub(crate) async fn read_stale(&self, query: Query) -> Result<QueryReply, RpcError> {
         let request = MetadataRequest::Read { linearizable: false, query }.into();
         let left = self.deadline().saturating_duration_since(Instant::now());
@@ -244,15 +307,17 @@ impl ClientInner {
         }
     }
 
-    /// Reads the map if it was never read.
+    /// Fetches the cluster map if none is cached.
     pub(crate) async fn need_map(&self) -> Result<(), RpcError> {
         if self.map.topology().version == 0 { self.refresh().await } else { Ok(()) }
     }
 
-    /// Reads a map that has every change acknowledged before. Only such a map proves that a pool is missing.
+    /// Fetches a cluster map that includes every acknowledged change. Only such a map proves that a pool does
+    /// not exist.
     pub(crate) async fn refresh_from_leader(&self) -> Result<(), RpcError> {
-        // The leader alone tells the status, once it has applied all that is committed. The next call goes to
-        // the member that answered last: that one, unless another call or an election comes between.
+        // Only the leader serves `Status`, and only after applying all committed entries. The next call goes
+        // to the member that responded last, which is that leader unless another call or an election
+        // intervenes.
         for _ in 0..MAP_TRIES {
             self.ask(MetadataRequest::Status).await?;
             if self.read_map().await? {
@@ -262,7 +327,8 @@ impl ClientInner {
         Err(RpcError::new(ErrorCode::Busy, "the metadata leader keeps changing").hint("try again"))
     }
 
-    /// Has a pool in the map that a bucket or a file names: the map may be older than the pool.
+    /// Refreshes the cluster map if it lacks `pool`. The cached map may predate a pool that a bucket or file
+    /// refers to.
     pub(crate) async fn need_pool(&self, pool: PoolId) -> Result<(), RpcError> {
         let is_missing = || !self.map.topology().pools.contains_key(&pool);
         if is_missing() {
@@ -271,13 +337,13 @@ impl ClientInner {
         if is_missing() { self.refresh_from_leader().await } else { Ok(()) }
     }
 
-    /// Reads the map again, if it has changed. Any member answers, also one that is behind. The leader also
-    /// says which nodes are silent.
+    /// Fetches the cluster map if it has changed. Any member may respond, even a lagging one. The leader also
+    /// reports which nodes are unresponsive.
     pub(crate) async fn refresh(&self) -> Result<(), RpcError> {
         self.read_map().await.map(drop)
     }
 
-    /// Returns true if the leader has answered.
+    /// Fetches the cluster map, and returns whether the response came from the leader.
     async fn read_map(&self) -> Result<bool, RpcError> {
         let known = self.map.topology().version;
         match self.ask(MetadataRequest::GetTopology { known }).await? {
@@ -294,7 +360,7 @@ impl ClientInner {
         }
     }
 
-    /// The pool that was asked for by name or scheme, or the one that was made first.
+    /// Finds a pool by name or scheme. If neither is given, returns the oldest pool.
     pub(crate) async fn pool(
         &self,
         name: Option<&PoolName>,
@@ -319,7 +385,7 @@ impl ClientInner {
         })
     }
 
-    /// The pool of a bucket, which stays the same as long as the bucket does.
+    /// Returns a bucket's pool. The result is cached, because a bucket never changes pools.
     pub(crate) async fn bucket_pool(&self, name: &BucketName) -> Result<PoolId, RpcError> {
         let known = self.buckets.lock().unwrap_or_else(PoisonError::into_inner).get(name).copied();
         if let Some(pool) = known {
@@ -342,8 +408,8 @@ impl ClientInner {
     }
 }
 
-/// Tries once to renew a certificate that is due, and still good for a while: the caller should not wait for
-/// long.
+/// Makes one attempt to renew a certificate that is due. Failure is only logged, because the certificate is
+/// still valid for a while.
 async fn renew(renewal: &Renewal, endpoint: &Endpoint) {
     match renewal.renew().await {
         Ok(identity) => {
@@ -355,7 +421,7 @@ async fn renew(renewal: &Renewal, endpoint: &Endpoint) {
     }
 }
 
-/// The pool that fits. Where nothing is asked of it, the one that was made first.
+/// Returns the pool that matches `name` and `scheme`, or the oldest pool if neither is given.
 fn choose_pool(
     topology: &Topology,
     name: Option<&PoolName>,
@@ -381,7 +447,7 @@ pub(crate) fn unexpected() -> RpcError {
     RpcError::internal("the response type does not match the request")
 }
 
-/// Gives a command another id.
+/// Replaces a command's request id.
 fn renumber(request: &mut Request, id: RequestId) {
     if let Request::Metadata(
         MetadataRequest::Commit { request, .. }

@@ -1,4 +1,5 @@
-//! `wmall verify`: metadata against the id, the disks' word against their keys, bytes against the chunks.
+//! Implements `wmall verify`: checks the manifest against the file id, the disks' attestations against their
+//! keys, and the stored bytes against their hashes.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,65 +19,65 @@ use crate::get::{Source, Wanted};
 use crate::map::SlotTarget;
 use crate::store::{Client, ClientInner, Progress, unexpected};
 
-/// Chunks that are looked at side by side.
+/// Number of chunks verified concurrently.
 const PARALLEL: usize = 4;
-/// How long a disk may take to sign for a piece.
+/// Timeout for a disk to sign an attestation.
 const ATTEST_TIMEOUT: Duration = Duration::from_secs(5);
-/// Moves of a chunk's pieces that a verification follows before it reports what it sees.
+/// Maximum number of times to recheck a chunk whose pieces moved during verification.
 const MAX_MOVES: usize = 4;
-/// Troubles that a report lists; the counts count all.
+/// Maximum number of problems listed in a report. The counters include all problems.
 const MAX_TROUBLES: usize = 100;
 
-/// The findings of a verification.
+/// The result of verifying a file. A piece is one replica or shard of a chunk.
 #[derive(Debug, Clone, Default, Serialize, JsonSchema)]
 pub struct VerifyReport {
-    /// The file.
+    /// Id of the file.
     pub file: Option<FileId>,
-    /// Its chunks.
+    /// Number of chunks checked, including those that store the file's manifest.
     pub chunks: u64,
-    /// Chunks per grade.
+    /// Number of chunks in each redundancy grade.
     pub grades: GradeCounts,
-    /// Pieces that their disks have signed for, now, under the keys that the map has.
+    /// Number of pieces whose disks confirmed them with a fresh, valid signature.
     pub pieces_attested: u64,
-    /// Pieces that were read and are good.
+    /// Number of pieces that were read and matched their hash.
     pub pieces_good: u64,
-    /// Pieces that should count and are not good, or could not be read from their disks.
+    /// Number of pieces that the metadata lists as healthy, but that are corrupt, missing or unreadable.
     pub pieces_bad: u64,
-    /// Pieces whose nodes refused to be asked or did not answer, which says nothing of the pieces.
+    /// Number of pieces that could not be checked because their node rejected the request or did not respond.
     pub pieces_unasked: u64,
-    /// Pieces that are known to be missing, or on nodes that do not answer.
+    /// Number of pieces that the metadata already lists as missing or as on an unresponsive node.
     pub pieces_absent: u64,
-    /// Chunks of which no good piece could be read.
+    /// Number of chunks that could not be read from their pieces.
     pub unreadable: u64,
-    /// The first troubles, one by one.
+    /// The first 100 problems found.
     pub troubles: Vec<VerifyTrouble>,
-    /// Troubles beyond those.
+    /// Number of further problems that are not listed.
     pub troubles_unlisted: u64,
 }
 
-/// One finding.
+/// A problem found while verifying a file.
 #[derive(Debug, Clone, Serialize, JsonSchema)]
 pub struct VerifyTrouble {
-    /// The chunk.
+    /// Id of the affected chunk.
     pub chunk: ChunkId,
-    /// The node, if it is about one piece.
+    /// The affected node, if the problem concerns a single piece.
     pub node: Option<NodeName>,
-    /// The fault.
+    /// Description of the problem.
     pub what: String,
 }
 
 impl VerifyReport {
-    /// Whether every chunk could be read and no piece that counts is bad.
+    /// Returns whether every chunk was readable and no supposedly healthy piece is bad.
     pub fn is_good(&self) -> bool {
         self.unreadable == 0 && self.pieces_bad == 0
     }
 
-    /// True if every piece that should count was asked for with an answer.
+    /// Returns whether every supposedly healthy piece could be checked.
     pub fn is_complete(&self) -> bool {
         self.pieces_unasked == 0
     }
 
-    /// Counts a piece by what became of asking for it.
+    /// Counts a piece as unchecked or bad, depending on the error that checking it returned.
     fn count(&mut self, error: &RpcError) {
         match says_nothing_of_a_piece(error.code) {
             true => self.pieces_unasked += 1,
@@ -101,8 +102,28 @@ impl VerifyReport {
 }
 
 impl Client {
-    /// Checks a file: its manifest against its id, the signed word of each disk that should have a piece, and
-    /// one good copy of each chunk; with `deep`, every piece. `progress` counts chunks.
+    /// Verifies a stored file: checks its manifest against its id, collects a signed attestation from each
+    /// disk that should hold a piece, and reads enough pieces to verify each chunk. With `deep`, reads every
+    /// piece. `progress` receives the number of chunks checked.
+    ///
+    /// # Errors
+    ///
+    /// As [`Client::manifest`]. Damaged or missing pieces are not errors: see [`VerifyReport::is_good`] and
+    /// [`VerifyReport::is_complete`].
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// use wmall_client::Source;
+    ///
+    /// # async fn example(client: wmall_client::Client) -> Result<(), Box<dyn std::error::Error>> {
+    /// let source = Source::Object("reports".parse()?, "2026/q1.pdf".parse()?);
+    /// let report = client.verify(&source, true, None).await?;
+    /// for trouble in &report.troubles {
+    ///     eprintln!("chunk {}: {}", trouble.chunk, trouble.what);
+    /// }
+    /// # Ok(()) }
+    /// ```
     pub async fn verify(
         &self,
         source: &Source,
@@ -129,16 +150,16 @@ impl Client {
     }
 }
 
-/// The chunks of a file with their lengths, and behind them the blocks that the manifest is stored as: these
-/// are kept like any chunk.
+/// Returns the id and length of each chunk of a file, followed by those of its manifest blocks, which are
+/// stored like any other chunk.
 pub(crate) fn all_chunks(manifest: &Manifest) -> impl Iterator<Item = (ChunkId, u32)> {
     let chunks = manifest.chunks().iter().enumerate().map(|(i, &chunk)| (chunk, manifest.chunk_length(i)));
     chunks.chain(manifest.blocks().into_iter().map(|block| (ChunkId::of(&block), block.len() as u32)))
 }
 
 impl ClientInner {
-    /// Looks at a chunk; and looks again, at where it is then, if something was amiss and its pieces have
-    /// moved meanwhile.
+    /// Verifies a chunk. If there was a problem and the pieces have moved meanwhile, repeats at their new
+    /// location.
     async fn verify_chunk(
         self: Arc<Self>,
         pool: PoolId,
@@ -185,7 +206,7 @@ impl ClientInner {
         let scheme = topology.pools.get(&pool).ok_or_else(unknown)?.pool.scheme;
         let piece_length = scheme.piece_length(length);
         let wanted = |slot: u8| {
-            // Without its digest no shard is right.
+            // A shard without a recorded digest is compared with zeros, so it always fails.
             let digest = Some(view.digests.get(usize::from(slot)).copied().unwrap_or_default());
             if scheme.is_striped() {
                 Wanted { pool, chunk, slot: Some(slot), length: piece_length, digest }
@@ -219,7 +240,7 @@ impl ClientInner {
                 Err(_) => {}
             }
         }
-        // Good pieces are bytes that were committed; that they make the chunk is seen by making it.
+        // Valid shards only match their committed digests. Fetch the chunk to prove that they decode to it.
         let proven = report.pieces_good >= scheme.needed() as u64 && !scheme.is_striped();
         let readable = proven || self.fetch_chunk(pool, chunk, length).await.is_ok();
         if !readable {
@@ -229,7 +250,8 @@ impl ClientInner {
         Ok(report)
     }
 
-    /// Has the disk of a slot sign that it has the piece, and holds that against the map.
+    /// Requests a signed attestation that a slot's disk holds the piece, and verifies it with the disk's key
+    /// from the cluster map.
     pub(crate) async fn attested(
         &self,
         topology: &Topology,
@@ -274,7 +296,7 @@ impl ClientInner {
     }
 }
 
-/// True if an error is about the node, its clock, its load or the way to it, and not about a piece.
+/// Returns whether an error concerns the node (its clock, its load or the network) rather than the piece.
 fn says_nothing_of_a_piece(code: ErrorCode) -> bool {
     code.is_transient() || code == ErrorCode::Denied
 }

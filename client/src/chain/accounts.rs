@@ -12,7 +12,7 @@ use wmall_rbft::{Digest, Time};
 use super::ChainClient;
 use super::error::{ChainError, failed};
 
-/// A state that a checkpoint proves.
+/// The state root, height and time of a verified checkpoint.
 pub(super) struct ProvenState {
     pub(super) root: Digest,
     pub(super) height: u64,
@@ -27,10 +27,29 @@ fn not_proven(why: impl ToString) -> ChainError {
 }
 
 impl ChainClient {
-    /// Returns all holdings of an account, proven, and the height at which they held.
+    /// Returns all balances of an account, proven, and the height at which they were valid. The list is empty
+    /// for an account that was never used.
     ///
-    /// An account with more than 10,000 assets is read in pages. Each page is proven at the newest checkpoint
-    /// of its moment, and the height is that of the oldest page.
+    /// An account with more than 10,000 assets is read in pages. Each page is proven against the checkpoint
+    /// that is newest when it is read, and the returned height is that of the oldest page.
+    ///
+    /// # Errors
+    ///
+    /// [`ChainError::NotFound`] on a successor chain that has no stable checkpoint yet.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// use wmall_chain_api::KeyFile;
+    ///
+    /// # async fn example(chain: wmall_client::ChainClient) -> Result<(), Box<dyn std::error::Error>> {
+    /// let account = KeyFile::load("alice.key".as_ref())?.account();
+    /// let (holdings, height) = chain.holdings(&account).await?;
+    /// for holding in holdings {
+    ///     println!("asset {}: {} units at block {height}", holding.asset.0, holding.balance);
+    /// }
+    /// # Ok(()) }
+    /// ```
     pub async fn holdings(&self, id: &AccountId) -> Result<(Vec<Holding>, u64), ChainError> {
         match self
             .inquire(self.any().await?, |client| async move { self.holdings_at(&client, id).await })
@@ -44,7 +63,12 @@ impl ChainClient {
         }
     }
 
-    /// Returns one proven page of an account and its height. Pass the page's `next` as `from` for the next one.
+    /// Returns one proven page of an account's balances and its height. Pass the page's `next` as `from` to
+    /// get the next page.
+    ///
+    /// # Errors
+    ///
+    /// [`ChainError::NotFound`] if the chain has no stable checkpoint yet.
     pub async fn holdings_page(
         &self,
         id: &AccountId,
@@ -90,7 +114,7 @@ impl ChainClient {
         Ok((page.map_err(not_proven)?, state.height))
     }
 
-    /// Reads an account's holding of an asset, or its own entry if `asset` is `None`.
+    /// Reads an account's balance of `asset`, or its keys and nonces if `asset` is `None`.
     pub(super) async fn entry(
         &self,
         first: WsClient,
@@ -132,10 +156,10 @@ impl ChainClient {
         Ok(ProvenState { root, height: sequence.0, time })
     }
 
-    /// Whether a failed request means that the chain has no stable checkpoint yet.
+    /// Returns whether a failed request means that the chain has no stable checkpoint yet.
     ///
-    /// This needs no F + 1 validators if all that respond report height 0, because the result is still proven:
-    /// it is the state of the genesis, and is returned with that height.
+    /// If all responding validators report height 0, F + 1 confirmations are not required, because the result
+    /// is still proven: it is the genesis state, and is returned with height 0.
     async fn has_no_checkpoint(&self, failure: &ChainError) -> bool {
         if self.epochs().current() > 0 {
             return false;
@@ -148,7 +172,7 @@ impl ChainClient {
         !statuses.is_empty() && statuses.iter().all(|status| status.final_height == 0)
     }
 
-    /// Proves from the genesis, which is the only proven state before the first stable checkpoint.
+    /// Builds a proof from the genesis state, the only proven state before the first stable checkpoint.
     fn at_genesis<P>(
         &self,
         prove: impl FnOnce(&[(Key, Vec<u8>)]) -> P,

@@ -1,4 +1,4 @@
-//! Reading a part of the chain through: every block is there, proven, and follows the one before it.
+//! Audits a range of blocks: checks that each block exists, is proven, and links to its parent.
 
 use std::ops::RangeInclusive;
 
@@ -14,22 +14,27 @@ use super::error::{ChainError, failed};
 use super::{ChainClient, Followed};
 use crate::store::Progress;
 
-/// The sum of an audit.
+/// Summary of a successful audit.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct Audited {
-    /// Blocks that were read.
+    /// Number of blocks verified.
     pub blocks: u64,
-    /// Transactions in them that have a receipt.
+    /// Number of executed transactions (those with a receipt) in these blocks.
     pub transactions: u64,
     /// The hash of the last block.
     pub last: Option<Hex>,
 }
 
 impl ChainClient {
-    /// Reads all blocks of a range, with their batches and receipts. A checkpoint that was trusted before has
-    /// to be part of the chain as it is now. `progress` hears of blocks.
+    /// Downloads and verifies all blocks in `heights`, with their batches and receipts. If `trusted` is
+    /// given, also checks that the chain still contains that checkpoint's block. `progress` receives the
+    /// number of blocks verified.
     ///
-    /// Fails if a validator reports a fork, or proves another block at the end of the range.
+    /// # Errors
+    ///
+    /// [`ChainError::NotFound`] if a block is not final yet. [`ChainError::NotProven`] if a check fails;
+    /// [`is_fork`](ChainError::is_fork) is then true if a validator reports a fork or proves a different last
+    /// block.
     pub async fn audit(
         &self,
         heights: RangeInclusive<u64>,
@@ -79,7 +84,7 @@ impl ChainClient {
         Ok(sum)
     }
 
-    /// A block with its proof checked. The client that knows its validators is kept for the next one.
+    /// Fetches a block and verifies its proof. Caches the light client in `known` for the next call.
     pub(super) async fn proven_block(
         &self,
         client: &WsClient,

@@ -21,10 +21,10 @@ fn follow_end(light: &mut LightClient, epoch: u64, end: &CertifiedCheckpoint) ->
 }
 
 impl ChainClient {
-    /// Keeps the verified epochs in `file`, so that later processes also reject retired validators.
+    /// Persists the verified epochs in `file`, so that later processes also reject retired validators.
     ///
-    /// A missing or damaged file counts as empty. If the file cannot be written, the client logs a warning and
-    /// remembers the epochs in memory only.
+    /// A missing or damaged file counts as empty. If the file cannot be written, the client logs a warning
+    /// and remembers the epochs in memory only.
     #[must_use]
     pub fn with_epoch_file(self, file: &Path) -> Self {
         let is_valid = |(newest, ends): &(u64, Vec<CertifiedCheckpoint>)| {
@@ -42,7 +42,8 @@ impl ChainClient {
         self.epochs.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Follows the ends of epochs from the genesis up to `epoch`, and returns them as well.
+    /// Returns a light client for `epoch`, built by verifying each epoch-ending checkpoint since the genesis,
+    /// and those checkpoints.
     pub(super) async fn light_at(&self, client: &WsClient, epoch: u64) -> Result<Followed, ChainError> {
         let (mut light, mut ends) = (LightClient::new(&self.genesis)?, Vec::new());
         for ended in 0..epoch {

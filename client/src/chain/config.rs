@@ -1,4 +1,4 @@
-//! The chain in a client's configuration.
+//! The `[chain]` section of `client.toml`.
 
 use std::path::{Path, PathBuf};
 
@@ -10,27 +10,28 @@ use wmall_proto::Address;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ChainConfig {
-    /// Where validators answer users.
+    /// RPC addresses of the validators.
     pub validators: Vec<Address>,
-    /// Folder of the genesis. A path is relative to the folder of this file.
+    /// Directory of the genesis files. A relative path is resolved against the configuration file's
+    /// directory.
     pub genesis: PathBuf,
-    /// For validators on other machines.
+    /// TLS trust roots and access token. Required to reach validators on other machines.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub access: Option<ChainAccess>,
 }
 
-/// Files by which validators on other machines let a client in, and are known to be the right ones.
+/// Files with which the client verifies remote validators and authenticates to them.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ChainAccess {
-    /// Certificates of the authorities that theirs lead to: PEM.
+    /// PEM file with the CA certificates that the validators' TLS certificates chain to.
     pub authorities: PathBuf,
-    /// The token, as `wmall chain token` has shown it.
+    /// File with the access token that `wmall chain token` printed.
     pub token: PathBuf,
 }
 
 impl ChainConfig {
-    /// Takes relative paths as those beside this file.
+    /// Resolves relative paths against the directory that contains `file`.
     pub fn resolve(&mut self, file: &Path) {
         beside(file, &mut self.genesis);
         if let Some(access) = &mut self.access {

@@ -1,4 +1,4 @@
-//! Connections to validators: in the clear on this machine, under TLS and with a token to others.
+//! Connects to validators: in plain text on the local machine, with TLS and an access token to remote ones.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -19,18 +19,18 @@ use wmall_proto::address::Host;
 use super::config::{ChainAccess, ChainConfig};
 use super::error::{ChainError, failed};
 
-/// How long a connection may take.
+/// Timeout for each step of establishing a connection.
 pub(super) const DIAL: Duration = Duration::from_secs(3);
-/// How long a validator has for a call that waits for no block. Then the next one is asked.
+/// Timeout for a call that does not wait for a block. After it, the client tries the next validator.
 pub(super) const PROMPT: Duration = Duration::from_secs(5);
-/// How long one of several addresses may take.
+/// Connect timeout for each IP address that a host name resolves to.
 const DIAL_EACH: Duration = Duration::from_secs(1);
-/// The most bytes of an answer: those of a validator have no more.
+/// Maximum size of a response in bytes. Validators send nothing larger.
 const MAX_ANSWER: u32 = 64 << 20;
 
-/// Makes connections.
+/// Opens WebSocket connections to validators.
 pub(super) struct Dialer {
-    /// For a call.
+    /// Timeout for one call.
     timeout: Duration,
     tls: Option<(TlsConnector, HeaderMap)>,
     /// The id of the client's chain, and the directory of its genesis.
@@ -39,13 +39,13 @@ pub(super) struct Dialer {
 }
 
 impl Dialer {
-    /// Reads the files of the configuration.
+    /// Creates a dialer, loading the CA certificates and token that `config` names.
     pub(super) fn new(config: &ChainConfig, chain: Hex, timeout: Duration) -> Result<Self, ChainError> {
         let tls = config.access.as_ref().map(load).transpose()?;
         Ok(Self { timeout, tls, chain, genesis: config.genesis.clone() })
     }
 
-    /// Rejects the status of a validator that runs another chain than the client's genesis describes.
+    /// Rejects the status of a validator whose chain id differs from that of the client's genesis.
     pub(super) fn same_chain(&self, status: StatusView) -> Result<StatusView, ChainError> {
         match status.chain == self.chain {
             true => Ok(status),
@@ -53,7 +53,8 @@ impl Dialer {
         }
     }
 
-    /// Connects to a validator, and asks how it is. The answer may take so long, and [`PROMPT`] at least.
+    /// Connects to a validator and fetches its status. Waits for the status up to `limit`, but at least
+    /// [`PROMPT`].
     pub(super) async fn dial_with_status(
         &self,
         validator: &Address,
@@ -66,7 +67,6 @@ impl Dialer {
         Ok((client, self.same_chain(status)?))
     }
 
-    /// Connects to a validator.
     pub(super) async fn dial(&self, validator: &Address) -> Result<WsClient, ChainError> {
         let unreachable =
             |why: &dyn std::fmt::Display| ChainError::Unreachable(format!("{validator}: {why}"));
@@ -87,7 +87,7 @@ impl Dialer {
             }
         };
         connected.map_err(|error| match &error {
-            // The crate names the status in its text alone.
+            // `jsonrpsee` exposes the HTTP status only in the error text.
             CallError::Transport(why) if why.to_string().contains("401") => {
                 ChainError::Denied(validator.clone())
             }
@@ -103,8 +103,8 @@ fn host(validator: &Address) -> String {
     }
 }
 
-/// Connects to the first address that answers. Each has its own time, so that a dead one is in no other's
-/// way.
+/// Connects to the first resolved address that accepts. Each address has its own timeout, so that a dead one
+/// does not block the rest.
 async fn connect(validator: &Address) -> std::io::Result<TcpStream> {
     let mut last = std::io::ErrorKind::NotFound.into();
     for address in tokio::net::lookup_host((host(validator), validator.port())).await? {

@@ -1,4 +1,4 @@
-//! Why a call to the chain failed.
+//! Errors of the ledger client.
 
 use std::path::Path;
 use std::time::Duration;
@@ -9,44 +9,45 @@ use wmall_ledger::{Malformed, NotProven};
 use wmall_proto::Address;
 use wmall_rbft::ValidatorSetError;
 
-/// The reason.
+/// The error returned by [`ChainClient`](crate::ChainClient) calls.
 #[derive(Debug, thiserror::Error)]
 pub enum ChainError {
-    /// The genesis can't be used.
+    /// The genesis is unreadable or invalid.
     #[error(transparent)]
     Genesis(#[from] GenesisError),
-    /// Its validators are no set.
+    /// The genesis does not define a valid validator set.
     #[error(transparent)]
     Validators(#[from] ValidatorSetError),
-    /// No validator answers.
+    /// No validator responded. Contains the last connection error.
     #[error("no validator responds; last error: {0}")]
     Unreachable(String),
-    /// A local file can't be used: an access file, an input, or a genesis that belongs to another chain.
+    /// A local file cannot be used: an access file, an input file, or a genesis that belongs to another
+    /// chain.
     #[error("{path}: {why}")]
     Access {
-        /// The file.
+        /// Path of the file.
         path: String,
-        /// The reason.
+        /// What is wrong with the file.
         why: String,
     },
-    /// A validator does not know the token.
+    /// The validator at this address rejected the access token.
     #[error("{0} rejected this client's access token")]
     Denied(Address),
-    /// The request was rejected.
+    /// The request or transaction was rejected. Contains the reason.
     #[error("{0}")]
     Refused(String),
-    /// There is no such thing.
+    /// The requested block, transaction or other item does not exist, or not yet.
     #[error("{0}")]
     NotFound(String),
-    /// It did not become final in time. It may still.
+    /// The transaction did not reach the requested stage in time. It may still execute.
     #[error("transaction {id} is not final after {} s", after.as_secs())]
     Timeout {
-        /// The transaction.
+        /// Id of the transaction.
         id: Hex,
-        /// How long it was waited for.
+        /// How long the client waited.
         after: Duration,
     },
-    /// A response has a wrong proof, or is [unconfirmed](Self::is_unconfirmed).
+    /// A response has an invalid proof, or is [unconfirmed](Self::is_unconfirmed).
     #[error("cannot verify a validator's response: {0}")]
     NotProven(String),
 }
@@ -64,7 +65,8 @@ impl ChainError {
         ))
     }
 
-    /// Whether fewer than F + 1 validators reported "not found" or "rejected". The report may be false.
+    /// Returns whether fewer than F + 1 validators reported "not found" or "rejected". Such a report may be
+    /// false.
     pub fn is_unconfirmed(&self) -> bool {
         matches!(self, Self::NotProven(why) if why.starts_with(UNCONFIRMED))
     }
@@ -74,7 +76,7 @@ impl ChainError {
         Self::Access { path: genesis.display().to_string(), why }
     }
 
-    /// Whether the client's genesis belongs to another chain than the validator's.
+    /// Returns whether the client's genesis belongs to a different chain than the validator runs.
     pub fn is_other_chain(&self) -> bool {
         matches!(self, Self::Access { why, .. } if why.starts_with(OTHER_CHAIN))
     }
@@ -83,7 +85,7 @@ impl ChainError {
         Self::NotProven(format!("{FORKED}{evidence}"))
     }
 
-    /// Whether an audit has found two certified histories.
+    /// Returns whether an audit found two conflicting certified histories.
     pub fn is_fork(&self) -> bool {
         matches!(self, Self::NotProven(why) if why.starts_with(FORKED))
     }
@@ -92,7 +94,7 @@ impl ChainError {
         Self::Access { path: file.display().to_string(), why: format!("the file{CHANGED}") }
     }
 
-    /// Whether an input file changed while it was read.
+    /// Returns whether an input file changed while it was being read.
     pub fn is_changed(&self) -> bool {
         matches!(self, Self::Access { why, .. } if why.ends_with(CHANGED))
     }
@@ -110,7 +112,7 @@ impl From<Malformed> for ChainError {
     }
 }
 
-/// The answer of a validator that is an error.
+/// Converts a JSON-RPC client error into a [`ChainError`].
 pub(super) fn failed(error: CallError) -> ChainError {
     match error {
         CallError::Call(answer) if answer.code() == ApiCode::NotFound as i32 => {

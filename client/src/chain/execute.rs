@@ -19,7 +19,7 @@ use super::error::{ChainError, failed};
 use super::send::{Acknowledged, Unsent};
 use super::signing::Prepared;
 
-/// The first and the longest pause between checks on whether an attempt can still execute.
+/// Initial and maximum delay between checks of whether an attempt can still execute.
 const FIRST_PAUSE: Duration = Duration::from_millis(300);
 const MAX_PAUSE: Duration = Duration::from_secs(2);
 /// Blocks per request when searching for an attempt.
@@ -29,9 +29,9 @@ const PAGE: u64 = 16;
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Executed {
-    /// The id of the attempt that succeeded.
+    /// The id of the attempt that reached the stage.
     pub id: Hex,
-    /// How far it has come.
+    /// The stage that the transaction has reached, with its receipt if it is final.
     pub acknowledged: Acknowledged,
 }
 
@@ -42,13 +42,13 @@ pub struct Executed {
 pub struct SendError {
     /// The cause.
     pub error: ChainError,
-    /// The id and expiry time of a transaction that may still execute. Check it with
-    /// [`ChainClient::transaction_status`] before repeating the operation.
+    /// The id and expiry time (milliseconds since the Unix epoch) of a transaction that may still execute.
+    /// Check it with [`ChainClient::transaction_status`] before repeating the operation.
     pub in_doubt: Option<(Hex, u64)>,
 }
 
 /// Claims a transaction id on this host until the result is dropped. Returns `Err` if another process, which
-/// must have built the identical transaction, has claimed it.
+/// must have built an identical transaction, has claimed it.
 #[cfg(target_os = "linux")]
 fn claim(id: &TransactionId) -> Result<Option<std::os::unix::net::UnixDatagram>, ()> {
     use std::os::linux::net::SocketAddrExt;
@@ -66,23 +66,52 @@ fn claim(_: &TransactionId) -> Result<Option<()>, ()> {
 }
 
 impl ChainClient {
-    /// Executes `body` for the key's own account and returns the proven receipt. See [`Self::execute`].
+    /// Executes `body` for the key's own account and returns the proven final receipt. Shorthand for
+    /// [`Self::execute`] with [`Stage::Final`].
+    ///
+    /// # Errors
+    ///
+    /// Returns the [`SendError::error`] of [`Self::execute`]. After [`ChainError::Timeout`] or an
+    /// [unconfirmed](ChainError::is_unconfirmed) rejection, the operation may still execute.
     pub async fn act(&self, key: &KeyFile, body: Body) -> Result<FinalReceipt, ChainError> {
         self.execute(key, body, Stage::Final).await.map_err(|failed| failed.error)?.acknowledged.into_final()
     }
 
-    /// Signs and sends `body` for the key's own account, and waits until it is [`Stage::Ordered`] or
-    /// [`Stage::Final`], proven.
+    /// Signs and sends `body` for the key's own account, and waits for proof that it is [`Stage::Ordered`] or
+    /// [`Stage::Final`].
     ///
-    /// Each call executes at most once, and concurrent calls with one key do not fail each other.
+    /// Each call executes at most once, and concurrent calls with the same key do not make each other fail.
+    /// `Ok` does not mean that the operation succeeded: check that the final receipt's `code` is 0.
     ///
     /// # Errors
     ///
-    /// If [`SendError::in_doubt`] is set, the operation may still execute.
+    /// Fails like [`Self::sign`] and [`Self::send_until`]. If [`SendError::in_doubt`] is set, the operation
+    /// may still execute; do not repeat it before checking.
+    ///
+    /// # Examples
+    ///
+    /// Transfers 250 units of asset 0:
+    ///
+    /// ```no_run
+    /// use wmall_chain_api::{KeyFile, Stage};
+    /// use wmall_chain_runtime::assets::Act;
+    /// use wmall_client::Acknowledged;
+    /// use wmall_ledger::{AccountId, AssetId};
+    ///
+    /// # async fn example(chain: wmall_client::ChainClient, bob: AccountId)
+    /// #     -> Result<(), Box<dyn std::error::Error>> {
+    /// let key = KeyFile::load("alice.key".as_ref())?;
+    /// let transfer = Act::Transfer { asset: AssetId(0), outputs: vec![(bob, 250)] };
+    /// let executed = chain.execute(&key, transfer.body(), Stage::Final).await?;
+    /// if let Acknowledged::Final(proven) = executed.acknowledged {
+    ///     println!("transaction {}: result code {}", executed.id, proven.receipt.code);
+    /// }
+    /// # Ok(()) }
+    /// ```
     pub async fn execute(&self, key: &KeyFile, body: Body, until: Stage) -> Result<Executed, SendError> {
         let deadline = Instant::now() + self.timeout;
         loop {
-            // The last lane is left to the duties of validators.
+            // The last lane is reserved for the validators' system transactions.
             let lane = random::bytes::<1>()[0] % (MAX_LANES as u8 - 1);
             let prepared = self.prepare(key, &body, lane).await;
             let attempt = prepared.map_err(|error| SendError { error, in_doubt: None })?;
@@ -151,7 +180,8 @@ impl ChainClient {
     }
 }
 
-/// Whether no block from `first` up to the verified checkpoint `last` has a receipt for the transaction.
+/// Returns whether no block from `first` up to the verified checkpoint `last` has a receipt for the
+/// transaction.
 async fn is_absent(
     client: &WsClient,
     id: &TransactionId,

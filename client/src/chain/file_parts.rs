@@ -10,10 +10,10 @@ use wmall_chain_runtime::records::MAX_DATA;
 
 use super::error::ChainError;
 
-/// Bytes of a part, after its number and the count of all parts.
+/// Payload bytes per part. The first 8 bytes of a record hold the part number and the part count.
 pub(super) const PART: usize = MAX_DATA - 8;
 
-/// A local file, in parts.
+/// A local file, split into parts.
 pub(super) struct FileParts {
     file: File,
     path: PathBuf,
@@ -69,7 +69,7 @@ impl FileParts {
         }
     }
 
-    /// The number of a part, if `data` is one of the parts.
+    /// Returns the part number if `data` is one of this file's parts.
     pub(super) fn number_of(&self, data: &[u8]) -> Result<Option<u32>, ChainError> {
         let number = data.first_chunk().map(|bytes| u32::from_le_bytes(*bytes)).filter(|n| *n < self.count);
         Ok(match number {

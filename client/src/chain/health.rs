@@ -1,5 +1,7 @@
-//! Findings about a chain, from what its validators say of themselves. `wmall health` has them beside those
-//! of the cluster, and docs/health.md has this table.
+//! Health checks of the ledger, evaluated on the statuses that its validators report.
+//!
+//! `wmall health` shows these findings together with those of the storage cluster. docs/health.md contains
+//! the same table.
 
 use std::collections::BTreeMap;
 
@@ -11,24 +13,25 @@ use wmall_base::human::{show_bytes, show_ms};
 
 use super::ChainError;
 
-/// Each validator of the configuration, with its answer.
+/// The address of each configured validator, with its status or error.
 pub(super) type Answers = [(Address, Result<StatusView, ChainError>)];
 
-/// A promise of the chain, and all there is to say of its being broken.
+/// A health check of the ledger, with the details to report when it fails.
 #[derive(Clone, Copy)]
 pub struct ChainPromise {
-    /// The code of the finding, which does not change between versions.
+    /// Code of the finding. Stable across releases.
     pub code: &'static str,
-    /// How bad it is when it is broken.
+    /// Severity of the finding.
     pub severity: Severity,
-    /// The promise.
+    /// The condition that holds on a healthy chain.
     pub promise: &'static str,
-    /// Advice for the operator.
+    /// What the operator should do when the check fails.
     pub advice: &'static str,
     broken: fn(&Answers) -> Option<String>,
 }
 
-/// The first eight of [`CHAIN_CHECKS`]. Deprecated: the length of an array is part of its type.
+/// The first eight entries of [`CHAIN_CHECKS`]. Deprecated: it cannot grow, because an array's length is part
+/// of its type.
 pub const CHAIN_PROMISES: [ChainPromise; 8] =
     *CHAIN_CHECKS.first_chunk().expect("CHAIN_CHECKS has at least eight entries");
 
@@ -220,12 +223,13 @@ pub const CHAIN_CHECKS: &[ChainPromise] = &[
     },
 ];
 
-/// The codes of all findings: those of a cluster, then those of a chain.
+/// Returns the codes of all health findings: first the storage cluster's, then the ledger's.
 pub fn finding_codes() -> Vec<&'static str> {
     CODES.into_iter().chain(CHAIN_CHECKS.iter().map(|promise| promise.code)).collect()
 }
 
-/// Everything about the chain that needs attention.
+/// Runs all of [`CHAIN_CHECKS`] on the result of [`ChainClient::statuses`](crate::ChainClient::statuses), and
+/// returns a finding for each failed check.
 pub fn chain_health(answers: &Answers) -> Vec<Finding> {
     let finding = |&ChainPromise { code, severity, advice, broken, .. }: &ChainPromise| {
         Some(Finding { code, severity, what: broken(answers)?, advice, muted: false })
@@ -233,7 +237,7 @@ pub fn chain_health(answers: &Answers) -> Vec<Finding> {
     CHAIN_CHECKS.iter().filter_map(finding).collect()
 }
 
-/// Says why the chain produces no blocks, or returns `None` if it is running or no validator responds.
+/// Explains why the chain produces no blocks. Returns `None` if it is running or no validator responds.
 pub fn halt_of(answers: &Answers) -> Option<String> {
     let findings = chain_health(answers);
     CHAIN_HALTS
@@ -263,7 +267,7 @@ fn stopped(answers: &Answers) -> Option<String> {
             "only {count} of {size} validators are voting, and a quorum needs {quorum}{causes}"
         ));
     }
-    // A validator that lags behind is stalled by itself, and CHAIN_WAITS covers a full archive window.
+    // A stall at a lagging validator is a local problem. CHAIN_WAITS covers a stall caused by the archive.
     let height = heard(answers).map(|status| status.height).max()?;
     let stalled = heard(answers).find(|s| s.is_stalled() && s.height == height && s.state != "waiting")?;
     let waited = show_ms(stalled.stalled_ms / 1000 * 1000);
@@ -289,15 +293,15 @@ pub(super) fn heard(answers: &Answers) -> impl Iterator<Item = &StatusView> {
     answers.iter().filter_map(|(_, answer)| answer.as_ref().ok())
 }
 
-/// Validators that vote, of how many seats, and how many have to.
+/// The number of voting validators, the size of the validator set, and the quorum size.
 pub(super) struct Voters {
     pub(super) count: u64,
     pub(super) size: u64,
     pub(super) quorum: u64,
 }
 
-/// Counts the most validators that any of them is connected with, less those known to abstain. None where no
-/// validator answers.
+/// Estimates the voters: the highest connection count reported in the newest epoch, minus the validators
+/// known to abstain. Returns `None` if no validator responds.
 pub(super) fn voters(answers: &Answers) -> Option<Voters> {
     let newest = heard(answers).max_by_key(|status| (status.epoch, status.connected))?;
     let count = newest.connected.saturating_sub(heard(answers).filter(|s| s.abstains()).count() as u64);

@@ -1,7 +1,7 @@
-//! Files in a chain's blocks: records of at most 64 KiB each, under a topic that is the file's hash.
+//! Stores a file in the chain's blocks, as records of at most 64 KiB under a topic that is the file's hash.
 //!
-//! Every part says its number and how many there are. So a run that was broken off goes on with what is
-//! missing, and a part that somebody else has put there under the same topic counts only if it is right.
+//! Each part carries its number and the total count, so an interrupted run resumes with the missing parts. A
+//! record that another sender has written under the same topic counts only if its content matches.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,33 +20,34 @@ use super::file_parts::{FileParts, PART};
 use super::signing::{VALID_MS, chain_time};
 use crate::store::Progress;
 
-/// Lanes of the account that parts travel in, and parts of each that are under way.
+/// Number of nonce lanes used to send parts, and number of parts in flight per lane.
 const LANES: u8 = 8;
 const OF_LANE: usize = 32;
-/// Entries of a topic that are asked for at once.
+/// Number of history entries per request.
 const PAGE: u32 = 32;
-/// How long a round of parts may take before the missing ones are sent again.
+/// How long to wait for a round of parts before resending the missing ones.
 const ROUND: Duration = Duration::from_secs(30);
-/// Between looks at an index that is behind.
+/// Delay between polls of a transaction index that is lagging.
 const PAUSE: Duration = Duration::from_millis(50);
 
-/// A file as a chain has it.
+/// A file stored in the chain's blocks.
 #[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, JsonSchema)]
 pub struct IngestedFile {
-    /// Its hash, which is the topic of its parts.
+    /// BLAKE3 hash of the file, which is the topic of its records.
     pub topic: String,
-    /// Its bytes.
+    /// Size of the file in bytes.
     pub bytes: u64,
-    /// Its parts.
+    /// Number of parts.
     pub parts: u32,
-    /// Those that were sent by this call; the others were there.
+    /// Number of parts that this call sent. The others were already in the chain.
     pub sent: u32,
-    /// The blocks that have them: the first and the last one.
+    /// Heights of the first and last block that contain a part.
     pub blocks: Option<(u64, u64)>,
 }
 
 impl FileParts {
-    /// Notes the blocks of parts that are final, from a place on. Returns the place behind the last one.
+    /// Adds to `found` the block height of each final part at or after `from`. Returns the position to resume
+    /// from.
     async fn find(
         &self,
         client: &WsClient,
@@ -71,7 +72,8 @@ impl FileParts {
     }
 }
 
-/// So many records of a topic from a place on, or from where the validator's index begins.
+/// Returns up to `limit` records of a topic, starting at `from`, or at the start of the validator's index if
+/// that is later.
 async fn indexed_page(
     client: &WsClient,
     topic: &str,
@@ -87,12 +89,12 @@ async fn indexed_page(
         let first = client.status().await.map_err(failed)?.first_indexed;
         let first = first.filter(|first| *first > from.height.max(1)).ok_or(error)?;
         from = PlaceView { height: first.saturating_add(lead), index: 0 };
-        // A full index lets go of a block for each new one, so each try stays further ahead of it.
+        // A full index prunes one block for each new block, so each retry starts further ahead.
         lead = lead.saturating_mul(2).max(1);
     }
 }
 
-/// Waits until transactions are final and in a validator's index, which may be some blocks behind.
+/// Waits until the transactions are final and appear in the validator's index, which may lag by a few blocks.
 async fn await_indexed(client: &WsClient, topic: &str, ids: Vec<Hex>) -> Result<(), ChainError> {
     for id in ids {
         let view = client.wait(id, Stage::Final, ROUND.as_millis() as u64).await.map_err(failed)?;
@@ -105,10 +107,15 @@ async fn await_indexed(client: &WsClient, topic: &str, ids: Vec<Hex>) -> Result<
 }
 
 impl ChainClient {
-    /// Brings a file into the chain's blocks, and returns once all of it is final. Needs a validator with an
-    /// index, and sends no part again that it has. `progress` hears of the parts that are final.
+    /// Stores a file in the chain's blocks, and returns once all its parts are final. Skips parts that a
+    /// validator's transaction index already lists. `progress` receives the approximate number of final
+    /// bytes.
     ///
-    /// Fails if the file changes meanwhile; see [`ChainError::is_changed`].
+    /// # Errors
+    ///
+    /// [`ChainError::Access`] if the file is unreadable or [changes](ChainError::is_changed).
+    /// [`ChainError::Refused`] if no validator has an index, the fee cannot be paid, or no part becomes final
+    /// within the timeout (at least 30 seconds).
     pub async fn ingest(
         &self,
         key: &KeyFile,
@@ -146,11 +153,16 @@ impl ChainClient {
         }
     }
 
-    /// Reads a file back from the chain's blocks, and holds it against the local one. Every block is proven.
+    /// Checks that the chain's blocks contain every part of a local file. Each block is proven.
+    ///
+    /// # Errors
+    ///
+    /// [`ChainError::NotFound`] if a part is missing from the indexed blocks, [`ChainError::Access`] if the
+    /// file is unreadable or changes, [`ChainError::Refused`] if no validator has an index.
     pub async fn check_ingested(&self, path: &Path) -> Result<IngestedFile, ChainError> {
         let parts = FileParts::open(path)?;
         let mut known = BTreeMap::new();
-        // One validator names the blocks and proves them: at another one they may not be final yet.
+        // Use the same validator to find and to prove the blocks: at another one they may not be final yet.
         let client = self.indexed(PlaceView::default()).await?;
         parts.find(&client, PlaceView::default(), &mut known).await?;
         let heights: BTreeSet<u64> = known.values().copied().collect();
@@ -178,8 +190,8 @@ impl ChainClient {
         Ok(IngestedFile { topic: parts.topic, bytes: parts.bytes, parts: parts.count, sent: 0, blocks })
     }
 
-    /// Sends some of these parts by the validator whose index is read from this place on, and waits until
-    /// that has them. Returns how many were taken, and why one was not.
+    /// Submits one round of missing parts to a validator whose index covers `from`, and waits until it has
+    /// indexed them. Returns the number of accepted parts and a rejection reason, if any.
     async fn send_parts(
         &self,
         key: &KeyFile,
@@ -190,7 +202,7 @@ impl ChainClient {
             let data = parts.part(number)?;
             Ok::<_, ChainError>(Record { topic: parts.topic.clone(), data }.body())
         };
-        // The first part is as dear as any other.
+        // No part costs more than the first.
         let fee = self.sign(key, body(missing[0])?).await?.unsigned.max_fee;
         let client = self.indexed(from).await?;
         let nonces = client.account(key.account().into(), None).await.map_err(failed)?.nonces;
@@ -212,10 +224,10 @@ impl ChainClient {
             last.extend(accepted.checked_sub(1).and_then(|at| ids.get(at)).copied());
         }
         if last.is_empty() {
-            // The pool is full, or has the parts of an earlier round.
+            // The mempool is full, or still holds the parts of an earlier round.
             tokio::time::sleep(Duration::from_millis(500)).await;
         }
-        // A part that is not there by then is looked for, and sent again if it is missing.
+        // A timeout is harmless: the next round searches again and resends whatever is missing.
         let _ = tokio::time::timeout(ROUND, await_indexed(&client, &parts.topic, last)).await;
         Ok((taken, refused))
     }

@@ -1,6 +1,6 @@
-//! Finds out what has become of a transaction by asking every validator.
+//! Determines the status of a transaction by querying every validator.
 //!
-//! Pools do not gossip, so usually only one validator knows of a pending transaction.
+//! Mempools do not gossip, so usually only one validator knows of a pending transaction.
 
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use jsonrpsee::core::client::Error as CallError;
@@ -18,14 +18,15 @@ use super::error::{ChainError, failed};
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct TransactionStatus {
-    /// `Final` and `Ordered` are proven. `Dropped`, `Expired` and `Unknown` mean that at least F + 1 validators
-    /// responded and none of them holds the transaction.
+    /// The most advanced state that any validator reported. `Final` and `Ordered` are proven. `Dropped`,
+    /// `Expired` and `Unknown` mean that at least F + 1 validators responded and none of them holds the
+    /// transaction.
     pub state: TransactionState,
     /// Why the transaction was dropped.
     pub reason: Option<String>,
     /// The latest block time at which the transaction can execute, if a validator knows it.
     pub valid_until_ms: Option<u64>,
-    /// The block of an ordered or final transaction.
+    /// The block height of an ordered or final transaction.
     pub height: Option<u64>,
     /// The receipt of a final transaction.
     pub receipt: Option<FinalReceipt>,
@@ -61,12 +62,12 @@ async fn lookup(client: &WsClient, id: Hex) -> Result<LookupView, ChainError> {
 }
 
 impl ChainClient {
-    /// Asks every validator about a transaction and returns the most advanced state.
+    /// Queries every validator about a transaction and returns the most advanced state.
     ///
     /// # Errors
     ///
-    /// Fails if no validator holds the transaction and fewer than F + 1 have responded; see
-    /// [`ChainError::is_unconfirmed`].
+    /// An [unconfirmed](ChainError::is_unconfirmed) [`ChainError::NotProven`] if no validator holds the
+    /// transaction and fewer than F + 1 have responded.
     pub async fn transaction_status(&self, id: Hex) -> Result<TransactionStatus, ChainError> {
         let mut responses = FuturesUnordered::new();
         for validator in &self.validators {
@@ -123,12 +124,32 @@ impl ChainClient {
         Ok(TransactionStatus { state, reason, valid_until_ms, height, receipt, unreachable: Vec::new() })
     }
 
-    /// Returns the proven receipt of a final transaction, or `None` while the transaction is pending or ordered.
+    /// Returns the proven receipt of a final transaction, or `None` while the transaction is pending or
+    /// ordered.
     ///
     /// # Errors
     ///
-    /// Fails with [`ChainError::NotFound`] if the transaction was dropped, has expired or is unknown.
+    /// [`ChainError::NotFound`] if the transaction was dropped, has expired or is unknown.
     /// [`Self::transaction_status`] tells these apart.
+    ///
+    /// # Examples
+    ///
+    /// Waits for a transaction that was sent earlier:
+    ///
+    /// ```no_run
+    /// use std::time::Duration;
+    ///
+    /// # async fn example(chain: wmall_client::ChainClient, id: wmall_chain_api::Hex)
+    /// #     -> Result<(), Box<dyn std::error::Error>> {
+    /// let proven = loop {
+    ///     match chain.receipt(id).await? {
+    ///         Some(proven) => break proven,
+    ///         None => tokio::time::sleep(Duration::from_secs(1)).await,
+    ///     }
+    /// };
+    /// println!("result code {}", proven.receipt.code);
+    /// # Ok(()) }
+    /// ```
     pub async fn receipt(&self, id: Hex) -> Result<Option<FinalReceipt>, ChainError> {
         let status = self.transaction_status(id).await?;
         let why = match (status.state, status.reason) {

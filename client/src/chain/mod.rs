@@ -1,9 +1,11 @@
-//! The chain as a wallet sees it: transactions go to a validator and come back proven.
+//! Ledger client: sends transactions to validators and verifies the results.
 //!
-//! No validator is taken at its word. A transaction counts once its receipt is part of a block under a
-//! checkpoint that a quorum has signed, and the quorum is known from the genesis on. Each account has a home
-//! validator, so that its transactions arrive in order; if that one does not answer or is full, the next one
-//! is asked.
+//! No single validator is trusted. A transaction counts as final once its receipt is proven to be in a block
+//! under a checkpoint that a quorum has signed. The client learns each validator set by following the epochs
+//! from the genesis.
+//!
+//! Each account has a home validator, so that its transactions arrive in order. If that validator is
+//! unresponsive or its mempool is full, the client tries the next one.
 
 mod accounts;
 mod audit;
@@ -54,19 +56,25 @@ pub use self::lookup::TransactionStatus;
 pub use self::safety::{harm_of_deletion, harm_of_membership, harm_of_stop};
 pub use self::send::Acknowledged;
 
-/// A client that knows the validators of an epoch, with the ends of the epochs that lead there.
+/// A light client that knows an epoch's validators, with the epoch-ending checkpoints that lead to that
+/// epoch.
 type Followed = (LightClient, Vec<CertifiedCheckpoint>);
 
-/// Transactions as they become final.
+/// A subscription to transactions as they become final. Returned by [`ChainClient::follow`].
 pub struct Following {
     entries: Subscription<EntryView>,
     next: PlaceView,
-    /// The subscription ends with its connection.
+    /// Keeps the connection open, and with it the subscription.
     _client: WsClient,
 }
 
 impl Following {
-    /// The next one; none once the validator has closed the connection, or has cut a slow reader off.
+    /// Waits for the next transaction. Returns `None` once the validator has ended the subscription, for
+    /// example because the caller reads too slowly.
+    ///
+    /// # Errors
+    ///
+    /// [`ChainError::Unreachable`] if a notification cannot be decoded.
     pub async fn next(&mut self) -> Option<Result<EntryView, ChainError>> {
         let entry = self.entries.next().await?.map_err(|e| ChainError::Unreachable(e.to_string()));
         if let Ok(EntryView { place, .. }) = &entry {
@@ -75,13 +83,33 @@ impl Following {
         Some(entry)
     }
 
-    /// The place from which [`ChainClient::follow`] goes on, without a gap and without an entry twice.
+    /// Returns the position to pass to [`ChainClient::follow`] to resume without missing or repeating an
+    /// entry.
     pub fn resume_at(&self) -> PlaceView {
         self.next
     }
 }
 
-/// A client of the chain.
+/// A client of the ledger. It holds no connection: each call connects to a validator and fails over to
+/// others.
+///
+/// Results described as *proven* are verified against a checkpoint signed by a quorum. Other results are one
+/// validator's unverified report. F is the number of faulty validators that the chain tolerates:
+/// floor((N - 1) / 3) out of N.
+///
+/// # Errors
+///
+/// Any call that contacts a validator can fail with these errors. Each call documents only its additional
+/// cases.
+///
+/// - [`ChainError::Unreachable`]: no validator responded, or the connection broke.
+/// - [`ChainError::Denied`]: the validator rejected the client's access token.
+/// - [`ChainError::Access`] with [`is_other_chain`](ChainError::is_other_chain): the configured genesis
+///   belongs to another chain.
+/// - [`ChainError::Refused`]: the validator cannot serve the request, for example because its state has
+///   diverged.
+/// - [`ChainError::NotProven`]: a proof is invalid, or fewer than F + 1 validators confirmed a "not found" or
+///   "rejected" response ([`is_unconfirmed`](ChainError::is_unconfirmed)).
 pub struct ChainClient {
     validators: Vec<Address>,
     genesis: Genesis,
@@ -91,37 +119,59 @@ pub struct ChainClient {
 }
 
 impl ChainClient {
-    /// A client of the chain with this genesis. `timeout` is for a transaction to become final.
+    /// Creates a client from the genesis and access files that `config` names, without contacting a
+    /// validator. `timeout` limits how long a call waits for a transaction to become final.
+    ///
+    /// # Errors
+    ///
+    /// [`ChainError::Genesis`] if the genesis is unreadable or invalid, [`ChainError::Access`] if the CA
+    /// certificates or the token are.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// use std::path::Path;
+    /// use std::time::Duration;
+    /// use wmall_client::{ChainClient, ClientConfig};
+    ///
+    /// # async fn example() -> Result<(), Box<dyn std::error::Error>> {
+    /// let config = ClientConfig::load(Path::new("client.toml"))?;
+    /// let config = config.chain.ok_or("client.toml has no [chain] section")?;
+    /// let chain = ChainClient::new(&config, Duration::from_secs(60))?;
+    /// println!("height {}", chain.block(None).await?.height);
+    /// # Ok(()) }
+    /// ```
     pub fn new(config: &ChainConfig, timeout: Duration) -> Result<Self, ChainError> {
         let genesis = GenesisFiles::new(&config.genesis).load()?;
         let dialer = Dialer::new(config, genesis.id().0.into(), timeout)?;
         Ok(Self { validators: config.validators.clone(), genesis, timeout, dialer, epochs: Mutex::default() })
     }
 
-    /// The genesis.
+    /// Returns the chain's genesis.
     pub fn genesis(&self) -> &Genesis {
         &self.genesis
     }
 
-    /// Connects to the first validator that answers and has the chain's present state, beginning with this
-    /// one. Where none has, one that is behind is better than none.
+    /// Connects to the first up-to-date validator that responds, starting at index `first`. Falls back to a
+    /// lagging validator.
     async fn connect(&self, first: usize) -> Result<WsClient, ChainError> {
         self.choose(first, |_| 0).await
     }
 
-    /// Connects to a validator whose index has all blocks from this one on; else to the one that lacks the
-    /// fewest.
+    /// Connects to a validator whose transaction index covers all blocks from `from` on, or else to the one
+    /// that lacks the fewest blocks.
     async fn indexed(&self, from: PlaceView) -> Result<WsClient, ChainError> {
         let lacking = |first: u64| first.saturating_sub(from.height.max(1));
         self.choose(0, |status| status.first_indexed.map_or(u64::MAX, lacking)).await
     }
 
-    /// Connects to a validator at which this block is final; else to the one that has come closest.
+    /// Connects to a validator at which block `height` is final, or else to the one that is closest.
     async fn final_up_to(&self, height: u64) -> Result<WsClient, ChainError> {
         self.choose(0, |status| height.saturating_sub(status.final_height)).await
     }
 
-    /// Connects to the first validator that is not behind and lacks nothing; else to the best that answers.
+    /// Connects to the first up-to-date validator for which `lacks` returns 0, or else to the best one that
+    /// responds.
     async fn choose(&self, first: usize, lacks: impl Fn(&StatusView) -> u64) -> Result<WsClient, ChainError> {
         let (mut others, mut last) =
             (Vec::new(), ChainError::Unreachable("the configuration lists no validators".into()));
@@ -140,18 +190,53 @@ impl ChainClient {
         others.into_iter().min_by_key(|(faults, _)| *faults).map(|(_, client)| client).ok_or(last)
     }
 
-    /// A connection to any validator, for questions whose answers are taken as they are.
+    /// Connects to any validator, preferably an up-to-date one, for raw RPC calls. Their responses are not
+    /// verified.
+    ///
+    /// # Errors
+    ///
+    /// Only the [common errors](ChainClient#errors).
     pub async fn any(&self) -> Result<WsClient, ChainError> {
         self.connect(0).await
     }
 
-    /// A block, as a validator has it; the last one without a height.
+    /// Returns the block at `height`, or the latest block for `None`, unverified. [`Self::export`] returns a
+    /// proven block.
+    ///
+    /// # Errors
+    ///
+    /// [`ChainError::NotFound`] if the block does not exist yet.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # async fn example(chain: wmall_client::ChainClient) -> Result<(), Box<dyn std::error::Error>> {
+    /// let block = chain.block(None).await?;
+    /// println!("block {} has {} transactions", block.height, block.transactions.len());
+    /// # Ok(()) }
+    /// ```
     pub async fn block(&self, height: Option<u64>) -> Result<BlockView, ChainError> {
         self.inquire(self.any().await?, |client| async move { client.block(height).await.map_err(failed) })
             .await
     }
 
-    /// A final block whole, proven, with the checkpoints that lead from the genesis to its validators.
+    /// Returns a complete final block, proven, with the epoch-ending checkpoints that link the genesis to the
+    /// validators who signed its proof.
+    ///
+    /// # Errors
+    ///
+    /// [`ChainError::NotFound`] if the block is not final yet.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # async fn example(chain: wmall_client::ChainClient) -> Result<(), Box<dyn std::error::Error>> {
+    /// let (proven, _epoch_ends) = chain.export(42).await?;
+    /// for receipt in &proven.block.receipts {
+    ///     println!("result code {}, fee {}", receipt.code, receipt.fee);
+    /// }
+    /// # Ok(()) }
+    /// ```
     pub async fn export(&self, height: u64) -> Result<(FinalBlock, Vec<CertifiedCheckpoint>), ChainError> {
         let request = |client: WsClient| async move {
             let mut followed = None;
@@ -161,36 +246,58 @@ impl ChainClient {
         self.inquire(self.final_up_to(height).await?, request).await
     }
 
-    /// Final transactions of an account or a topic from a place on, as a validator with an index has them.
+    /// Returns up to `limit` (at most 100) final transactions of an account or topic, starting at `from`,
+    /// unverified.
+    ///
+    /// # Errors
+    ///
+    /// [`ChainError::Refused`] if no reachable validator has a transaction index that reaches back to `from`.
     pub async fn history(&self, of: Subject, from: PlaceView, limit: u32) -> Result<HistoryView, ChainError> {
         self.indexed(from).await?.history(of, from, limit).await.map_err(failed)
     }
 
-    /// Final transactions of an account or a topic from a place on, and later ones as they become final.
+    /// Subscribes to the final transactions of an account or topic: first the existing ones, starting at
+    /// `from`, then new ones as they become final. The entries are not verified.
+    ///
+    /// # Errors
+    ///
+    /// [`ChainError::Refused`] if no reachable validator has a transaction index.
     pub async fn follow(&self, of: Subject, from: PlaceView) -> Result<Following, ChainError> {
         let client = self.indexed(from).await?;
         let entries = client.follow_history(of, from).await.map_err(failed)?;
         Ok(Following { entries, next: from, _client: client })
     }
 
-    /// The validators of the present epoch, as one of them has them.
+    /// Returns the validator set of the current epoch, as one validator reports it.
+    ///
+    /// # Errors
+    ///
+    /// Only the [common errors](ChainClient#errors).
     pub async fn validators(&self) -> Result<ValidatorsView, ChainError> {
         self.any().await?.validators().await.map_err(failed)
     }
 
-    /// Returns the parameters in force, as one validator reports them.
+    /// Returns the chain parameters in force, as one validator reports them.
+    ///
+    /// # Errors
+    ///
+    /// Only the [common errors](ChainClient#errors).
     pub async fn parameters(&self) -> Result<ParametersView, ChainError> {
         self.any().await?.parameters().await.map_err(failed)
     }
 
-    /// The state of each validator, or why it does not answer.
+    /// Queries every configured validator, and returns each address with its status or error.
     pub async fn statuses(&self) -> Vec<(Address, Result<StatusView, ChainError>)> {
         self.ask_each(|client| async move { self.dialer.same_chain(client.status().await.map_err(failed)?) })
             .await
     }
 
-    /// Changes a setting of one validator, until its process ends or reads its file again. From another
-    /// machine this takes an operator's token.
+    /// Changes a setting of one validator until it restarts or reloads its configuration.
+    ///
+    /// # Errors
+    ///
+    /// [`ChainError::Refused`] if the setting cannot be changed at run time, the value is invalid, or the
+    /// client is on another machine and has no operator token.
     pub async fn change_setting(
         &self,
         validator: &Address,
@@ -200,12 +307,13 @@ impl ChainClient {
         self.dialer.dial(validator).await?.change_setting(key.into(), value.into()).await.map_err(failed)
     }
 
-    /// Settings, metrics and the end of the log of each validator, or the reason why they can't be had.
+    /// Fetches settings, metrics and recent log lines from every configured validator, and returns each
+    /// address with its report or error. From another machine this requires an operator token.
     pub async fn reports(&self) -> Vec<(Address, Result<ReportView, ChainError>)> {
         self.ask_each(|client| async move { client.report().await.map_err(failed) }).await
     }
 
-    /// Has every validator answer a question, all at once.
+    /// Sends a request to all validators concurrently.
     async fn ask_each<T, F: Future<Output = Result<T, ChainError>>>(
         &self,
         ask: impl Fn(WsClient) -> F,

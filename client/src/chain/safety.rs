@@ -5,12 +5,13 @@ use wmall_rbft::{PublicKey, Quorum};
 
 use super::health::{Answers, Voters, heard, voters};
 
-/// Says what a stop of these validators would take away; none if a quorum goes on without them.
+/// Explains why stopping the named validators would halt the chain. Returns `None` if a quorum would remain,
+/// or if no validator responds.
 pub fn harm_of_stop(answers: &Answers, names: &[&str]) -> Option<String> {
     let Voters { count, size, quorum } = voters(answers)?;
     let seated = || heard(answers).filter(|status| status.seat.is_some() && !status.abstains());
     let is_named = |status: &StatusView| names.contains(&status.name.as_str());
-    // One that was just started again is connected, and can't stand in yet.
+    // A validator that has just restarted is connected, but cannot vote until it has caught up.
     let left = count.saturating_sub(seated().filter(|s| is_named(s) || s.is_behind()).count() as u64);
     let is_needed = left < quorum && seated().any(|s| is_named(s) && !s.is_behind());
     is_needed
@@ -43,7 +44,7 @@ pub fn harm_of_membership(answers: &Answers, seats: &[SeatView], keys: &[PublicK
 
 /// Explains why allowing deletion after a metadata restore could lose archived blocks, if it could.
 ///
-/// `map_version` is the version of the store's current map.
+/// `map_version` is the version of the store's current cluster map.
 pub fn harm_of_deletion(answers: &Answers, map_version: u64) -> Option<String> {
     if !answers.is_empty() && heard(answers).next().is_none() {
         return Some("no validator responds, so the chain's archive has not been checked for gaps".into());

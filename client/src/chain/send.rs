@@ -1,5 +1,5 @@
-//! Transactions on their way: to the account's home validator, and to the next one if that is silent, full,
-//! or does not get them into a block.
+//! Sends a transaction to the account's home validator. Fails over to the next validator if that one is
+//! unresponsive, has a full mempool, or does not get the transaction into a block.
 
 use std::time::{Duration, Instant};
 
@@ -15,17 +15,17 @@ use super::ChainClient;
 use super::dial::PROMPT;
 use super::error::{ChainError, failed};
 
-/// How long a validator has for a transaction before the next one gets it too.
+/// Initial time to wait for one validator before also sending the transaction to the next.
 const PATIENCE: Duration = Duration::from_secs(15);
-/// Between tries.
+/// Delay between attempts.
 const PAUSE: Duration = Duration::from_millis(200);
 
-/// How far a transaction has come, with the proof checked.
+/// The stage that a transaction is proven to have reached.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Acknowledged {
-    /// It has its place in this block. Whether it had its effect is not known yet.
+    /// The transaction is in the committed block at this height. Its result is not known yet.
     Ordered(u64),
-    /// Its receipt is under a checkpoint that a quorum has signed.
+    /// The transaction's receipt is covered by a checkpoint that a quorum has signed.
     Final(Box<FinalReceipt>),
 }
 
@@ -38,9 +38,9 @@ impl Acknowledged {
     }
 }
 
-/// Why sending has ended without an acknowledgement.
+/// Why sending ended without an acknowledgement.
 pub(super) enum Unsent {
-    /// Validators report that another transaction has the nonce.
+    /// Validators report that another transaction has used the nonce.
     NonceUsed(ChainError),
     Other(ChainError),
 }
@@ -52,22 +52,23 @@ impl From<Unsent> for ChainError {
     }
 }
 
-/// Why a validator has not brought a transaction so far.
+/// Why an attempt at one validator did not reach the requested stage.
 enum Failed {
-    /// The validator rejects it for good.
+    /// The validator rejected the transaction permanently.
     Refused(String, Option<RefusalCode>),
-    /// The validator can't take it now.
+    /// The validator cannot accept the transaction now.
     Busy(ChainError),
-    /// It was taken, or may have been, and is not proven to have come so far.
+    /// The validator accepted the transaction, or may have, but has not proven the requested stage.
     Taken,
 }
 
-/// Hands a transaction to a validator.
+/// Submits a transaction to one validator.
 async fn submit(client: &WsClient, transaction: &Bytes) -> Result<(), Failed> {
     let answers = match timeout(PROMPT, client.submit(vec![transaction.clone()])).await {
         Ok(Ok(answers)) => answers,
         Ok(Err(refusal @ CallError::Call(_))) => return Err(Failed::Busy(failed(refusal))),
-        // Only the answer may be lost. A user who is told of a failure signs anew, and pays twice.
+        // Perhaps only the response was lost. A user who is told that it failed would sign again and pay
+        // twice.
         Ok(Err(_)) | Err(_) => return Err(Failed::Taken),
     };
     let Some(answer) = answers.into_iter().next() else { return Err(Failed::Taken) };
@@ -79,25 +80,31 @@ async fn submit(client: &WsClient, transaction: &Bytes) -> Result<(), Failed> {
 }
 
 impl ChainClient {
-    /// The home validator of an account.
+    /// Returns the index of an account's home validator, which receives its transactions first.
     pub(super) fn home(&self, account: &AccountId) -> usize {
         usize::from(account.0[0]) % self.validators.len().max(1)
     }
 
-    /// Sends a signed transaction, and waits until its receipt is final and proven.
+    /// Sends a signed transaction, waits until it is final, and returns the proven receipt. The transaction
+    /// succeeded only if the receipt's `code` is 0.
+    ///
+    /// # Errors
+    ///
+    /// Fails like [`Self::send_until`].
     pub async fn send(&self, transaction: &Transaction) -> Result<FinalReceipt, ChainError> {
         self.send_until(transaction, Stage::Final).await?.into_final()
     }
 
-    /// Sends a signed transaction, and waits until it is [`Stage::Ordered`] or [`Stage::Final`], proven. If
-    /// its validator goes away or does not get it into a block, the next one gets it too: it has its effect
-    /// once, however many do.
+    /// Sends a signed transaction, and waits for proof that it is [`Stage::Ordered`] or [`Stage::Final`].
+    ///
+    /// If a validator fails or does not get the transaction into a block, the next validator receives it too.
+    /// It executes at most once, however many validators receive it.
     ///
     /// # Errors
     ///
-    /// [`ChainError::Refused`] means that F + 1 validators rejected the transaction and none accepted it. After
-    /// [`ChainError::Timeout`] or an [unconfirmed](ChainError::is_unconfirmed) rejection, the transaction can
-    /// still execute until its `valid_until_ms`.
+    /// [`ChainError::Refused`] if the transaction is invalid, or if F + 1 validators rejected it and none
+    /// accepted it. After [`ChainError::Timeout`] or an [unconfirmed](ChainError::is_unconfirmed) rejection,
+    /// it can still execute until its `valid_until_ms`.
     pub async fn send_until(
         &self,
         transaction: &Transaction,
@@ -119,13 +126,14 @@ impl ChainClient {
         let (home, count) = (self.home(&transaction.unsigned.sender), self.validators.len());
         let (mut taken, mut last) =
             (false, ChainError::Unreachable("the configuration lists no validators".into()));
-        // Validators that reject it for good, and those that have declined it for any reason.
+        // Validators that rejected the transaction permanently, and those that declined it for any reason.
         let (mut rejecting, mut declining, mut rejection) = (self.witnesses(), self.witnesses(), None);
         let (mut is_any_busy, mut busy) = (false, None);
         for (tries, validator) in self.validators.iter().cycle().skip(home).enumerate() {
             let left = deadline.saturating_duration_since(Instant::now());
             let is_round_over = tries > 0 && tries % count == 0;
-            // One that a validator has taken may still become final, though the others know nothing of it.
+            // Once any validator has accepted the transaction, it may become final even if the others have
+            // never seen it.
             if left.is_zero() && (taken || tries == 0) {
                 return Err(Unsent::Other(ChainError::Timeout { id: id.into(), after: self.timeout }));
             }
@@ -133,7 +141,7 @@ impl ChainClient {
                 break;
             }
             is_any_busy &= !is_round_over;
-            // Longer each time: a busy chain is not helped by more of the same.
+            // Back off exponentially: resending does not help a busy chain.
             let patience = left.min(PATIENCE * (1 << tries.min(4)));
             let (client, status) = match self.dial_for_sending(validator, tries, patience).await {
                 Ok(dialed) => dialed,
@@ -180,17 +188,17 @@ impl ChainClient {
         patience: Duration,
     ) -> Result<(WsClient, StatusView), ChainError> {
         let count = self.validators.len();
-        // The last one of a round has longer, since all of them may be slow.
+        // Give the last validator of a round more time, because all of them may be slow.
         let limit = if (tries + 1).is_multiple_of(count) { patience } else { PROMPT };
         let (client, status) = self.dial_witness(validator, limit).await?;
-        // One that is behind would judge by an old state. If all are, any has to do.
+        // A lagging validator would check against stale state, so skip it in the first round.
         if tries < count && status.is_behind() {
             return Err(ChainError::Refused(format!("{validator} is lagging behind the other validators")));
         }
         Ok((client, status))
     }
 
-    /// Has one validator take a transaction, and waits for it.
+    /// Submits a transaction to one validator and waits for its proof.
     async fn send_by(
         &self,
         client: &WsClient,
@@ -199,12 +207,12 @@ impl ChainClient {
         (until, patience): (Stage, Duration),
     ) -> Result<Acknowledged, Failed> {
         submit(client, transaction).await?;
-        // From here on it may have its effect, though the validator stalls or its proof proves nothing.
+        // From here on the transaction may execute, even if the validator stalls or returns an invalid proof.
         let proven = timeout(patience + PROMPT, self.await_proof(client, id, (until, patience))).await;
         proven.ok().and_then(Result::ok).ok_or(Failed::Taken)
     }
 
-    /// Waits until a transaction that a validator has taken has come so far, and checks the proof.
+    /// Waits until an accepted transaction reaches the stage `until`, and verifies the proof.
     async fn await_proof(
         &self,
         client: &WsClient,
@@ -214,7 +222,8 @@ impl ChainClient {
         let (named, patience) = (Hex::from(*id), patience.as_millis() as u64);
         if until < Stage::Final {
             client.wait(named, until, patience).await.map_err(failed)?;
-            // It may be final already, and then that is what is proven.
+            // There is no order proof once the transaction is final. Fall through to the receipt in that
+            // case.
             if let Ok(proof) = client.order_proof(named).await {
                 return self.check_ordered(client, id, &proof).await.map(Acknowledged::Ordered);
             }
@@ -226,7 +235,7 @@ impl ChainClient {
         Ok(Acknowledged::Final(Box::new(self.check(client, named, &proof).await?)))
     }
 
-    /// Checks that a transaction has its place, and returns the height of its block.
+    /// Verifies the proof that a transaction is ordered, and returns the height of its block.
     pub(super) async fn check_ordered(
         &self,
         client: &WsClient,

@@ -18,24 +18,25 @@ use wmall_rbft::PublicKey;
 use super::ChainClient;
 use super::error::{ChainError, failed};
 
-/// The least time for which a transaction stays valid.
+/// Minimum validity period of a transaction, in milliseconds.
 pub(super) const VALID_MS: u64 = 120_000;
 const SLOTS: u64 = 1 << 16;
 
-/// The first time from `earliest` on that has the next slot of this process.
+/// Returns the first time at or after `earliest` whose remainder modulo [`SLOTS`] is this process's next
+/// counter value.
 fn unique_time(earliest: u64) -> u64 {
     static NEXT: LazyLock<AtomicU16> = LazyLock::new(|| AtomicU16::new(u16::from_le_bytes(random::bytes())));
     let slot = u64::from(NEXT.fetch_add(1, Ordering::Relaxed));
     earliest + (slot + SLOTS - earliest % SLOTS) % SLOTS
 }
 
-/// The time of the next block. Block time never goes back, so it can be ahead of a corrected clock.
+/// Estimates the time of the next block. Block time never goes back, so it can be ahead of a corrected clock.
 pub(super) async fn chain_time(client: &WsClient) -> Result<u64, ChainError> {
     let (block_time, now) = (client.status().await.map_err(failed)?.block_time_ms, clock::now_ms());
     Ok(block_time.clamp(now, now + MAX_VALID_MS))
 }
 
-/// A new transaction.
+/// A newly signed transaction.
 pub(super) struct Prepared {
     pub(super) transaction: Transaction,
     /// A checkpoint that existed before the transaction did. Not verified yet.
@@ -48,6 +49,11 @@ impl ChainClient {
     ///
     /// Transactions signed concurrently get the same nonce, so only one of them can execute. Use
     /// [`Self::execute`] or [`Self::act`] for concurrent payments from one key.
+    ///
+    /// # Errors
+    ///
+    /// [`ChainError::Refused`] if the fee estimate fails, for example because the account cannot pay the fee
+    /// or the key may not sign for it.
     pub async fn sign(&self, key: &KeyFile, body: Body) -> Result<Transaction, ChainError> {
         Ok(self.prepare(key, &body, 0).await?.transaction)
     }
@@ -60,7 +66,7 @@ impl ChainClient {
             let nonces = client.account(key.account().into(), None).await.map_err(failed)?.nonces;
             let nonce = nonces.get(usize::from(lane)).copied().unwrap_or(0);
             let unsigned = Unsigned { lane, nonce, ..unsigned };
-            // A placeholder signature is good for an estimate and for nothing else.
+            // A placeholder signature is enough for an estimate, and no validator can execute the draft.
             let signatures = vec![Signed { key: key.public(), signature: [0; 64] }];
             let draft = Transaction { unsigned: unsigned.clone(), signatures };
             let fee = client.estimate(Bytes(encode(&draft))).await.map_err(failed)?.fee;
@@ -72,14 +78,24 @@ impl ChainClient {
         self.inquire(self.connect(self.home(&key.account())).await?, request).await
     }
 
-    /// Drafts an unsigned transaction of the council, with the number of signatures that it needs. It stays
-    /// valid for almost a day.
+    /// Drafts an unsigned transaction for the council's account in nonce lane 0, stating how many signatures
+    /// it needs. It stays valid for almost a day.
+    ///
+    /// # Errors
+    ///
+    /// [`ChainError::NotFound`] if the chain has no council.
     pub async fn draft(&self, body: Body) -> Result<Transaction, ChainError> {
         self.draft_in_lane(body, 0).await
     }
 
-    /// Like [`Self::draft`], in a given nonce lane. Drafts in different lanes can all execute, in any order. Of
-    /// two open drafts in one lane, only the first to be submitted can.
+    /// Like [`Self::draft`], in a given nonce lane (one of the account's 16 independent nonce sequences).
+    /// Drafts in different lanes can all execute, in any order. Of two open drafts in one lane, only the
+    /// first to be submitted can.
+    ///
+    /// # Errors
+    ///
+    /// [`ChainError::NotFound`] if the chain has no council, [`ChainError::Refused`] if `lane` is 16 or
+    /// higher.
     pub async fn draft_in_lane(&self, body: Body, lane: u8) -> Result<Transaction, ChainError> {
         let (_, signatures) = self.council().await?;
         let client = self.any().await?;
@@ -92,6 +108,10 @@ impl ChainClient {
     }
 
     /// Returns the council's current keys and how many of them must sign, proven.
+    ///
+    /// # Errors
+    ///
+    /// [`ChainError::NotFound`] if the chain has no council.
     pub async fn council(&self) -> Result<(Vec<PublicKey>, u8), ChainError> {
         let (account, _) = self.entry(self.any().await?, &council(), None).await?;
         let account = account.ok_or_else(|| ChainError::NotFound("the chain has no council".into()))?;

@@ -23,10 +23,17 @@ async fn simulate_at(client: &WsClient, transaction: &Bytes) -> Result<Simulatio
 }
 
 impl ChainClient {
-    /// Simulates a transaction as if `signers` had signed it. Its nonce, expiry time and fee limit are ignored.
+    /// Simulates a transaction as if `signers` had signed it. Its nonce, expiry time and fee limit are
+    /// ignored.
     ///
-    /// The result has no proof, and the state can change before the transaction executes. One validator may lag
-    /// or lie, so a failure is returned only after F + 1 validators, or all that respond, have reported one.
+    /// The result has no proof, and the state can change before the transaction executes. One validator may
+    /// lag or lie, so a non-zero result code is returned only after F + 1 validators, or all that respond,
+    /// have reported one.
+    ///
+    /// # Errors
+    ///
+    /// [`ChainError::Refused`] if the transaction is malformed or `signers` may not sign for the account. A
+    /// transaction that would execute and fail returns `Ok` with a non-zero `code`.
     pub async fn simulate(
         &self,
         unsigned: &Unsigned,

@@ -1,5 +1,7 @@
-//! Statements: the changes of a balance, complete by the state's own hash of them, whichever validator serves
-//! the transactions.
+//! Account statements: the list of changes to a balance.
+//!
+//! The state holds a hash chain of these changes, so the client can prove a statement complete whichever
+//! validator serves the transactions.
 
 use std::time::{Duration, Instant};
 
@@ -11,20 +13,25 @@ use wmall_rbft::Time;
 use super::ChainClient;
 use super::error::{ChainError, failed};
 
-/// Transactions that a validator gives at once.
+/// Number of transactions per request.
 const PAGE: u32 = 100;
-/// Before it is asked again whether its index has come as far as its checkpoint.
+/// Delay between polls while the validator's index lags behind its checkpoint.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// Of an asset that the account never had, there is nothing yet.
+/// Decodes a holding. An asset that the account never held yields an empty one.
 fn held(entry: Option<Vec<u8>>, asset: AssetId) -> Result<Holding, ChainError> {
     let nothing = Holding { asset, balance: 0, entries: 0, head: [0; 32] };
     Ok(entry.map(|entry| decode(&entry)).transpose()?.unwrap_or(nothing))
 }
 
 impl ChainClient {
-    /// All changes of an account's balance since the genesis, proven to be complete, and the height of the
-    /// checkpoint that they lead to. Needs a validator whose index reaches back to the first of them.
+    /// Returns all changes to an account's balance of `asset` since the genesis, proven to be complete, and
+    /// the height of the checkpoint at which the list ends.
+    ///
+    /// # Errors
+    ///
+    /// [`ChainError::Refused`] if no validator's transaction index covers the whole chain,
+    /// [`ChainError::NotProven`] if the list is incomplete, [`ChainError::NotFound`] on a successor chain.
     pub async fn statement(
         &self,
         account: &AccountId,

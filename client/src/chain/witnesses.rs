@@ -36,7 +36,7 @@ impl Witnesses<'_> {
         (count, size.saturating_sub(1) / 3 + 1)
     }
 
-    /// Whether at least one of the witnesses must be correct.
+    /// Returns whether there are F + 1 witnesses, so that at least one of them is correct.
     pub(super) fn suffice(&self) -> bool {
         let (count, needed) = self.tally();
         count >= needed

@@ -1,4 +1,5 @@
-//! A chunk from the slots of its row: one after another, the next one when one fails or is late.
+//! Fetches a chunk from its replica set with hedged reads: the next slot is tried when a read fails or is
+//! slow.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -13,23 +14,23 @@ use wmall_transport::collect;
 use crate::map::SlotTarget;
 use crate::store::ClientInner;
 
-/// How long one slot may take.
+/// Timeout for a read from one slot.
 pub(super) const SLOT_TIMEOUT: Duration = Duration::from_secs(15);
-/// How long a chunk may take in all, of the time that this process runs.
+/// Total time allowed for one chunk, not counting time in which this process was suspended.
 const CHUNK_DEADLINE: Duration = Duration::from_secs(40);
-/// Between rounds over all slots.
+/// Delay between rounds over all slots.
 const PAUSE: Duration = Duration::from_millis(200);
 
-/// A piece that is wanted from a slot.
+/// Describes the piece to read from a slot.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Wanted {
     pub(crate) pool: PoolId,
     pub(crate) chunk: ChunkId,
-    /// None for a copy, which is the same in every slot.
+    /// Slot number of a shard. `None` for a replica, which is identical in every slot.
     pub(crate) slot: Option<u8>,
-    /// Bytes of the piece.
+    /// Length of the piece in bytes.
     pub(crate) length: u32,
-    /// Its digest; none if the caller checks that itself.
+    /// Expected digest of the piece, or `None` if the caller verifies it.
     pub(crate) digest: Option<[u8; 32]>,
 }
 
@@ -40,8 +41,8 @@ impl Wanted {
 }
 
 impl ClientInner {
-    /// A chunk's bytes, hashed. Slots are asked one after another, the next one when one fails or is slow;
-    /// when all have failed, the map is read again, until the deadline.
+    /// Fetches and verifies a chunk. Tries the slots in order, moving on when one fails or is slow. When all
+    /// have failed, refreshes the cluster map and retries until the deadline.
     pub(crate) async fn fetch_chunk(
         self: &Arc<Self>,
         pool: PoolId,
@@ -90,7 +91,7 @@ impl ClientInner {
             } else if running.is_empty() {
                 return Err(last);
             }
-            // A slot that is later than 95 of 100 gets company.
+            // Start a read from the next slot once this one exceeds the 95th percentile of read latency.
             let hedge = if waiting.len() == 0 { SLOT_TIMEOUT } else { self.map.late_after(length) };
             match tokio::time::timeout(hedge, running.next()).await {
                 Ok(Some(Ok(parts))) => return Ok(parts),
@@ -100,7 +101,7 @@ impl ClientInner {
         }
     }
 
-    /// Reads a piece from one slot and, if it is known what it hashes to, hashes it as it comes.
+    /// Reads a piece from one slot and records the latency. Verifies the piece if its digest is known.
     pub(crate) async fn read_slot(&self, slot: &SlotTarget, wanted: Wanted) -> Result<Vec<Bytes>, RpcError> {
         let mut timing = Timing {
             store: self,
@@ -111,9 +112,9 @@ impl ClientInner {
         };
         let begun = self.running.now();
         let outcome = tokio::time::timeout(SLOT_TIMEOUT, self.read_whole(slot, &wanted)).await;
-        // The node had no chance to answer while this process was stopped.
+        // Do not blame the node if this process was suspended during the read.
         let stopped = self.running.stopped_since(begun).is_some();
-        // One that failed at once says nothing of how fast the disk is.
+        // A read that failed with an error says nothing about the disk's speed.
         timing.ended = Some(matches!(outcome, Ok(Ok(_)) | Err(_)) && !stopped);
         drop(timing);
         let late =
@@ -122,7 +123,8 @@ impl ClientInner {
         if let Err(error) = &outcome {
             match error.code {
                 ErrorCode::NotFound if slot.moving => {}
-                // The node looks for itself and reports its finding. This call does not wait for that.
+                // Ask the node to check the piece and report any damage. This call does not wait for the
+                // result.
                 ErrorCode::HashMismatch | ErrorCode::NotFound => self.have_checked(slot, &wanted),
                 _ if stopped => {}
                 _ => self.map.avoid(slot, error.code),
@@ -167,13 +169,13 @@ impl ClientInner {
     }
 }
 
-/// Times a read, also one that is dropped because another one was faster.
+/// Records a read's latency on drop, so that a read cancelled by a faster hedge is recorded too.
 struct Timing<'a> {
     store: &'a ClientInner,
     disk: DiskId,
     bytes: u32,
     started: Instant,
-    /// Whether its time counts; none as long as it has not ended.
+    /// `None` while the read is running; afterwards, whether its duration is a valid latency sample.
     ended: Option<bool>,
 }
 

@@ -1,7 +1,7 @@
-//! Getting a file: its chunks side by side, each hashed before a byte of it is handed on, from another slot
-//! when one is slow, silent or wrong.
+//! Downloads files. Chunks are fetched concurrently, and each is verified against its hash before any of its
+//! bytes reach the caller. A slow, unresponsive or corrupt source is replaced by another slot.
 //!
-//! Bounds: [`WINDOW_BYTES`] of chunks are in memory at once.
+//! At most [`WINDOW_BYTES`] of chunks are in flight.
 
 mod hedge;
 mod salvage;
@@ -25,30 +25,31 @@ pub(crate) use hedge::Wanted;
 use crate::error::ClientError;
 use crate::store::{Client, ClientInner, Progress, unexpected};
 
-/// Bytes of chunks on their way.
+/// Maximum bytes of chunks in flight.
 const WINDOW_BYTES: usize = 48 << 20;
-/// Chunks on their way, however small.
+/// Maximum number of chunks in flight, however small they are.
 const WINDOW_CHUNKS: usize = 32;
 
-/// The file or object to get.
+/// The file or object to download.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Source {
     /// A file by its id.
     File(FileId),
-    /// The file that a name points to now.
+    /// The file that an object name currently points to.
     Object(BucketName, ObjectName),
 }
 
-/// A part of a chunk that is wanted.
+/// A chunk number and the requested byte range within that chunk.
 struct ChunkSlice {
     number: usize,
     within: Range<usize>,
 }
 
-/// A chunk on its way; dropping it breaks it off.
+/// A running chunk fetch. Dropping it aborts the fetch.
 type Fetching = AbortOnDropHandle<Result<Vec<Bytes>, RpcError>>;
 
-/// A file on its way, in order, verified.
+/// A download in progress, returned by [`Client::get`]. Yields verified bytes in order. Dropping it cancels
+/// the download.
 pub struct Download {
     store: Arc<ClientInner>,
     manifest: Arc<Manifest>,
@@ -60,7 +61,45 @@ pub struct Download {
 }
 
 impl Client {
-    /// Starts to get a file, or a range of it (end exclusive; what lies beyond the file's end is left out).
+    /// Starts downloading a file, or a byte range of it. The end of `range` is exclusive and is clamped to
+    /// the file's size.
+    ///
+    /// Every chunk is verified against the file's id before its bytes are returned, also in a ranged read. No
+    /// chunk is fetched until the [`Download`] is read.
+    ///
+    /// # Errors
+    ///
+    /// As [`Client::manifest`]. Also `RangeOutOfBounds` if `range` is empty or starts at or after the end of
+    /// the file. Unreadable chunks are reported by [`Download::next`].
+    ///
+    /// # Examples
+    ///
+    /// Downloads an object to a local file:
+    ///
+    /// ```no_run
+    /// use wmall_client::Source;
+    ///
+    /// # async fn example(client: wmall_client::Client) -> Result<(), Box<dyn std::error::Error>> {
+    /// let source = Source::Object("reports".parse()?, "2026/q1.pdf".parse()?);
+    /// let mut output = tokio::fs::File::create("q1.pdf").await?;
+    /// client.get(&source, None).await?.copy_to(&mut output, None).await?;
+    /// # Ok(()) }
+    /// ```
+    ///
+    /// Reads the first 1,024 bytes of a file:
+    ///
+    /// ```no_run
+    /// use wmall_client::Source;
+    ///
+    /// # async fn example(client: wmall_client::Client, id: wmall_proto::FileId)
+    /// #     -> Result<(), Box<dyn std::error::Error>> {
+    /// let mut download = client.get(&Source::File(id), Some(0..1024)).await?;
+    /// let mut head = Vec::new();
+    /// while let Some(bytes) = download.next().await? {
+    ///     head.extend_from_slice(&bytes);
+    /// }
+    /// # Ok(()) }
+    /// ```
     pub async fn get(&self, source: &Source, range: Option<Range<u64>>) -> Result<Download, ClientError> {
         let (manifest, pool) = self.manifest(source).await?;
         let range = check_range(range, manifest.size())?;
@@ -77,7 +116,13 @@ impl Client {
         })
     }
 
-    /// A file's manifest, verified against its id, and a pool that has its chunks.
+    /// Returns a file's manifest (its list of chunks), verified against the file id, and a pool that stores
+    /// the chunks.
+    ///
+    /// # Errors
+    ///
+    /// `NotFound` if the file, bucket or object does not exist, `Corrupt` if the returned metadata does not
+    /// match the file id.
     pub async fn manifest(&self, source: &Source) -> Result<(Manifest, PoolId), ClientError> {
         self.inner.need_map().await?;
         let (page, pool) = match source {
@@ -91,7 +136,7 @@ impl Client {
             }
         };
         let FilePage { id, record, mut chunks, .. } = page;
-        // Any member may have answered, and none is believed: the id that was asked for is what counts.
+        // Any metadata node may have responded, and none is trusted: verify against the requested id.
         if matches!(source, Source::File(asked) if *asked != id) {
             return Err(RpcError::new(
                 ErrorCode::Corrupt,
@@ -121,8 +166,8 @@ impl Client {
 }
 
 impl ClientInner {
-    /// A page of a file. Its content proves itself, so any member may answer; one that does not know it yet
-    /// is no proof that it is not there.
+    /// Fetches a page of a file's chunk list. The caller can verify it, so any metadata node may respond.
+    /// `NotFound` may come from a lagging node, so it is confirmed with a linearizable read.
     pub(crate) async fn file_page(&self, id: FileId, first: u64) -> Result<FilePage, RpcError> {
         let query = Query::File { id, first };
         let reply = match self.read_stale(query.clone()).await {
@@ -136,7 +181,7 @@ impl ClientInner {
     }
 }
 
-/// The part of a range that the file has, as HTTP has it (RFC 9110, section 14.1.2).
+/// Clamps a range to the file's size, or rejects it, following HTTP (RFC 9110, section 14.1.2).
 fn check_range(range: Option<Range<u64>>, size: u64) -> Result<Range<u64>, RpcError> {
     let Some(range) = range else { return Ok(0..size) };
     if range.start < range.end.min(size) {
@@ -166,17 +211,24 @@ fn cuts(manifest: &Manifest, range: Range<u64>) -> VecDeque<ChunkSlice> {
 }
 
 impl Download {
-    /// The file's manifest.
+    /// Returns the file's manifest.
     pub fn manifest(&self) -> &Manifest {
         &self.manifest
     }
 
-    /// Bytes that this download delivers in all.
+    /// Returns the total number of bytes that this download yields.
     pub fn length(&self) -> u64 {
         self.length
     }
 
-    /// The next bytes, in order; none at the end.
+    /// Returns the next verified bytes, or `None` at the end.
+    ///
+    /// Discard the download after an error, or after dropping this future before it completes. A further call
+    /// would skip the chunk that was being fetched.
+    ///
+    /// # Errors
+    ///
+    /// `Unavailable` if a chunk could not be read and verified within 40 seconds.
     pub async fn next(&mut self) -> Result<Option<Bytes>, ClientError> {
         loop {
             if let Some(part) = self.ready.pop_front() {
@@ -190,7 +242,12 @@ impl Download {
         }
     }
 
-    /// Writes everything to a writer. Returns the bytes written.
+    /// Writes the rest of the download to `writer` and flushes it. Returns the number of bytes written;
+    /// `progress` receives the running total.
+    ///
+    /// # Errors
+    ///
+    /// As [`Download::next`]. Also [`ClientError::Local`] if writing fails.
     pub async fn copy_to<W: AsyncWrite + Unpin>(
         mut self,
         writer: &mut W,
@@ -223,7 +280,7 @@ impl Download {
     }
 }
 
-/// The parts that lie within a range of them all.
+/// Returns the bytes in range `within` of the concatenated `parts`, without copying.
 fn clip(parts: Vec<Bytes>, within: Range<usize>) -> VecDeque<Bytes> {
     let mut at = 0;
     let mut out = VecDeque::with_capacity(parts.len());

@@ -16,11 +16,14 @@ use crate::map::SlotTarget;
 use crate::store::{Client, ClientInner, Progress};
 
 impl Client {
-    /// Writes the file that `manifest` describes to `writer`, without asking the metadata nodes for it.
+    /// Writes the file that `manifest` describes to `writer`, reading from the data nodes without looking the
+    /// file up in the metadata. Use this when a metadata restore has lost the file's record. `progress`
+    /// receives the number of bytes written.
     ///
     /// # Errors
     ///
-    /// Fails with [`ErrorCode::Unavailable`] if the reachable data nodes cannot supply a chunk.
+    /// [`ErrorCode::Unavailable`] if the reachable data nodes cannot supply a chunk, [`ClientError::Local`]
+    /// if writing fails.
     pub async fn salvage<W: AsyncWrite + Unpin>(
         &self,
         manifest: &Manifest,

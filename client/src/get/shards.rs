@@ -1,8 +1,8 @@
-//! A chunk from Reed-Solomon pieces.
+//! Reads a chunk from its Reed-Solomon shards.
 //!
-//! The first `data` pieces are the chunk: as long as they come, they are put together and hashed as one, and
-//! no metadata are asked for. If one is late, missing or wrong, the digests of the pieces are fetched once,
-//! each piece is held against its own, and the rest is computed. Either way the chunk's hash decides.
+//! The first `data` shards concatenate to the chunk. If they all arrive, they are hashed together and no
+//! metadata is needed. If one is slow, missing or corrupt, the client fetches the shard digests once,
+//! verifies each shard, and reconstructs the rest. In both cases the result must match the chunk's hash.
 
 use std::sync::Arc;
 
@@ -18,19 +18,19 @@ use super::hedge::{SLOT_TIMEOUT, Wanted};
 use crate::map::SlotTarget;
 use crate::store::{ClientInner, unexpected};
 
-/// The shards of a chunk that have come.
+/// The shards of a chunk received so far.
 struct ShardRead {
     scheme: Scheme,
     pool: PoolId,
     chunk: ChunkId,
     length: u32,
-    /// By slot; none of them verified yet.
+    /// The bytes of each shard, indexed by slot. Not verified on arrival.
     pieces: Vec<Option<Vec<Bytes>>>,
-    /// By slot: which disk it came from. A slot that moves has two.
+    /// The disk that each shard came from, indexed by slot. A moving slot has two candidate disks.
     from: Vec<Option<DiskId>>,
-    /// By slot, once they were needed.
+    /// The shard digests, indexed by slot. Fetched only when needed.
     digests: Option<Vec<PieceDigest>>,
-    /// Pieces with unknown digests have been tried, and made no chunk.
+    /// Set once reconstruction with shards of unknown digest has failed the chunk's hash.
     doubted: bool,
 }
 
@@ -44,7 +44,7 @@ impl ShardRead {
         self.pieces.iter().flatten().count()
     }
 
-    /// The chunk, if the pieces that are its own bytes are there and right.
+    /// Returns the chunk if all data shards are present and together match its hash.
     fn plain(&self) -> Option<Vec<Bytes>> {
         let mut left = self.length as usize;
         let mut hasher = blake3::Hasher::new();
@@ -81,7 +81,7 @@ impl ShardRead {
         wrong
     }
 
-    /// The chunk, computed from pieces that are right.
+    /// Reconstructs the chunk from the received shards and verifies its hash.
     async fn computed(&self) -> Result<Vec<Bytes>, RpcError> {
         let (scheme, chunk, length) = (self.scheme, self.chunk, self.length);
         let pieces: Vec<Option<Vec<u8>>> =
@@ -108,8 +108,8 @@ impl ShardRead {
 }
 
 impl ClientInner {
-    /// A chunk's bytes, hashed, from as few slots as it takes. Slots come in the order in which they are to
-    /// be asked.
+    /// Fetches and verifies an erasure-coded chunk, reading as few shards as possible. `slots` is in order of
+    /// preference.
     pub(crate) async fn gather(
         self: &Arc<Self>,
         slots: Vec<SlotTarget>,
@@ -124,7 +124,7 @@ impl ClientInner {
         let mut waiting = slots.iter();
         let mut running = JoinSet::new();
         let mut last = RpcError::new(ErrorCode::Unavailable, "the replica set has too few disks");
-        // Reads that are late have company by others.
+        // Each slow read allows one additional read from another slot.
         let mut late = 0;
         loop {
             if gathering.had() >= scheme.needed()
@@ -157,7 +157,8 @@ impl ClientInner {
         }
     }
 
-    /// The chunk from what has come; none if some of it was wrong and more is needed.
+    /// Assembles the chunk from the received shards. Returns `None` if corrupt shards were dropped and more
+    /// are needed.
     async fn assemble(
         &self,
         gathering: &mut ShardRead,
@@ -197,7 +198,8 @@ impl ClientInner {
         }
     }
 
-    /// Asks for the digests of a chunk's pieces. Any member may answer: a wrong one only costs the chunk.
+    /// Fetches the digests of a chunk's shards. Any metadata node may respond: wrong digests can only make
+    /// the read fail.
     async fn digests(&self, pool: PoolId, chunk: ChunkId) -> Result<Vec<PieceDigest>, RpcError> {
         let query = Query::Chunk(chunk);
         let reply = match self.read_stale(query.clone()).await {

@@ -1,4 +1,4 @@
-//! One chunk of a put: from attempt to attempt until enough slots have promised it.
+//! Uploads one chunk, retrying until enough slots have returned a receipt.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -16,25 +16,25 @@ use super::refusals::Refusals;
 use crate::map::SlotTarget;
 use crate::store::{ClientInner, unexpected};
 
-/// How long one attempt at a chunk may take.
+/// Timeout for one attempt.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(12);
-/// How long a chunk may take in all, of the time that this process runs.
+/// Total time allowed for one chunk, not counting time in which this process was suspended.
 const CHUNK_DEADLINE: Duration = Duration::from_secs(40);
-/// Between attempts.
+/// Delay between attempts.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// One chunk on its way.
+/// The upload of one chunk.
 pub(super) struct ChunkPut {
     pub(super) store: Arc<ClientInner>,
     pub(super) upload: UploadId,
     pub(super) pool: PoolId,
     pub(super) ack: Ack,
-    /// Whether to ask first if the cluster has the chunk.
+    /// Whether to check first if the cluster already stores the chunk.
     pub(super) claim: bool,
 }
 
 impl ChunkPut {
-    /// Tries until enough slots have promised, gathering promises over the attempts.
+    /// Retries until enough slots have returned a receipt. Receipts accumulate across attempts.
     pub(super) async fn run(&self, id: ChunkId, bytes: Bytes) -> Result<ChunkCommit, RpcError> {
         if self.claim && self.is_known(id).await {
             let (length, row_version) = (bytes.len() as u32, 0);
@@ -93,13 +93,13 @@ impl ChunkPut {
                     .hint("`wmall status` shows which data nodes are unresponsive"));
             }
             tokio::time::sleep(PAUSE).await;
-            // The map may have moved on, and the leader may know by now who is silent.
+            // The cluster map may have changed, and the leader may have detected unresponsive nodes.
             let _ = self.store.refresh().await;
         }
     }
 
-    /// Computes the digest of each slot's shard, where the pool has shards. Cutting is a function, so no node
-    /// is believed about it.
+    /// Computes the digest of each slot's shard, or nothing for a replicated pool. Encoding is deterministic,
+    /// so the client does not have to trust a node's digests.
     fn digests(&self, bytes: &Bytes) -> Result<Vec<PieceDigest>, RpcError> {
         let topology = self.store.map.topology();
         let scheme = topology.pools.get(&self.pool).map(|t| t.pool.scheme);
@@ -109,13 +109,15 @@ impl ChunkPut {
         Ok(cut.into_iter().map(|(_, digest)| digest).collect())
     }
 
-    /// Any member may answer: what counts is judged at commit. One that does not answer knows nothing.
+    /// Returns whether the cluster already stores the chunk. A stale response is fine, because the commit
+    /// checks the claim. An error counts as "no".
     async fn is_known(&self, chunk: ChunkId) -> bool {
         let query = Query::Known { pool: self.pool, chunk };
         matches!(self.store.read_stale(query).await, Ok(QueryReply::Known(true)))
     }
 
-    /// One attempt: the first slot that answers acts as primary for all that lack a receipt.
+    /// Makes one attempt: sends the chunk to the best slot without a receipt, which relays it to the others
+    /// without one.
     async fn attempt(
         &self,
         topology: &Topology,
@@ -127,10 +129,10 @@ impl ChunkPut {
     ) -> Result<(), RpcError> {
         let mut slots = self.store.map.slots(topology, row);
         slots.retain(|s| !receipts.contains_key(&s.slot));
-        // A slot that refused is asked again when the others have been.
+        // Slots that have rejected the chunk are tried last.
         slots.sort_by_key(|s| refusals.has(s.slot));
         let Some(primary) = slots.first().cloned() else { return Ok(()) };
-        // Where those that answer are too few, the others have to be asked.
+        // If the responsive slots are too few, include the unresponsive ones.
         let answer = slots.iter().filter(|s| !s.silent).map(|s| s.slot);
         let few = !self.enough(topology, row, &answer.chain(receipts.keys().copied()).collect());
         let wanted = |s: &&SlotTarget| few || self.ack == Ack::All || !s.silent;
@@ -149,14 +151,15 @@ impl ChunkPut {
         let begun = self.store.running.now();
         let sent = self.send(&primary, request, bytes).await;
         refusals.hear(primary.slot, sent.as_ref().err());
-        // The node had no chance to answer while this process was stopped.
+        // Do not blame the node if this process was suspended during the call.
         let stopped = self.store.running.stopped_since(begun).is_some();
         match sent {
             Ok(outcome) => {
                 for signed in outcome.receipts {
                     let (slot, digest) = (signed.receipt.slot, signed.receipt.digest);
                     let right = digests.get(usize::from(slot)).unwrap_or(&id.0);
-                    // Receipts for shards come without paths, or a commit might not fit in a message.
+                    // Shard receipts must be signed individually, without batch paths, or a commit might not
+                    // fit in one message.
                     let fits = digests.is_empty() || signed.signature.is_single();
                     if digest == *right && fits {
                         receipts.insert(slot, signed.into_proof());
@@ -187,7 +190,7 @@ impl ChunkPut {
     ) -> Result<PutOutcome, RpcError> {
         let request = DataRequest::Put(request).into();
         let mut call = self.store.endpoint.open(&primary.target, &request, ATTEMPT_TIMEOUT).await?;
-        // A receiver that refuses stops reading; its answer says why.
+        // A node that rejects the chunk stops reading. Ignore the write error: the response has the reason.
         let _ = call.write(bytes.clone()).await;
         match call.finish().await?.response {
             Response::Put(outcome) => Ok(outcome),
@@ -195,7 +198,7 @@ impl ChunkPut {
         }
     }
 
-    /// By the rule that the metadata nodes will judge by.
+    /// Returns whether these slots' receipts are enough, by the rule that the metadata nodes apply at commit.
     fn enough(&self, topology: &Topology, row: &PgRow, promised: &BTreeSet<u8>) -> bool {
         let Some(table) = topology.pools.get(&self.pool) else { return false };
         let disks = promised.iter().filter_map(|slot| row.slots.get(usize::from(*slot))).copied();
@@ -203,13 +206,13 @@ impl ChunkPut {
     }
 }
 
-/// The state of a chunk over the attempts.
+/// The receipts and rejections collected for a chunk across attempts.
 struct Had<'a> {
     receipts: &'a mut BTreeMap<u8, ReceiptProof>,
     refusals: &'a mut Refusals,
 }
 
-/// Whether another slot, or a later time, may have another answer.
+/// Returns whether a retry, later or at another slot, could succeed.
 fn is_retryable(code: ErrorCode) -> bool {
     code.is_own_view()
         || !matches!(code, ErrorCode::Unsupported | ErrorCode::UploadFenced | ErrorCode::ClusterFull)

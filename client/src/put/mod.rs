@@ -1,10 +1,11 @@
-//! Bringing a file in: cut, hashed, each chunk to its row's acting primary, then one commit.
+//! Uploads files: splits the input into chunks, sends each chunk to the acting primary of its replica set,
+//! then commits the file.
 //!
-//! A reader that can start again ([`Client::put_seekable`]) lets chunks be claimed that the cluster has
-//! already: their bytes are not sent. If the commit finds that a claim does not hold any more, the file is
-//! put once more, and everything is sent.
+//! With a seekable reader ([`Client::put_seekable`]), a chunk that the cluster already stores is claimed
+//! instead of sent. If the commit finds that a claim no longer holds, the upload restarts and sends every
+//! chunk.
 //!
-//! Bounds: `WINDOW_BYTES` (`upload.rs`) of chunks are in memory at once, whatever the file's size.
+//! At most `WINDOW_BYTES` (`upload.rs`) of chunks are in flight, whatever the file's size.
 
 mod chunk;
 mod options;
@@ -23,7 +24,46 @@ use crate::error::ClientError;
 use crate::store::Client;
 
 impl Client {
-    /// Brings a file in. When this returns, the file is committed and as durable as `options.ack` says.
+    /// Uploads the contents of `reader` as one file.
+    ///
+    /// On success the file is committed, with the durability that `options.ack` requests. Dropping the future
+    /// never leaves a partial file visible.
+    ///
+    /// Every chunk is sent. To skip chunks that the cluster already stores, use [`Client::put_seekable`].
+    ///
+    /// # Errors
+    ///
+    /// - [`ClientError::Local`]: reading failed.
+    /// - `OutOfBounds`: the chunk size is invalid, or the file has too many chunks.
+    /// - `NotFound`: the bucket or pool does not exist.
+    /// - `BadRequest`: several pools have the requested scheme, or the bucket is in another pool.
+    /// - `PreconditionFailed`, `Locked`, `QuotaExceeded`: `options.condition`, the bucket's retention or its
+    ///   quota forbids the write.
+    /// - `ClusterFull`, `DiskFull`: the cluster or the chunk's disks have no space.
+    /// - `TooFewReceipts`: too few disks stored a chunk within 40 seconds.
+    /// - `UploadFenced`: the upload outlasted the upload fence (one day by default), or the metadata was
+    ///   restored meanwhile. Retry the whole upload.
+    ///
+    /// An error from [`PutOptions::before_commit`] is returned unchanged.
+    ///
+    /// # Examples
+    ///
+    /// Creates an object, unless the name is taken:
+    ///
+    /// ```no_run
+    /// use wmall_client::PutOptions;
+    /// use wmall_proto::rpc::Condition;
+    ///
+    /// # async fn example(client: wmall_client::Client) -> Result<(), Box<dyn std::error::Error>> {
+    /// let options = PutOptions {
+    ///     object: Some(("reports".parse()?, "hello.txt".parse()?)),
+    ///     condition: Condition::Absent,
+    ///     ..PutOptions::default()
+    /// };
+    /// let stored = client.put(&mut "Hello, world".as_bytes(), &options).await?;
+    /// println!("stored {} bytes as {}", stored.size, stored.id);
+    /// # Ok(()) }
+    /// ```
     pub async fn put<R: AsyncRead + Unpin>(
         &self,
         reader: &mut R,
@@ -36,7 +76,7 @@ impl Client {
         UploadId::new(self.inner.map.now_ms(), wmall_base::random::bytes())
     }
 
-    /// Sends everything.
+    /// Uploads every chunk, without deduplication.
     async fn put_all<R: AsyncRead + Unpin>(
         &self,
         reader: &mut R,
@@ -53,9 +93,28 @@ impl Client {
         }
     }
 
-    /// Puts from a reader that can start again: bytes that the cluster has already are not sent.
+    /// Uploads a file like [`Client::put`], but skips chunks of 256 KiB or more that the cluster already
+    /// stores.
     ///
-    /// The input must stay as it is meanwhile, which the caller may check in [`PutOptions::before_commit`].
+    /// Reads from the current position. If a skipped chunk turns out to be missing at commit, seeks back and
+    /// sends everything. The input must not change meanwhile; the caller can check that in
+    /// [`PutOptions::before_commit`].
+    ///
+    /// # Errors
+    ///
+    /// As [`Client::put`]. [`ClientError::Local`] also covers a failed seek.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// use wmall_client::PutOptions;
+    ///
+    /// # async fn example(client: wmall_client::Client) -> Result<(), Box<dyn std::error::Error>> {
+    /// let mut file = tokio::fs::File::open("backup.tar").await?;
+    /// let stored = client.put_seekable(&mut file, &PutOptions::default()).await?;
+    /// println!("skipped {} of {} chunks", stored.known_chunks, stored.chunks);
+    /// # Ok(()) }
+    /// ```
     pub async fn put_seekable<R: AsyncRead + AsyncSeek + Unpin>(
         &self,
         reader: &mut R,
@@ -68,7 +127,8 @@ impl Client {
             return Ok(summary);
         }
         reader.seek(std::io::SeekFrom::Start(start)).await.map_err(failed)?;
-        // Under one id the parts of this pass take the places of those before, and count for no quota twice.
+        // Reuse the upload id, so that this pass's parts replace the earlier ones and count only once against
+        // quotas.
         self.put_all(reader, options, upload).await
     }
 

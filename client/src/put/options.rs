@@ -1,4 +1,4 @@
-//! The options of a put, and its result.
+//! The options and the result of an upload.
 
 use schemars::JsonSchema;
 use std::sync::Arc;
@@ -9,44 +9,48 @@ use wmall_proto::{BucketName, FileId, ObjectName, PoolName, Scheme};
 use crate::error::ClientError;
 use crate::store::Progress;
 
-/// How a file is put.
+/// Options for [`Client::put`](crate::Client::put) and [`Client::put_seekable`](crate::Client::put_seekable).
 #[derive(Clone, Default)]
 pub struct PutOptions {
-    /// Bytes of a chunk; 4 MiB if none.
+    /// Chunk size in bytes, from 64 KiB to 16 MiB. Defaults to 4 MiB.
     pub chunk_size: Option<u32>,
-    /// When it counts as done.
+    /// How many disks must store each chunk before the upload succeeds. Defaults to a quorum.
     pub ack: Ack,
-    /// Where it lives; the bucket's pool, or the only one, if none.
+    /// Pool to store the file in. If neither this nor `scheme` is set, the bucket's pool is used, or the
+    /// oldest pool for a file without a name.
     pub pool: Option<PoolName>,
-    /// Its scheme, by which the pool is found if there is only one with it.
+    /// Selects the pool by its redundancy scheme. Unless `pool` is also set, exactly one pool must have this
+    /// scheme.
     pub scheme: Option<Scheme>,
-    /// The name to point to it.
+    /// Bucket and object name for the file. Without a name, the file is pinned until
+    /// [`Client::unpin`](crate::Client::unpin) releases it.
     pub object: Option<(BucketName, ObjectName)>,
-    /// The condition on that name, judged at commit.
+    /// Condition that the object name must meet at commit, for example that it is unused.
     pub condition: Condition,
-    /// Told as chunks become durable.
+    /// Called with the total number of durable bytes after each chunk.
     pub progress: Option<Progress>,
-    /// Asked, with the file's id and size, before the commit that makes it visible: an error ends the put,
-    /// and nothing points to what was read.
+    /// Called with the file's id and size before the commit that makes the file visible. An error aborts the
+    /// upload, and the file does not become visible. May be called twice if the upload restarts.
     pub before_commit: Option<BeforeCommit>,
 }
 
 /// See [`PutOptions::before_commit`].
 pub type BeforeCommit = Arc<dyn Fn(FileId, u64) -> Result<(), ClientError> + Send + Sync>;
 
-/// The result of a put.
+/// The result of an upload.
 #[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, JsonSchema)]
 pub struct PutSummary {
-    /// The file.
+    /// Id of the file, derived from its content and chunk size.
     pub id: FileId,
-    /// Its bytes.
+    /// Size of the file in bytes.
     pub size: u64,
-    /// Its chunks.
+    /// Number of chunks in the file.
     pub chunks: u64,
-    /// Those of them that the cluster had already, so that their bytes were not sent.
+    /// Number of chunks that were not sent because the cluster already stored them.
     pub known_chunks: u64,
-    /// Whether it was not there before.
+    /// Whether the file was new to the cluster.
     pub new: bool,
-    /// Slots that had no receipt at commit and will be filled by the cluster.
+    /// Number of pieces (replicas or shards) not yet stored at commit. The cluster repairs them in the
+    /// background.
     pub tickets: u32,
 }

@@ -1,26 +1,29 @@
-//! Slots that refused a chunk, and whether all have. A refusal may be the view of the one node that says so:
-//! of its clock, its disk, its load. It is final once no slot is left that has not refused.
+//! Tracks which slots have rejected a chunk.
+//!
+//! A rejection may have a cause local to one node, such as its clock or its disk. The upload therefore fails
+//! only when every remaining slot has rejected the chunk.
 
 use std::collections::BTreeMap;
 
 use wmall_proto::{ErrorCode, RpcError};
 
-/// The last word of each slot that refused by itself.
+/// The latest rejection from each slot.
 #[derive(Debug, Default)]
 pub(crate) struct Refusals(BTreeMap<u8, RpcError>);
 
 impl Refusals {
-    /// Notes what came of asking a slot. None: it took the chunk, or said nothing to go by.
+    /// Records the result of sending to a slot. Success (`None`) or an inconclusive error clears its
+    /// rejection.
     pub(crate) fn hear(&mut self, slot: u8, error: Option<&RpcError>) {
-        // Neither changes while one waits.
+        // Only these two errors are not expected to clear on a retry.
         match error.filter(|e| matches!(e.code, ErrorCode::Denied | ErrorCode::DiskFull)) {
             Some(error) => drop(self.0.insert(slot, error.clone())),
             None => drop(self.0.remove(&slot)),
         }
     }
 
-    /// The error of a chunk that none of these slots will take: what all have said, or that they said various
-    /// things. None as long as one of them has not refused.
+    /// Returns the error to fail with if all of `slots` have rejected the chunk, and `None` otherwise.
+    /// Differing error codes are merged into `TooFewReceipts`.
     pub(crate) fn verdict(&self, slots: impl Iterator<Item = u8>) -> Option<RpcError> {
         let mut words = Vec::new();
         for slot in slots {
@@ -37,12 +40,12 @@ impl Refusals {
         )
     }
 
-    /// True if a slot has refused.
+    /// Returns whether the slot has rejected the chunk.
     pub(crate) fn has(&self, slot: u8) -> bool {
         self.0.contains_key(&slot)
     }
 
-    /// The row has changed, so the slots are others.
+    /// Forgets all rejections. Called when the replica set changes.
     pub(crate) fn clear(&mut self) {
         self.0.clear();
     }

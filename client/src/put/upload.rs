@@ -1,4 +1,4 @@
-//! A put that is under way: chunks side by side, committed in parts as they become durable.
+//! An upload in progress: sends chunks concurrently, and commits them in parts as they become durable.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,48 +17,48 @@ use super::options::{PutOptions, PutSummary};
 use crate::error::ClientError;
 use crate::store::{ClientInner, Progress, unexpected};
 
-/// Bytes of chunks on their way.
+/// Maximum bytes of chunks in flight.
 const WINDOW_BYTES: usize = 48 << 20;
-/// Chunks on their way, however small.
+/// Maximum number of chunks in flight, however small they are.
 const WINDOW_CHUNKS: usize = 64;
-/// Chunks smaller than this are sent without asking whether the cluster has them: asking costs as much.
+/// Smaller chunks are sent without a deduplication query, which would cost as much as sending them.
 const MIN_DEDUP_BYTES: usize = 256 << 10;
 
-/// A put that is under way.
+/// The state of one upload.
 pub(super) struct Upload {
     store: Arc<ClientInner>,
     id: UploadId,
     pool: PoolId,
-    /// That of the name that it is for.
+    /// Bucket of the object being written, if the file gets a name.
     bucket: Option<BucketName>,
     ack: Ack,
-    /// Whether chunks may be claimed.
+    /// Whether chunks that the cluster already stores may be claimed instead of sent.
     claims: bool,
     claimed: u64,
-    /// A part was refused for a claim that does not hold.
+    /// Set when a part was rejected because a claimed chunk has to be sent after all.
     needed: bool,
     room: Arc<Semaphore>,
     running: JoinSet<Result<(usize, ChunkCommit), RpcError>>,
-    /// Chunks that are durable and not yet part of a commit, by number.
+    /// Durable chunks that are not committed yet, by chunk number.
     done: BTreeMap<usize, ChunkCommit>,
     ids: Vec<ChunkId>,
     committed_parts: u32,
-    /// Tickets that they have made.
+    /// Repair tickets created by the parts committed so far.
     tickets: u32,
     progress: Option<Progress>,
     bytes_done: u64,
 }
 
-/// The outcome of a put.
+/// The outcome of one pass over the input.
 pub(super) enum Put {
     Done(PutSummary),
-    /// A chunk that was claimed is not there, or not safely; or one was sent in a former life of the
-    /// metadata.
+    /// Chunks must be sent again: a claimed chunk is missing or not durable enough, or a chunk was sent
+    /// before a metadata restore.
     NeedChunks,
 }
 
 impl Upload {
-    /// A put of which no byte is sent yet.
+    /// Creates an upload. Nothing is sent yet.
     pub(super) fn new(
         store: Arc<ClientInner>,
         (id, pool): (UploadId, PoolId),
@@ -85,7 +85,7 @@ impl Upload {
         }
     }
 
-    /// Starts a chunk on its way, once there is room for it.
+    /// Starts uploading a chunk, first waiting until it fits in the window.
     pub(super) async fn send(&mut self, bytes: Bytes) -> Result<(), ClientError> {
         while self.running.len() >= WINDOW_CHUNKS {
             self.join_one().await?;
@@ -107,7 +107,7 @@ impl Upload {
             put.run(id, bytes).await.map(|commit| (number, commit))
         };
         self.running.spawn(putting.in_current_span());
-        // Chunks that have ended meanwhile make room for parts.
+        // Collect finished chunks, which may complete a part.
         while let Some(joined) = self.running.try_join_next() {
             self.record(joined)?;
         }
@@ -138,7 +138,7 @@ impl Upload {
         Ok(())
     }
 
-    /// Commits parts whose chunks are all durable, as long as chunks are left for the file itself.
+    /// Commits each part whose chunks are all durable. Always leaves at least one chunk for the final commit.
     async fn commit_full_parts(&mut self) -> Result<(), ClientError> {
         while self.done.len() > MAX_CHUNKS_PER_COMMIT {
             let first = self.committed_parts as usize * MAX_CHUNKS_PER_COMMIT;
@@ -151,7 +151,8 @@ impl Upload {
             chunks.push(self.put_block(Block::Part(ids).encode()).await?);
             let part = self.committed_parts;
             self.committed_parts += 1;
-            // The file's own commit would miss a part before and say so; to go on would be for nothing.
+            // An earlier part was rejected, so the final commit would fail. Committing more parts is
+            // pointless.
             if self.needed {
                 continue;
             }
@@ -173,7 +174,7 @@ impl Upload {
         options: &PutOptions,
     ) -> Result<Put, ClientError> {
         let manifest = Manifest::new(size, chunk_size, self.ids.clone())?;
-        // Beside the last chunks: every id is known by now.
+        // All chunk ids are known, so upload the manifest's root block concurrently with the last chunks.
         let mut root = JoinSet::new();
         let chunks = self.ids.chunks(MAX_CHUNKS_PER_COMMIT);
         let parts = (self.ids.len().saturating_sub(1)) / MAX_CHUNKS_PER_COMMIT;
@@ -208,7 +209,7 @@ impl Upload {
             ack: self.ack,
         };
         let outcome = self.commit(commit).await.inspect_err(|_| {
-            // A bucket that was removed and made anew may have another pool.
+            // The bucket may have been removed and recreated in another pool.
             options.object.iter().for_each(|(bucket, _)| self.store.forget_bucket(bucket));
         })?;
         let Some(outcome) = outcome else { return Ok(Put::NeedChunks) };
@@ -222,20 +223,22 @@ impl Upload {
         }))
     }
 
-    /// Stores a block of the manifest: the file's ids, for the day when no metadata node has them any more.
+    /// Stores a manifest block as a chunk, so that the file's chunk list can be recovered if the metadata is
+    /// lost.
     fn put_block(&self, block: Vec<u8>) -> impl Future<Output = Result<ChunkCommit, RpcError>> + use<> {
         let (store, upload, pool, ack) = (self.store.clone(), self.id, self.pool, self.ack);
         let put = ChunkPut { store, upload, pool, ack, claim: false };
         async move { put.run(ChunkId::of(&block), block.into()).await }
     }
 
-    /// None if chunks that were claimed are needed after all.
+    /// Sends a commit. Returns `None` if chunks have to be sent again.
     async fn commit(&self, commit: CommitRequest) -> Result<Option<CommitOutcome>, ClientError> {
         match self.store.command(|request| MetadataRequest::Commit { request, commit }).await {
             Ok(Response::Committed(outcome)) => Ok(Some(outcome)),
             Ok(Response::NeedChunks(_)) => Ok(None),
             Ok(_) => Err(unexpected().into()),
-            // A disk was wiped, or a row changed, since it promised; a reader that can start again may.
+            // A disk was wiped or a replica set changed after the receipt was issued. A seekable reader can
+            // start over.
             Err(error) if self.claims && error.code == ErrorCode::TooFewReceipts => Ok(None),
             Err(error) => Err(error.into()),
         }
