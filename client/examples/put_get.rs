@@ -26,5 +26,9 @@ pub async fn put_get(config: &Path, file: &Path) -> Result<(), Box<dyn Error>> {
         content.extend_from_slice(&part);
     }
     client.close().await;
-    if content == tokio::fs::read(file).await? { Ok(()) } else { Err("the file came back changed".into()) }
+    if content == tokio::fs::read(file).await? {
+        Ok(())
+    } else {
+        Err("the downloaded file differs from the original".into())
+    }
 }
