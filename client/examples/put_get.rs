@@ -1,4 +1,4 @@
-//! Stores a file, gets it back and compares: `cargo run --example put_get -- client.toml FILE`.
+//! Uploads a file, downloads it and compares the two: `cargo run --example put_get -- client.toml FILE`.
 
 use std::error::Error;
 use std::path::Path;
@@ -14,12 +14,12 @@ async fn main() -> Result<(), Box<dyn Error>> {
     put_get(Path::new(&config), Path::new(&file)).await
 }
 
-/// Stores a file and gets it back. Needs the configuration of a client.
+/// Uploads `file` and downloads it again, using the client configuration at `config`.
 pub async fn put_get(config: &Path, file: &Path) -> Result<(), Box<dyn Error>> {
     let client = Client::connect(&ClientConfig::load(config)?).await?;
-    // Streamed in chunks. When this returns, the file is durable on a quorum of disks.
+    // The file is streamed in chunks. When this returns, it is durable on a quorum of disks.
     let stored = client.put(&mut tokio::fs::File::open(file).await?, &PutOptions::default()).await?;
-    // The id proves the content: every part was hashed before it is handed out.
+    // The id is a content hash, and each part is verified against it before it is returned.
     let mut download = client.get(&Source::File(stored.id), None).await?;
     let mut content = Vec::new();
     while let Some(part) = download.next().await? {
