@@ -75,7 +75,7 @@ impl JsonSchema for Hex {
     fn json_schema(_: &mut SchemaGenerator) -> Schema {
         json_schema!({
             "type": "string", "pattern": "^[0-9a-f]{64}$",
-            "description": "A name of 32 bytes: a digest, an account, a transaction, a key.",
+            "description": "A 32-byte hash, account id, transaction id or public key, as 64 hexadecimal digits.",
         })
     }
 }
@@ -93,7 +93,7 @@ impl Serialize for Bytes {
 impl<'de> Deserialize<'de> for Bytes {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let text = String::deserialize(deserializer)?;
-        BASE64.decode(text.as_bytes()).map(Self).map_err(|_| D::Error::custom("not base64"))
+        BASE64.decode(text.as_bytes()).map(Self).map_err(|_| D::Error::custom("invalid base64"))
     }
 }
 
@@ -105,7 +105,7 @@ impl JsonSchema for Bytes {
     fn json_schema(_: &mut SchemaGenerator) -> Schema {
         json_schema!({
             "type": "string", "contentEncoding": "base64",
-            "description": "A value in the form of docs/formats.md.",
+            "description": "A value in the binary encoding described in docs/formats.md, as base64.",
         })
     }
 }

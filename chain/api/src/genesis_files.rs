@@ -321,7 +321,11 @@ impl GenesisFiles {
             let file: ValidatorFile = toml::from_str(&read(&path)?).map_err(|e| malformed(&path, e))?;
             let signature = file.signature.0.try_into().unwrap_or([0; 64]);
             if !Zip215.check(&file.key.0, &chain.signed(&file.address), &signature) {
-                return Err(malformed(&path, "the signature is of another chain.toml, address or key").into());
+                return Err(malformed(
+                    &path,
+                    "the signature does not match this chain.toml, address and key",
+                )
+                .into());
             }
             validators.insert(file.key.0, FirstValidator { key: file.key.0, address: file.address });
         }

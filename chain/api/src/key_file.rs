@@ -45,7 +45,10 @@ impl KeyFile {
         let credentials = std::env::var_os("CREDENTIALS_DIRECTORY");
         let is_credential = credentials.is_some_and(|folder| path.starts_with(folder));
         if mode & (if is_credential { OTHERS_OF_CREDENTIAL } else { OTHERS }) != 0 {
-            return Err(malformed(path, "others may read this key; `chmod 600` it"));
+            return Err(malformed(
+                path,
+                "other users can access this key file; restrict it with `chmod 600`",
+            ));
         }
         let text = read_key(path)?;
         let mut lines = text.lines();
@@ -107,7 +110,9 @@ impl KeyFile {
 /// A public key in hexadecimal.
 pub fn parse_public_key(text: &str) -> Result<PublicKey, String> {
     let Hex(key) = text.parse()?;
-    VerificationKey::try_from(key).map(|_| key).map_err(|_| format!("{text} is no ed25519 key"))
+    VerificationKey::try_from(key)
+        .map(|_| key)
+        .map_err(|_| format!("{text} is not a valid Ed25519 public key"))
 }
 
 #[cfg(test)]

@@ -41,72 +41,108 @@ pub fn openrpc() -> Value {
     let mut settings = SchemaSettings::draft07();
     settings.definitions_path = "/components/schemas".into();
     let mut all = Document { schemas: settings.into_generator(), methods: Vec::new() };
-    all.method::<StatusView>("status", "The state of the validator.", vec![]);
+    all.method::<StatusView>("status", "Returns this validator's status.", vec![]);
     let transactions = all.parameter::<Vec<Bytes>>("transactions");
     all.method::<Vec<Submitted>>(
         "submit",
-        "Takes at most 100 transactions into the pool.",
+        "Submits up to 100 signed transactions to the mempool, and returns one result for each. Acceptance \
+         does not guarantee execution.",
         vec![transactions],
     );
     let id = all.parameter::<Hex>("id");
     let until = vec![id.clone(), all.parameter::<Stage>("until"), all.parameter::<u64>("timeout_ms")];
-    all.method::<TransactionView>("wait", "Waits until a transaction has come so far.", until);
-    let known = "A transaction, with the proof of its receipt if it is final.";
+    all.method::<TransactionView>(
+        "wait",
+        "Waits until a transaction reaches the given stage, for at most 60 seconds.",
+        until,
+    );
+    let known =
+        "Returns a recent transaction's stage and result, with a proof of its receipt if it is final.";
     all.method::<TransactionView>("transaction", known, vec![id.clone()]);
-    let lookup =
-        "Reports whether a transaction is pending, ordered, final, dropped, expired or unknown here.";
+    let lookup = "Reports whether a transaction is pending, ordered, final, dropped, expired or unknown at this \
+         validator.";
     all.method::<LookupView>("lookup", lookup, vec![id.clone()]);
-    let ordered = "The proof that a transaction has its place, until it is final.";
+    let ordered = "Returns a proof that a transaction is in a committed block. Available only until the transaction \
+         is final.";
     all.method::<Bytes>("orderProof", ordered, vec![id.clone()]);
     let draft = vec![all.parameter::<Bytes>("transaction")];
-    all.method::<EstimateView>("estimate", "The fee that a transaction would cost now.", draft.clone());
-    all.method::<SimulationView>("simulate", "Like `estimate`, and explains a failure in words.", draft);
+    all.method::<EstimateView>(
+        "estimate",
+        "Simulates a transaction against the current state and returns its fee and result code. Signatures \
+         are not verified.",
+        draft.clone(),
+    );
+    all.method::<SimulationView>(
+        "simulate",
+        "Like `chain_estimate`, and adds a human-readable reason for a failure.",
+        draft,
+    );
     let height = all.parameter::<Option<u64>>("height");
-    all.method::<BlockView>("block", "A block; the last one without a height.", vec![height]);
+    all.method::<BlockView>(
+        "block",
+        "Returns the block at a height, or the latest block if the height is omitted.",
+        vec![height],
+    );
     let height = vec![all.parameter::<u64>("height")];
-    all.method::<Bytes>("blockProof", "A final block whole, with its proof.", height);
+    all.method::<Bytes>("blockProof", "Returns a complete final block with its proof.", height);
     let range = vec![all.parameter::<u64>("from"), all.parameter::<u32>("limit")];
-    all.method::<Vec<BlockView>>("blocks", "At most 100 blocks from a height on.", range);
+    all.method::<Vec<BlockView>>(
+        "blocks",
+        "Returns up to 100 consecutive blocks, starting at a height.",
+        range,
+    );
     let after = vec![id.clone(), all.parameter::<Option<u32>>("after")];
     all.method::<AccountView>(
         "account",
-        "An account and what it holds: at most 1000 assets, behind one.",
+        "Returns an account's nonces and up to 1,000 balances. Pass the result's `next` as `after` for the \
+         next page.",
         after,
     );
     all.method::<ProofView>(
         "accountProof",
-        "The proof of all that an account holds, up to 10,000 assets.",
+        "Returns a proof of all balances of an account that holds at most 10,000 assets.",
         vec![id.clone()],
     );
     let page = vec![id.clone(), all.parameter::<Option<Hex>>("from")];
     all.method::<ProofView>(
         "accountPage",
-        "Proves up to 4,096 entries of an account, from a state key.",
+        "Returns a proof of up to 4,096 state entries of an account, starting at the state key `from`.",
         page,
     );
     let entry = vec![id, all.parameter::<Option<u32>>("asset")];
     all.method::<ProofView>(
         "entryProof",
-        "The proof of one holding; without an asset, of its keys and nonces.",
+        "Returns a proof of an account's balance of one asset, or of its keys and nonces if the asset is \
+         omitted.",
         entry,
     );
     let ends = all.parameter::<Option<u64>>("ends");
-    let checkpoint = "The newest stable checkpoint, or that which ended an epoch.";
+    let checkpoint = "Returns the last checkpoint of epoch `ends`, or the latest stable checkpoint if the epoch is \
+         omitted.";
     all.method::<Bytes>("checkpoint", checkpoint, vec![ends]);
-    all.method::<ValidatorsView>("validators", "The validators of the present epoch.", vec![]);
-    all.method::<ParametersView>("parameters", "The parameters that are in force.", vec![]);
-    let report = "Settings, metrics and the end of the log, for operators.";
+    all.method::<ValidatorsView>("validators", "Returns the validator set of the current epoch.", vec![]);
+    all.method::<ParametersView>(
+        "parameters",
+        "Returns the chain parameters in force, including fees.",
+        vec![],
+    );
+    let report = "Returns this validator's settings, metrics and recent log lines. Operators only.";
     all.method::<ReportView>("report", report, vec![]);
     let setting = vec![all.parameter::<String>("key"), all.parameter::<String>("value")];
-    all.method::<()>("changeSetting", "Changes a setting of the running process, for operators.", setting);
+    all.method::<()>(
+        "changeSetting",
+        "Changes a setting until the validator restarts or reloads its configuration. Operators only.",
+        setting,
+    );
     let part = vec![
         all.parameter::<Subject>("of"),
         all.parameter::<PlaceView>("from"),
         all.parameter::<u32>("limit"),
     ];
-    let history = "At most 100 final transactions of an account or a topic from a place on.";
+    let history = "Returns up to 100 final transactions of an account or topic, starting at a position. Requires a \
+         validator with a transaction index.";
     all.method::<HistoryView>("history", history, part);
-    all.method::<Value>("discover", "This document.", vec![]);
+    all.method::<Value>("discover", "Returns this OpenRPC document.", vec![]);
     let schemas = all.schemas.take_definitions(true);
     json!({
         "openrpc": "1.3.2",

@@ -23,7 +23,7 @@ pub enum SealError {
     #[error(transparent)]
     File(#[from] FileError),
     /// The passphrase is another one, or the file was changed.
-    #[error("{0}: the passphrase does not open it")]
+    #[error("{0}: wrong passphrase, or the file is damaged")]
     Passphrase(String),
 }
 
@@ -41,7 +41,7 @@ impl KeyFile {
     /// Reads a key that [`KeyFile::seal`] has written, or another program.
     pub fn unseal(path: &Path, passphrase: &str) -> Result<Self, SealError> {
         let text = read_key(path)?;
-        let other = || malformed(path, "no Ed25519 key under a passphrase");
+        let other = || malformed(path, "not a passphrase-encrypted Ed25519 key");
         let (label, sealed) = SecretDocument::from_pem(&text).map_err(|_| other())?;
         EncryptedPrivateKeyInfo::validate_pem_label(label).map_err(|_| other())?;
         let sealed = EncryptedPrivateKeyInfo::try_from(sealed.as_bytes()).map_err(|_| other())?;

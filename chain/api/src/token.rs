@@ -28,14 +28,22 @@ impl Token {
         let is_good = !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_graphic());
 
         if !is_good {
-            return Err(malformed(path, format!("{name:?} is no name: it has blanks, or nothing")));
+            return Err(malformed(
+                path,
+                format!(
+                    "invalid token name {name:?}: use one or more printable ASCII characters without spaces"
+                ),
+            ));
         }
         let mut file = File::options().append(true).create(true).mode(0o600).open(path).map_err(at(path))?;
         // Concurrent callers take turns, so that none overwrites another's line.
         file.lock().map_err(at(path))?;
         let known = read(path)?;
         if known.lines().any(|line| line.split_whitespace().next() == Some(name)) {
-            return Err(malformed(path, format!("{name} has a token; remove its line first")));
+            return Err(malformed(
+                path,
+                format!("{name} already has a token; remove its line from this file first"),
+            ));
         }
         let token = Self(draw().map_err(at(path))?);
         let right = if is_operator { " operator" } else { "" };
@@ -70,7 +78,9 @@ impl FromStr for Token {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        text.parse().map(|Hex(bytes)| Self(bytes)).map_err(|_| "no token: 64 hexadecimal digits".into())
+        text.parse()
+            .map(|Hex(bytes)| Self(bytes))
+            .map_err(|_| "invalid token: expected 64 hexadecimal digits".into())
     }
 }
 
