@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 /// Free space on a validator's volume.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct DiskView {
-    /// Free bytes.
+    /// Free space in bytes.
     pub free_bytes: u64,
     /// Whether the validator has stopped taking snapshots, and therefore pruning, for lack of space.
     pub low: bool,
@@ -14,7 +14,7 @@ pub struct DiskView {
     pub full: bool,
 }
 
-/// The progress of a validator that has lost its votes.
+/// The rejoin progress of a validator that has lost its vote log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct RejoinView {
     /// Milliseconds until the validator may ask to rejoin. One validator may rejoin every ten minutes.
@@ -24,16 +24,16 @@ pub struct RejoinView {
 /// What a validator has verified about the archive.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ArchiveView {
-    /// Describes what is missing from the store.
+    /// Describes the archive files that are missing from the store, if any.
     pub gap: Option<String>,
-    /// Explains why the archive is too weak for the validator to prune its blocks.
+    /// Explains why the archive is not durable enough for the validator to prune its blocks, if so.
     pub weakness: Option<String>,
-    /// The version of the store's map during the last complete scan for gaps.
+    /// The version of the store's cluster map during the last complete scan for gaps.
     pub scanned_map_version: Option<u64>,
 }
 
 impl ArchiveView {
-    /// Whether the last scan is valid for a store whose map has this version.
+    /// Returns whether the last scan is valid for a store whose cluster map has this version.
     ///
     /// A metadata restore raises the version by at least 65,536, which invalidates earlier scans.
     pub fn is_scanned_at(&self, map_version: u64) -> bool {

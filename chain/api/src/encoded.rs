@@ -1,4 +1,4 @@
-//! Bytes in JSON: names in hexadecimal, values in base64.
+//! JSON encodings of binary data: hexadecimal for identifiers, base64 for everything else.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -11,7 +11,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use wmall_ledger::{AccountId, TransactionId};
 use wmall_rbft::Digest;
 
-/// A name of 32 bytes: a digest, an account, a transaction, a key.
+/// A 32-byte hash, account id, transaction id or public key. Serialized as 64 hexadecimal digits.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Hex(pub [u8; 32]);
 
@@ -80,7 +80,7 @@ impl JsonSchema for Hex {
     }
 }
 
-/// A value as bytes: a transaction, a proof.
+/// A binary-encoded value, such as a transaction or a proof. Serialized as base64.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Bytes(pub Vec<u8>);
 

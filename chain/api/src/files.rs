@@ -1,27 +1,27 @@
-//! Small files, written durably and read with a reason where that fails.
+//! Reads and durably writes small files, with errors that name the path.
 
 use std::fs::File;
 use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
-/// Why a file can't be used.
+/// An error reading or writing a key, token or genesis file.
 #[derive(Debug, thiserror::Error)]
 pub enum FileError {
-    /// The system's error.
+    /// An I/O operation failed.
     #[error("{path}: {source}")]
     Io {
-        /// The file.
+        /// Path of the file.
         path: String,
-        /// The error.
+        /// The underlying I/O error.
         source: io::Error,
     },
-    /// Its contents make no sense.
+    /// The file's contents or permissions are invalid.
     #[error("{path}: {why}")]
     Malformed {
-        /// The file.
+        /// Path of the file.
         path: String,
-        /// The fault.
+        /// What is wrong with the file.
         why: String,
     },
 }
@@ -43,7 +43,7 @@ pub(crate) fn read_key(path: &Path) -> Result<String, FileError> {
     wmall_base::text::read_trimmed(path).map_err(at(path))
 }
 
-/// Writes a file that is not there yet, with this mode, and makes it durable.
+/// Creates a file with permissions `mode`, and syncs it and its directory. Fails if the file exists.
 pub(crate) fn write_new(path: &Path, text: &str, mode: u32) -> Result<(), FileError> {
     let write = || {
         let mut file = File::options().write(true).create_new(true).mode(mode).open(path)?;

@@ -1,5 +1,7 @@
-//! The beginning of a chain as a folder that its members pass around: `chain.toml`, and a signed file of each
-//! validator in `validators/`. The files may be added in any order; all members see the same chain id.
+//! The genesis directory that a chain's members pass around: `chain.toml`, and one signed file per validator
+//! in `validators/`.
+//!
+//! Validator files can be added in any order; all members compute the same chain id.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -22,73 +24,73 @@ use crate::views::{FeeView, ParametersView};
 const CHAIN: &str = "chain.toml";
 const VALIDATORS: &str = "validators";
 
-/// The council of a chain.
+/// The council: the multi-signature account that decides on validators and parameters.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct CouncilEntry {
-    /// Signatures that an act of the council needs.
+    /// Number of signatures that a council transaction needs.
     pub threshold: u8,
-    /// Public keys.
+    /// Public keys of the council's members.
     pub keys: Vec<Hex>,
 }
 
 impl CouncilEntry {
-    /// Of these members more than half are needed.
+    /// Creates a council in which more than half of `keys` must sign.
     pub fn by_majority(keys: Vec<Hex>) -> Self {
         Self { threshold: keys.len() as u8 / 2 + 1, keys }
     }
 }
 
-/// An account's first units of an asset.
+/// An account's initial balance of an asset.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct BalanceEntry {
-    /// The account.
+    /// Id of the account.
     pub account: Hex,
-    /// Its units.
+    /// Initial balance, in the asset's smallest unit.
     pub units: u64,
 }
 
-/// An asset that the chain begins with.
+/// An asset defined in the genesis.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct AssetEntry {
-    /// Its name.
+    /// Name of the asset.
     pub name: String,
-    /// Digits behind the point when it is shown.
+    /// Number of decimal places used to display amounts.
     pub decimals: u8,
-    /// The account that may issue more of it.
+    /// The account that may issue more of the asset.
     pub issuer: Hex,
-    /// Units that accounts begin with.
+    /// Initial balances.
     #[serde(default)]
     pub balances: Vec<BalanceEntry>,
 }
 
-/// Where the blocks of a chain are kept for good.
+/// Where a chain's blocks are stored permanently.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ArchiveEntry {
-    /// By the validators alone: what is final counts as archived.
+    /// Only on the validators. A block counts as archived as soon as it is final.
     #[default]
     None,
-    /// In a store. Final blocks count as archived once the store has them.
+    /// In a Wmall store. A final block counts as archived once the store has it.
     Store(ArchiveRuleEntry),
 }
 
-/// The first of the segment's bounds that is reached since the last one was sealed, and the next checkpoint,
-/// end a segment.
+/// Limits for archive segments, and the snapshot interval. A segment is sealed at the first checkpoint at
+/// which it has reached any of its limits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "WrittenRule")]
 pub struct ArchiveRuleEntry {
-    /// Bytes of a segment.
+    /// Size limit of a segment, in bytes.
     #[serde(with = "human::size")]
     pub segment_bytes: u64,
-    /// Blocks of one.
+    /// Limit on the number of blocks in a segment.
     pub segment_blocks: u64,
-    /// Block time that it covers, in milliseconds.
+    /// Limit on the block time that a segment spans, in milliseconds.
     #[serde(rename = "segment_age", with = "human::duration")]
     pub segment_ms: u64,
-    /// Blocks from one snapshot of the state to the next.
+    /// Number of blocks between state snapshots.
     pub snapshot_blocks: u64,
 }
 
@@ -122,36 +124,36 @@ impl ArchiveEntry {
     }
 }
 
-/// A chain that has come to its end, and goes on as this one.
+/// The chain whose final state this chain starts from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct PredecessorEntry {
-    /// Its id.
+    /// Id of the predecessor chain.
     pub chain: Hex,
-    /// Digest of the checkpoint that this chain begins from.
+    /// Digest of the predecessor's checkpoint that this chain starts from.
     pub checkpoint: Hex,
 }
 
-/// `chain.toml`.
+/// The contents of `chain.toml`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ChainFile {
-    /// 1; 2 with a predecessor; 3 with an archive in a store.
+    /// Format version: 3 if the chain archives to a store, otherwise 2 if it has a predecessor, otherwise 1.
     pub version: u8,
-    /// The time of the first state, in milliseconds since the Unix epoch.
+    /// Genesis time, in milliseconds since the Unix epoch.
     pub time_ms: u64,
-    /// Where its blocks are kept.
+    /// Where the chain's blocks are archived.
     #[serde(default)]
     pub archive: ArchiveEntry,
-    /// The parameters of the chain.
+    /// Initial parameters of the chain.
     #[serde(with = "ParametersEntry")]
     pub parameters: ParametersView,
-    /// Its council.
+    /// Initial council.
     pub council: CouncilEntry,
-    /// The chain before it.
+    /// The chain that this one succeeds, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub predecessor: Option<PredecessorEntry>,
-    /// Its assets, numbered from 0 on.
+    /// Initial assets, numbered from 0 in this order.
     #[serde(default)]
     pub assets: Vec<AssetEntry>,
 }
@@ -162,17 +164,17 @@ pub struct ChainFile {
 struct ValidatorFile {
     key: Hex,
     address: String,
-    /// Of the key, over the chain's file and the address.
+    /// Signature by `key` over the contents of `chain.toml` and `address`.
     signature: Bytes,
 }
 
-/// Why a folder is no genesis.
+/// An error loading a genesis directory.
 #[derive(Debug, thiserror::Error)]
 pub enum GenesisError {
-    /// A file can't be used.
+    /// A file is unreadable or malformed, or has an invalid signature.
     #[error(transparent)]
     File(#[from] FileError),
-    /// No chain can begin so.
+    /// The files do not describe a valid chain, for example because there are too few validators.
     #[error(transparent)]
     Genesis(#[from] BadGenesis),
 }
@@ -201,7 +203,7 @@ impl From<&ParametersView> for Parameters {
 }
 
 impl ChainFile {
-    /// A chain that follows no other, with the usual parameters and no asset.
+    /// Creates a chain definition with default parameters, no predecessor and no assets.
     pub fn new(time_ms: u64, council: CouncilEntry, archive: ArchiveEntry) -> Self {
         Self {
             version: Self::version_of(archive, None),
@@ -214,12 +216,12 @@ impl ChainFile {
         }
     }
 
-    /// The version of a file with these.
+    /// Returns the format version that a file with this archive and predecessor needs.
     pub fn version_of(archive: ArchiveEntry, predecessor: Option<PredecessorEntry>) -> u8 {
         Genesis::version_of(predecessor.is_some(), archive.rule().is_some())
     }
 
-    /// The genesis without its validators.
+    /// Returns the genesis without its validators.
     fn genesis(&self) -> Genesis {
         let asset = |entry: &AssetEntry| FirstAsset {
             name: entry.name.clone(),
@@ -243,29 +245,29 @@ impl ChainFile {
         }
     }
 
-    /// The bytes that a validator signs.
+    /// Returns the digest that a validator signs.
     fn signed(&self, address: &String) -> [u8; 32] {
         blake3::derive_key("wmall 2026 genesis validator v1", &encode(&(self.genesis().id().0, address)))
     }
 }
 
-/// The folder.
+/// A genesis directory.
 pub struct GenesisFiles {
     folder: PathBuf,
 }
 
 impl GenesisFiles {
-    /// The files in this folder.
+    /// Creates a handle for the directory `folder`, without accessing it.
     pub fn new(folder: &Path) -> Self {
         Self { folder: folder.to_path_buf() }
     }
 
-    /// Whether the folder has been begun.
+    /// Returns whether the directory contains `chain.toml`.
     pub fn exists(&self) -> bool {
         self.folder.join(CHAIN).exists()
     }
 
-    /// Begins a folder that has none yet.
+    /// Creates the directory and writes `chain.toml`. Fails if that file exists.
     pub fn create(&self, chain: &ChainFile) -> Result<(), FileError> {
         self.begin(&toml::to_string(chain).map_err(|e| malformed(&self.folder.join(CHAIN), e))?)
     }
@@ -281,7 +283,8 @@ impl GenesisFiles {
         toml::from_str(&read(&path)?).map_err(|e| malformed(&path, e))
     }
 
-    /// Adds a validator, signed with its key. Returns its file.
+    /// Adds a validator's file, signed with its key, and returns the file's path. Fails if the key was
+    /// already added.
     pub fn add(&self, key: &KeyFile, address: &str) -> Result<PathBuf, FileError> {
         let address = address.to_string();
         let signature = key.signer().sign(&self.chain()?.signed(&address));
@@ -293,7 +296,7 @@ impl GenesisFiles {
         Ok(path)
     }
 
-    /// Copies the files to a folder that is not there yet. It gets its name once it has all of them.
+    /// Copies the genesis to the new directory `folder`. The copy is renamed into place once it is complete.
     pub fn copy_to(&self, folder: &Path) -> Result<(), FileError> {
         let part = folder.with_extension("new");
         if part.exists() {
@@ -314,7 +317,8 @@ impl GenesisFiles {
         Ok(paths.into_iter().filter(|path| path.extension().is_some_and(|e| e == "toml")).collect())
     }
 
-    /// Reads all files, and checks every signature. Seats follow the order of the keys.
+    /// Reads all files, verifies every signature and returns the genesis. Validators are ordered by public
+    /// key.
     pub fn load(&self) -> Result<Genesis, GenesisError> {
         let (chain, mut validators) = (self.chain()?, BTreeMap::new());
         for path in self.validator_files()? {
@@ -394,7 +398,7 @@ mod tests {
         let [one, other] = chains.each_ref().map(|files| files.load().unwrap());
         assert_eq!(one.id(), other.id());
         assert!(chains[0].add(&keys[0], "elsewhere:1").is_err(), "a validator is added once");
-        // A successor is another chain, and says so in the second version alone.
+        // A successor has a different chain id, and cannot be expressed in format version 1.
         let predecessor = Predecessor { chain: one.id().0.0, checkpoint: [7; 32] };
         let next = Genesis { version: 2, predecessor: Some(predecessor), ..one.clone() };
         assert_eq!(wmall_ledger::decode::<Genesis>(&encode(&next)), Ok(next.clone()));
@@ -404,7 +408,7 @@ mod tests {
         assert_eq!(wmall_ledger::decode::<Genesis>(&encode(&archived)), Ok(archived.clone()));
         assert!(archived.id() != one.id() && archived.state().is_ok());
         assert!(Genesis { version: 2, ..archived }.state().is_err());
-        // A validator's word is for one chain.toml and no other.
+        // A validator's signature is valid for only one `chain.toml`.
         let path = folders[0].path().join(CHAIN);
         let text = fs::read_to_string(&path).unwrap().replace("units = 5", "units = 6");
         fs::write(&path, text).unwrap();

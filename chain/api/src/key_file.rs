@@ -1,4 +1,4 @@
-//! Key files: the secret key of an account or a validator, readable by its owner alone.
+//! Key files: the secret key of an account or validator, readable only by the file's owner.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -14,13 +14,13 @@ use crate::encoded::Hex;
 use crate::files::{FileError, at, malformed, read_key, write_new};
 
 const HEAD: &str = "wmall ed25519 secret key v1";
-/// Permissions of others.
+/// Permission bits that must be clear on a key file: all group and world access.
 const OTHERS: u32 = 0o077;
-/// Likewise of a credential that systemd hands over: it lets the process read by an ACL, which shows as the
-/// group's right to read.
+/// Permission bits that must be clear on a systemd credential. systemd grants read access with an ACL, which
+/// appears as group read permission.
 const OTHERS_OF_CREDENTIAL: u32 = 0o037;
 
-/// Random bytes of the operating system.
+/// Returns 32 random bytes from the operating system.
 pub(crate) fn draw() -> std::io::Result<[u8; 32]> {
     let (mut bytes, mut filled) = ([0u8; 32], 0);
     while filled < bytes.len() {
@@ -29,17 +29,17 @@ pub(crate) fn draw() -> std::io::Result<[u8; 32]> {
     Ok(bytes)
 }
 
-/// A secret key.
+/// An Ed25519 secret key.
 #[derive(Clone)]
 pub struct KeyFile(SigningKey);
 
 impl KeyFile {
-    /// Draws a key.
+    /// Generates a random key.
     pub fn generate() -> std::io::Result<Self> {
         Ok(Self::of_seed(draw()?))
     }
 
-    /// Reads a key file. One that others may read is refused.
+    /// Reads a key file. Rejects a file that other users can access.
     pub fn load(path: &Path) -> Result<Self, FileError> {
         let mode = fs::metadata(path).map_err(at(path))?.permissions().mode();
         let credentials = std::env::var_os("CREDENTIALS_DIRECTORY");
@@ -60,7 +60,7 @@ impl KeyFile {
             .ok_or_else(|| malformed(path, "not a key file; `wmall chain key new` creates one"))
     }
 
-    /// Writes a file that is not there yet.
+    /// Writes the key to a new file with mode 0600. Fails if the file exists.
     pub fn save(&self, path: &Path) -> Result<(), FileError> {
         let text = format!("{HEAD}\n{}\n", HEXLOWER_PERMISSIVE.encode(self.0.as_ref()));
         write_new(path, &text, 0o600)
@@ -74,22 +74,22 @@ impl KeyFile {
         self.0.into()
     }
 
-    /// The public key.
+    /// Returns the public key.
     pub fn public(&self) -> PublicKey {
         VerificationKey::from(&self.0).into()
     }
 
-    /// The account that this key opens.
+    /// Returns the id of the account derived from this key.
     pub fn account(&self) -> AccountId {
         AccountId::of(&self.public())
     }
 
-    /// Signs with it.
+    /// Returns a signer that uses this key.
     pub fn signer(&self) -> Ed25519Signer {
         Ed25519Signer(self.0)
     }
 
-    /// Signs a transaction alone.
+    /// Signs a transaction as its only signer.
     pub fn sign(&self, unsigned: Unsigned) -> Transaction {
         let mut transaction =
             Transaction { unsigned: Unsigned { signatures: 1, ..unsigned }, signatures: Vec::new() };
@@ -97,7 +97,7 @@ impl KeyFile {
         transaction
     }
 
-    /// Adds its signature to those that a transaction has.
+    /// Adds this key's signature to a transaction, replacing any earlier signature by the same key.
     pub fn add_to(&self, transaction: &mut Transaction) {
         let (id, key) = (transaction.unsigned.id(), self.public());
         let signatures = &mut transaction.signatures;
@@ -107,7 +107,7 @@ impl KeyFile {
     }
 }
 
-/// A public key in hexadecimal.
+/// Parses and validates a hexadecimal Ed25519 public key.
 pub fn parse_public_key(text: &str) -> Result<PublicKey, String> {
     let Hex(key) = text.parse()?;
     VerificationKey::try_from(key)

@@ -1,8 +1,7 @@
-//! The chain as its users and operators see it: the RPC interface, key files, and the files of a genesis.
+//! The ledger's public interface: the JSON-RPC API, key files, access tokens and genesis files.
 //!
-//! The validator serves [`ChainApiServer`], and the SDK calls [`ChainApiClient`]: one definition for both
-//! sides. Deliberately absent: any state, and the decision whether a proof is good
-//! (`wmall_ledger::LightClient`).
+//! Validators implement [`ChainApiServer`] and the SDK calls [`ChainApiClient`]; both are generated from one
+//! definition. This crate holds no state and verifies no proofs; `wmall_ledger::LightClient` does the latter.
 
 #![warn(missing_docs)]
 

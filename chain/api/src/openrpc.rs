@@ -1,4 +1,5 @@
-//! The interface as an OpenRPC document (spec.open-rpc.org, version 1.3), for clients in other languages.
+//! Describes the RPC API as an OpenRPC document (spec.open-rpc.org, version 1.3), for clients in other
+//! languages.
 
 use schemars::generate::SchemaSettings;
 use schemars::{JsonSchema, SchemaGenerator};
@@ -35,8 +36,10 @@ impl Document {
     }
 }
 
-/// The document. Subscriptions are no part of OpenRPC: `chain_subscribeBlocks` takes the first height, and
-/// `chain_subscribeHistory` the first two parameters of `chain_history`.
+/// Returns the OpenRPC document.
+///
+/// OpenRPC cannot describe subscriptions. `chain_subscribeBlocks` takes the first height, and
+/// `chain_subscribeHistory` takes the first two parameters of `chain_history`.
 pub fn openrpc() -> Value {
     let mut settings = SchemaSettings::draft07();
     settings.definitions_path = "/components/schemas".into();

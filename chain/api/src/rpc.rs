@@ -1,4 +1,4 @@
-//! The calls of a chain.
+//! The ledger's JSON-RPC methods and error codes.
 
 use jsonrpsee::core::RpcResult;
 use jsonrpsee::proc_macros::rpc;
@@ -11,19 +11,19 @@ use crate::views::{
     ValidatorsView,
 };
 
-/// Codes of errors, beside those of JSON-RPC 2.0.
+/// Application error codes, used in addition to the standard JSON-RPC 2.0 codes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(i32)]
 pub enum ApiCode {
-    /// There is no such block, account or transaction here.
+    /// This validator does not have the requested block, checkpoint or transaction.
     NotFound = 1,
-    /// A bound of the interface was passed.
+    /// The request exceeds a limit of the API, or has an invalid argument.
     OutOfBounds = 2,
-    /// It did not happen in the time that was given. It may still.
+    /// The transaction did not reach the requested stage in time. It may still do so.
     Timeout = 3,
-    /// The validator can't answer now.
+    /// The validator cannot serve the request, for example because its state has diverged or it has no index.
     Unavailable = 4,
-    /// The token has no right to that.
+    /// The call requires an operator token.
     Denied = 5,
 }
 
@@ -32,23 +32,26 @@ fn unsupported<P>(_parameters: P) -> ErrorObjectOwned {
     ErrorCode::MethodNotFound.into()
 }
 
-/// The interface. Names are in hexadecimal, values in base64, times in milliseconds since the Unix epoch.
+/// The validator's JSON-RPC API. Ids and keys are hexadecimal, binary values are base64, and times are
+/// milliseconds since the Unix epoch.
 #[cfg_attr(feature = "server", rpc(client, server, namespace = "chain"))]
 #[cfg_attr(not(feature = "server"), rpc(client, namespace = "chain"))]
 pub trait ChainApi {
-    /// The state of the validator.
+    /// Returns this validator's status.
     #[method(name = "status")]
     async fn status(&self) -> RpcResult<StatusView>;
 
-    /// Takes transactions, at most 100. An answer without `refused` says that the pool has it, and no more.
+    /// Submits up to 100 signed transactions, and returns one result for each. A result without `refused`
+    /// means only that the mempool holds the transaction, not that it will execute.
     #[method(name = "submit", with_extensions)]
     async fn submit(&self, transactions: Vec<Bytes>) -> RpcResult<Vec<Submitted>>;
 
-    /// Waits until a transaction has come so far, at most a minute.
+    /// Waits until a transaction reaches the stage `until`. Fails with [`ApiCode::Timeout`] after
+    /// `timeout_ms`, which is capped at one minute.
     #[method(name = "wait")]
     async fn wait(&self, id: Hex, until: Stage, timeout_ms: u64) -> RpcResult<TransactionView>;
 
-    /// A transaction, with the proof of its receipt if it is final.
+    /// Returns a recent transaction's stage and result, with a proof of its receipt if it is final.
     #[method(name = "transaction")]
     async fn transaction(&self, id: Hex) -> RpcResult<TransactionView>;
 
@@ -58,90 +61,98 @@ pub trait ChainApi {
         Err(unsupported(id))
     }
 
-    /// The proof that a transaction is `ordered`, until it is `final`: a `wmall_ledger::OrderedTransaction`.
+    /// Returns a proof that a transaction is `ordered`, as an encoded `wmall_ledger::OrderedTransaction`.
+    /// Available only until the transaction is `final`.
     #[method(name = "orderProof")]
     async fn order_proof(&self, id: Hex) -> RpcResult<Bytes>;
 
-    /// The fee and the code that a transaction would have now, whatever it says of its nonce, its end and its
-    /// most fee. Its signatures may be any bytes: the keys count.
+    /// Simulates a transaction against the current state and returns its fee and result code.
+    ///
+    /// The nonce, expiry time and maximum fee are ignored. Signatures are not verified, so placeholder bytes
+    /// will do, but the public keys must be those of the real signers.
     #[method(name = "estimate")]
     async fn estimate(&self, transaction: Bytes) -> RpcResult<EstimateView>;
 
-    /// Like `estimate`, and explains a failure in words. A fee that cannot be paid is reported as code 1.
+    /// Like `estimate`, and adds a human-readable reason for a failure. A fee that cannot be paid is reported
+    /// as result code 1.
     #[method(name = "simulate")]
     async fn simulate(&self, transaction: Bytes) -> RpcResult<SimulationView> {
         Err(unsupported(transaction))
     }
 
-    /// A block; the last one without a height.
+    /// Returns the block at `height`, or the latest block if `height` is omitted.
     #[method(name = "block")]
     async fn block(&self, height: Option<u64>) -> RpcResult<BlockView>;
 
-    /// A final block whole, with its proof: a `wmall_archive::FinalBlock`.
+    /// Returns a complete final block with its proof, as an encoded `wmall_archive::FinalBlock`.
     #[method(name = "blockProof")]
     async fn block_proof(&self, height: u64) -> RpcResult<Bytes>;
 
-    /// Blocks from a height on, at most 100.
+    /// Returns up to `limit` (at most 100) consecutive blocks, starting at height `from`.
     #[method(name = "blocks")]
     async fn blocks(&self, from: u64, limit: u32) -> RpcResult<Vec<BlockView>>;
 
-    /// An account and what it holds: at most 1000 assets, behind this one.
+    /// Returns an account's nonces and up to 1,000 balances. Pass the result's `next` as `after` to get the
+    /// next page.
     #[method(name = "account")]
     async fn account(&self, id: Hex, after: Option<u32>) -> RpcResult<AccountView>;
 
-    /// The proof of all that an account holds, if these are no more than 10,000 assets.
+    /// Returns a proof of all balances of an account. Fails with [`ApiCode::OutOfBounds`] if it holds more
+    /// than 10,000 assets; use `accountPage` in that case.
     #[method(name = "accountProof")]
     async fn account_proof(&self, id: Hex) -> RpcResult<ProofView>;
 
-    /// Proves up to 4,096 entries of an account, from the state key `from` or from the account's first key.
-    /// `wmall_ledger::AccountProof::verify_page` checks the proof and returns the next key.
+    /// Returns a proof of up to 4,096 state entries of an account, starting at the state key `from` or at the
+    /// account's first key. `wmall_ledger::AccountProof::verify_page` verifies the proof and returns the next
+    /// key.
     #[method(name = "accountPage")]
     async fn account_page(&self, id: Hex, from: Option<Hex>) -> RpcResult<ProofView> {
         Err(unsupported((id, from)))
     }
 
-    /// The proof of what an account holds of one asset, or without one of its keys and nonces.
+    /// Returns a proof of an account's balance of `asset`, or of its keys and nonces if `asset` is omitted.
     #[method(name = "entryProof")]
     async fn entry_proof(&self, id: Hex, asset: Option<u32>) -> RpcResult<ProofView>;
 
-    /// The newest stable checkpoint that ends the epoch before this one, or the newest of all without one: a
-    /// `wmall_ledger::CertifiedCheckpoint`.
+    /// Returns the last checkpoint of epoch `ends`, or the latest stable checkpoint if `ends` is omitted, as
+    /// an encoded `wmall_ledger::CertifiedCheckpoint`.
     #[method(name = "checkpoint")]
     async fn checkpoint(&self, ends: Option<u64>) -> RpcResult<Bytes>;
 
-    /// The validators of the present epoch.
+    /// Returns the validator set of the current epoch.
     #[method(name = "validators")]
     async fn validators(&self) -> RpcResult<ValidatorsView>;
 
-    /// The parameters that are in force, fees among them.
+    /// Returns the chain parameters in force, including fees.
     #[method(name = "parameters")]
     async fn parameters(&self) -> RpcResult<ParametersView>;
 
-    /// Final transactions of an account or a topic from a place on, at most 100. Needs a validator with an
-    /// index.
+    /// Returns up to `limit` (at most 100) final transactions of an account or topic, starting at `from`.
+    /// Requires a validator with a transaction index.
     #[method(name = "history")]
     async fn history(&self, of: Subject, from: PlaceView, limit: u32) -> RpcResult<HistoryView>;
 
-    /// Settings, metrics and the end of the log, for operators: on the validator's own machine, or by an
-    /// operator's token.
+    /// Returns this validator's settings, metrics and recent log lines. The caller must be on the validator's
+    /// machine or have an operator token.
     #[method(name = "report", with_extensions)]
     async fn report(&self) -> RpcResult<ReportView>;
 
-    /// Changes a setting until the process ends or reads its file again. For operators, as `report` is.
+    /// Changes a setting until the validator restarts or reloads its configuration. Requires the same access
+    /// as `report`.
     #[method(name = "changeSetting", with_extensions)]
     async fn change_setting(&self, key: String, value: String) -> RpcResult<()>;
 
-    /// This interface as an OpenRPC document.
+    /// Returns an OpenRPC document that describes this API.
     #[method(name = "discover", aliases = ["rpc.discover"])]
     async fn discover(&self) -> RpcResult<serde_json::Value>;
 
-    /// Final blocks from a height on, without gaps. A reader that is too slow is cut off, and goes on behind
-    /// the last block that it has.
+    /// Streams final blocks without gaps, starting at height `from`. The validator ends the subscription of a
+    /// client that reads too slowly; the client should then resubscribe after the last block it received.
     #[subscription(name = "subscribeBlocks" => "newBlock", unsubscribe = "unsubscribeBlocks", item = BlockView)]
     async fn follow(&self, from: u64) -> jsonrpsee::core::SubscriptionResult;
 
-    /// Final transactions of an account or a topic from a place on, without gaps. Needs a validator with an
-    /// index.
+    /// Streams the final transactions of an account or topic without gaps, starting at `from`. Requires a
+    /// validator with a transaction index.
     #[subscription(
         name = "subscribeHistory" => "newEntry", unsubscribe = "unsubscribeHistory", item = EntryView
     )]

@@ -1,5 +1,5 @@
-//! A key under a passphrase, to be kept elsewhere: PKCS#8 (RFC 5958) with PBES2, scrypt and AES-256 (RFC
-//! 8018), which `openssl pkey` and others read.
+//! Passphrase-encrypted keys for backup: PKCS#8 (RFC 5958) with PBES2, scrypt and AES-256 (RFC 8018), which
+//! `openssl pkey` and other tools can read.
 
 use std::path::Path;
 
@@ -11,24 +11,24 @@ use rand_core::OsRng;
 use crate::files::{FileError, malformed, read_key, write_new};
 use crate::key_file::KeyFile;
 
-/// Ed25519, as RFC 8410 names it.
+/// Object identifier of Ed25519 (RFC 8410).
 const ED25519: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.3.101.112");
-/// In front of the key's 32 bytes: an octet string of so many.
+/// DER header that precedes the key: an OCTET STRING of 32 bytes.
 const OCTETS: [u8; 2] = [4, 32];
 
-/// Why a sealed key can't be read or written.
+/// An error reading or writing an encrypted key.
 #[derive(Debug, thiserror::Error)]
 pub enum SealError {
-    /// The file.
+    /// The file cannot be read or written, or is not an encrypted Ed25519 key.
     #[error(transparent)]
     File(#[from] FileError),
-    /// The passphrase is another one, or the file was changed.
+    /// The passphrase is wrong, or the file was modified. Contains the path.
     #[error("{0}: wrong passphrase, or the file is damaged")]
     Passphrase(String),
 }
 
 impl KeyFile {
-    /// Writes the key to a file that is not there yet, under a passphrase.
+    /// Encrypts the key with `passphrase` and writes it to a new file. Fails if the file exists.
     pub fn seal(&self, path: &Path, passphrase: &str) -> Result<(), SealError> {
         let failed = |why: &dyn std::fmt::Display| malformed(path, why);
         let key = [&OCTETS[..], &self.seed()].concat();
@@ -38,7 +38,7 @@ impl KeyFile {
         Ok(write_new(path, &text.map_err(|e| failed(&e))?, 0o600)?)
     }
 
-    /// Reads a key that [`KeyFile::seal`] has written, or another program.
+    /// Reads an encrypted PKCS#8 key written by [`KeyFile::seal`] or by another tool.
     pub fn unseal(path: &Path, passphrase: &str) -> Result<Self, SealError> {
         let text = read_key(path)?;
         let other = || malformed(path, "not a passphrase-encrypted Ed25519 key");
@@ -69,7 +69,7 @@ mod tests {
         assert!(matches!(key.seal(&path, "again"), Err(SealError::File(_))), "a key is never overwritten");
     }
 
-    /// `openssl genpkey -algorithm ed25519 | openssl pkcs8 -topk8 -scrypt`.
+    /// The fixture was created with `openssl genpkey -algorithm ed25519 | openssl pkcs8 -topk8 -scrypt`.
     #[test]
     fn a_key_that_openssl_has_sealed_is_read() {
         let folder = tempfile::tempdir().unwrap();

@@ -1,4 +1,4 @@
-//! Tokens, by which a program on another machine may use a validator's interface, and the file that has their
+//! Access tokens, which let remote programs call a validator's RPC API, and the file that stores their
 //! hashes.
 
 use std::fmt;
@@ -12,18 +12,19 @@ use crate::encoded::Hex;
 use crate::files::{FileError, at, malformed, read};
 use crate::key_file::draw;
 
-/// A secret. It is shown once, and nothing keeps it but its owner.
+/// A secret access token. It is shown once, on creation; the validator stores only its hash.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Token([u8; 32]);
 
 impl Token {
-    /// Its hash, in hexadecimal: K(`wmall 2026 token v1`, token).
+    /// Returns the token's hash in hexadecimal: BLAKE3 `derive_key` with the context `wmall 2026 token v1`.
     pub fn hash(&self) -> String {
         Hex(blake3::derive_key("wmall 2026 token v1", &self.0)).to_string()
     }
 
-    /// Draws a token and adds it to a file, which is made if it is not there. Its name says whose it is. That
-    /// of an operator may read the validator's settings and log.
+    /// Generates a token and appends its hash to the token file at `path`, creating the file if needed.
+    /// `name` identifies the token's owner. An operator token can also read the validator's settings and log,
+    /// and change settings.
     pub fn add_to(path: &Path, name: &str, is_operator: bool) -> Result<Self, FileError> {
         let is_good = !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_graphic());
 
@@ -36,7 +37,7 @@ impl Token {
             ));
         }
         let mut file = File::options().append(true).create(true).mode(0o600).open(path).map_err(at(path))?;
-        // Concurrent callers take turns, so that none overwrites another's line.
+        // The lock serialises concurrent callers, so that none overwrites another's line.
         file.lock().map_err(at(path))?;
         let known = read(path)?;
         if known.lines().any(|line| line.split_whitespace().next() == Some(name)) {

@@ -1,7 +1,7 @@
-//! Sizes and durations of `chain.toml`, as people write them: `"64MiB"`, `"1h"`.
+//! Human-readable sizes and durations in `chain.toml`, such as `"64MiB"` and `"1h"`.
 //!
-//! A chain keeps its file for good, so the plain numbers of earlier releases are read as well. The chain's id
-//! is made of the values, whatever their spelling.
+//! A chain keeps its file forever, so the plain numbers that earlier releases wrote are accepted too. The
+//! chain id depends on the values, not on their spelling.
 
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -9,7 +9,7 @@ use wmall_base::human;
 
 use crate::views::{FeeView, ParametersView};
 
-/// The parameters as the file has them. Calls have plain numbers.
+/// The parameters as written in `chain.toml`, with units. The RPC API uses plain numbers.
 #[derive(Serialize, Deserialize)]
 #[serde(remote = "ParametersView")]
 pub(crate) struct ParametersEntry {
@@ -30,7 +30,8 @@ fn read_size<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u32, D::Error
     u32::try_from(bytes).map_err(|_| D::Error::custom(format!("{} is too large", human::show_bytes(bytes))))
 }
 
-/// The rule for segments as a file may have it: with the age, or with milliseconds as earlier releases wrote.
+/// The archive rule as written in `chain.toml`: with `segment_age`, or with `segment_ms` from earlier
+/// releases.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct WrittenRule {
@@ -43,7 +44,7 @@ pub(crate) struct WrittenRule {
 }
 
 impl WrittenRule {
-    /// The age in milliseconds.
+    /// Returns the segment age limit in milliseconds.
     pub(crate) fn age_ms(&self) -> Result<u64, String> {
         match (&self.segment_age, self.segment_ms) {
             (Some(age), None) => human::parse_ms(age),

@@ -1,4 +1,4 @@
-//! The values of the RPC interface.
+//! Parameter and result types of the RPC API.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -6,52 +6,53 @@ use serde::{Deserialize, Serialize};
 use crate::conditions::{ArchiveView, DiskView, RejoinView};
 use crate::encoded::{Bytes, Hex};
 
-/// How far a transaction has come.
+/// The stages that a transaction passes through, in order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Stage {
-    /// In this validator's pool. No promise.
+    /// In this validator's mempool. It may still be dropped.
     Pending,
-    /// In a batch on this validator's disk. No promise.
+    /// In a batch on this validator's disk. It may still be dropped.
     Stored,
-    /// In a block that a quorum has committed.
+    /// In a block that a quorum of validators has committed.
     Ordered,
-    /// Under a checkpoint that a quorum has signed.
+    /// In a block covered by a checkpoint that a quorum of validators has signed.
     Final,
 }
 
-/// A transaction as this validator knows it.
+/// A transaction's stage and result, as one validator knows them.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct TransactionView {
-    /// Its name.
+    /// Id of the transaction.
     pub id: Hex,
-    /// How far it has come.
+    /// The stage that the transaction has reached.
     pub stage: Stage,
-    /// The block that it is in.
+    /// Height of the block that contains the transaction, once it is ordered.
     pub height: Option<u64>,
-    /// 0 if it had its effect; else the reason, by the numbers of its module.
+    /// Result code, once executed: 0 for success, otherwise an error code of the ledger or of the module that
+    /// ran it.
     pub code: Option<u16>,
-    /// Units paid.
+    /// Fee paid, in the smallest unit of the fee asset.
     pub fee: Option<u64>,
-    /// For a final one that was asked for with proof: a `wmall_ledger::FinalReceipt`.
+    /// Proof of the receipt of a final transaction: an encoded `wmall_ledger::FinalReceipt`.
     pub proof: Option<Bytes>,
 }
 
-/// What has become of a transaction.
+/// The current state of a transaction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum TransactionState {
-    /// It waits in a pool or a batch and can still execute.
+    /// The transaction is waiting in a mempool or batch and can still execute.
     Pending,
-    /// It is in a committed block that is not final yet.
+    /// The transaction is in a committed block that is not final yet.
     Ordered,
-    /// Its block is final.
+    /// The transaction is in a final block.
     Final,
-    /// A pool removed it, or a block skipped it. It had no effect.
+    /// A mempool evicted the transaction, or a block skipped it. It had no effect.
     Dropped,
-    /// Its expiry time passed before it executed.
+    /// The transaction expired before it executed.
     Expired,
-    /// There is no record of it.
+    /// There is no record of the transaction.
     Unknown,
 }
 
@@ -62,112 +63,125 @@ pub struct LookupView {
     pub state: TransactionState,
     /// Why the transaction was dropped.
     pub reason: Option<String>,
-    /// The latest block time at which the transaction can execute, if it is known and has not executed.
+    /// The latest block time at which the transaction can execute, in milliseconds since the Unix epoch. Null
+    /// if it is unknown or the transaction has executed.
     pub valid_until_ms: Option<u64>,
 }
 
-/// Why a transaction is not taken.
+/// The reason why a validator rejected a submitted transaction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum RefusalCode {
-    /// It is malformed, badly signed, or for another chain.
+    /// The transaction is malformed, has an invalid signature, or is for another chain.
     Invalid,
-    /// Its nonce was used.
+    /// The nonce has already been used.
     NonceUsed,
-    /// Too many are missing before it.
+    /// The nonce is too far ahead of the account's next nonce.
     NonceTooHigh,
-    /// Its time is over, or too far ahead.
+    /// The transaction has expired, expires too soon, or expires more than a day from now.
     NotValidNow,
-    /// Its signers may not act for the account.
+    /// The signers are not authorised for the account.
     NotAllowed,
-    /// Its fee can't be paid.
+    /// The account cannot pay the fee.
     CannotPay,
-    /// The pool is full, or the share of it for this token.
+    /// The mempool is full, or the caller's share of it is.
     PoolFull,
-    /// The validator's disk is nearly full, or its state can't be read.
+    /// The validator's disk is nearly full, or its state cannot be read.
     Unavailable,
 }
 
-/// The answer to a submitted transaction.
+/// The result of submitting one transaction.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Submitted {
-    /// Its name, if it could be read.
+    /// Id of the transaction, if it could be decoded.
     pub id: Option<Hex>,
-    /// Why it was not taken; none if it was.
+    /// Human-readable reason for the rejection. Null if the transaction was accepted.
     pub refused: Option<String>,
-    /// Names the reason for programs.
+    /// Machine-readable reason for the rejection. Null if the transaction was accepted.
     #[serde(default)]
     pub code: Option<RefusalCode>,
-    /// After how many milliseconds it is worth another try, if it is.
+    /// Milliseconds to wait before retrying. Set only if the rejection is temporary.
     pub retry_after_ms: Option<u64>,
 }
 
-/// The price of a transaction, as of now.
+/// The estimated fee and result of a transaction, based on the current state.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct EstimateView {
-    /// Units that it would cost.
+    /// Fee that would be charged, in the smallest unit of the fee asset.
     pub fee: u64,
-    /// 0 if it would have its effect; else the reason, by the numbers of its module.
+    /// Result code: 0 for success, otherwise an error code of the ledger or of the module that would run it.
     pub code: u16,
 }
 
 /// The outcome that a transaction would have now.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct SimulationView {
-    /// The units that it would cost.
+    /// Fee that would be charged, in the smallest unit of the fee asset.
     pub fee: u64,
-    /// The code of its receipt: 0 for success.
+    /// Result code that the receipt would have: 0 for success.
     pub code: u16,
-    /// Why it would fail, in words.
+    /// Human-readable reason why the transaction would fail.
     pub reason: Option<String>,
 }
 
-/// The state of a validator.
+/// The status of a validator.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct StatusView {
-    /// Its name.
+    /// Name of the validator.
     pub name: String,
-    /// The chain.
+    /// Id of the chain.
     pub chain: Hex,
-    /// Its key.
+    /// Public key of the validator.
     pub key: Hex,
-    /// Its seat in the present epoch.
+    /// Index of the validator in the current validator set. Null for a follower (a non-voting node).
     pub seat: Option<u16>,
-    /// The last executed block.
+    /// Height of the last executed block.
     pub height: u64,
-    /// The last block under a stable checkpoint.
+    /// Height of the last final block, which is the block of the latest stable checkpoint.
     pub final_height: u64,
     /// The height up to which at least one correct validator has seen every block in the archive. It stops
     /// short of any gap that this validator has found.
     pub persisted_height: u64,
-    /// Its view.
+    /// Current consensus view number, which determines the primary.
     pub view: u64,
-    /// Its epoch.
+    /// Current epoch. Each epoch has a fixed validator set.
     pub epoch: u64,
-    /// Validators of the epoch.
+    /// Number of validators in the current epoch.
     pub validators: u64,
-    /// Validators that are connected, this one included.
+    /// Number of validators connected to this one, including itself unless it is a follower.
     pub connected: u64,
-    /// Its occupation in a word: `active`, `changing`, `updating`, `rejoining`, `watching`, `diverged`, …;
-    /// `waiting` if no block may come before more of the chain is archived.
+    /// What the validator is doing:
+    ///
+    /// - `active`: taking part in consensus.
+    /// - `changing`: in a view change.
+    /// - `waiting`: producing no blocks until more of the chain is archived.
+    /// - `watching`: following the chain without voting.
+    /// - `negotiating`: finding out how far the others are, before trusting its own state.
+    /// - `locating`: checking whether it has fallen behind.
+    /// - `updating`: catching up.
+    /// - `rejoining`: not voting, because it has lost its vote log.
+    /// - `diverged`: not voting, because its state differs from the quorum's.
+    /// - `forked`: stopped, because it has seen two certified histories.
     pub state: String,
     /// The time of the last block, in milliseconds since the Unix epoch.
     pub block_time_ms: u64,
-    /// Transactions in its pool.
+    /// Number of transactions in the mempool.
     pub pool: u64,
-    /// Why its archive is behind; none if it is not.
+    /// The error that keeps the validator from archiving blocks, if any.
     pub archive_error: Option<String>,
-    /// The first block that this validator keeps itself. Older ones it reads from the archive.
+    /// Height of the first block stored locally. Older blocks are read from the archive.
     pub first_block: u64,
-    /// The first block whose transactions it finds by account and topic; none without an index.
+    /// Height of the first block in the transaction index, which serves queries by account and topic. Null if
+    /// there is no index.
     #[serde(default)]
     pub first_indexed: Option<u64>,
-    /// How far it has come back; none if it follows the others.
+    /// Progress of catching up. Null if the validator is not catching up.
     pub progress: Option<ProgressView>,
-    /// Its release; none from one that did not say it yet.
+    /// Software release of the validator. Absent in older releases.
     #[serde(default)]
     pub release: Option<ReleaseView>,
-    /// Milliseconds by which its clock was ahead of the primary's at the last proposals; negative if behind.
+    /// Milliseconds by which this validator's clock was ahead of the primary's at recent proposals. Negative
+    /// if it was behind.
     #[serde(default)]
     pub clock_ahead_ms: i64,
     /// Milliseconds by which the last block's time is ahead of this validator's wall clock.
@@ -179,7 +193,7 @@ pub struct StatusView {
     /// Free space on the volume of the data directory. Absent in older releases.
     #[serde(default)]
     pub disk: Option<DiskView>,
-    /// Present while the validator has lost its votes and must rejoin before it votes again.
+    /// Present while the validator has lost its vote log and must rejoin before it votes again.
     #[serde(default)]
     pub rejoin: Option<RejoinView>,
     /// The height of a certified checkpoint in the archive that the validator must reach before it votes.
@@ -202,232 +216,234 @@ pub struct StatusView {
     pub followers_open: bool,
 }
 
-/// The release of a validator.
+/// The software release of a validator.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ReleaseView {
-    /// Its version, such as `0.1.0`.
+    /// Version number, such as `0.1.0`.
     pub version: String,
-    /// The oldest feature level at which it runs.
+    /// The oldest feature level that the release supports.
     pub oldest_level: u32,
-    /// The newest one that it knows.
+    /// The newest feature level that the release supports.
     pub newest_level: u32,
 }
 
 impl StatusView {
-    /// Validators that have to vote for a block.
+    /// Returns the number of validators that must vote for a block.
     pub fn quorum(&self) -> u64 {
         let quorum = u32::try_from(self.validators).ok().and_then(|size| wmall_rbft::Quorum::new(size).ok());
         quorum.map_or(self.validators, |quorum| quorum.quorum().into())
     }
 
-    /// Whether the validator has a seat and must not vote with it.
+    /// Returns whether the validator is in the validator set but currently must not vote.
     pub fn abstains(&self) -> bool {
         let is_barred = self.rejoin.is_some() || self.adopting_height.is_some();
         self.seat.is_some() && (is_barred || matches!(&*self.state, "rejoining" | "diverged" | "forked"))
     }
 
-    /// Whether the chain's time is further ahead of this validator's clock than a proposal may be.
+    /// Returns whether the chain's time is more than 10 seconds ahead of this validator's clock.
     pub fn is_chain_time_ahead(&self) -> bool {
         self.chain_time_ahead_ms > 10_000
     }
 
-    /// Whether transactions have waited here for 30 seconds without a new block.
+    /// Returns whether transactions have waited here for 30 seconds without a new block.
     pub fn is_stalled(&self) -> bool {
         self.stalled_ms >= 30_000
     }
 
-    /// Whether an operator should look at its clock: it is off by half of what a proposal may be.
+    /// Returns whether the validator's clock differs from the primary's by more than 2.5 seconds, half the
+    /// skew at which proposals are rejected.
     pub fn is_clock_off(&self) -> bool {
         self.clock_ahead_ms.unsigned_abs() > 2_500
     }
 
-    /// Whether the validator does not have the chain's present state, so that others know better. One that
-    /// is `locating` asks where the others are, as all do now and then.
+    /// Returns whether the validator lacks the chain's current state, so that clients should prefer another
+    /// one. `locating` does not count, because every validator checks its position from time to time.
     pub fn is_behind(&self) -> bool {
         matches!(&*self.state, "" | "negotiating" | "updating" | "diverged" | "forked")
     }
 }
 
-/// A step of coming back.
+/// Progress of the current step of catching up.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ProgressView {
-    /// The step.
+    /// Name of the step.
     pub step: String,
-    /// Parts or blocks that are done.
+    /// Number of snapshot parts or blocks completed.
     pub done: u64,
-    /// All of them.
+    /// Total number of snapshot parts or blocks in this step.
     pub of: u64,
-    /// Seconds until the step is done, if it goes on as it did.
+    /// Estimated seconds until the step completes, at the rate so far.
     pub seconds_left: Option<u64>,
 }
 
-/// A validator of the present epoch.
+/// A member of the current validator set.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct SeatView {
-    /// Its seat.
+    /// Index of the validator in the validator set.
     pub seat: u16,
-    /// Its key.
+    /// Public key of the validator.
     pub key: Hex,
-    /// Where the others reach it.
+    /// Address at which other validators reach it.
     pub address: Option<String>,
-    /// Whether this validator is connected to it.
+    /// Whether the responding validator is connected to it.
     pub connected: bool,
-    /// Transactions of its batches that blocks have passed over since this validator has started: used,
-    /// expired, or unable to pay.
+    /// Number of transactions in its batches that blocks have skipped (nonce used, expired, or unable to pay)
+    /// since the responding validator started.
     pub skipped: u64,
 }
 
-/// The validators.
+/// The validator set of the current epoch.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ValidatorsView {
-    /// The epoch.
+    /// Number of the epoch.
     pub epoch: u64,
-    /// Seat by seat.
+    /// The validators, ordered by index.
     pub seats: Vec<SeatView>,
-    /// The last block of the epoch, if a change is due.
+    /// Height of the epoch's last block, if a change of epoch is scheduled.
     pub ends_at: Option<u64>,
 }
 
 /// An account's balance of an asset.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct HoldingView {
-    /// The asset.
+    /// Id of the asset.
     pub asset: u32,
-    /// Its name.
+    /// Name of the asset.
     pub name: String,
-    /// Units.
+    /// Balance, in the asset's smallest unit.
     pub balance: u64,
-    /// Digits behind the point when it is shown.
+    /// Number of decimal places used to display amounts.
     pub decimals: u8,
-    /// Changes of the balance so far.
+    /// Number of changes to this balance so far.
     pub entries: u64,
 }
 
-/// An account.
+/// An account's nonces and one page of its balances.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct AccountView {
-    /// Its name.
+    /// Id of the account.
     pub id: Hex,
-    /// The next nonce of each lane, by the last executed block. All 0 for one that was never used.
+    /// The next nonce of each of the account's 16 lanes (independent nonce sequences), as of the last
+    /// executed block. All 0 for an unused account.
     pub nonces: Vec<u64>,
-    /// Its balances, by the last stable checkpoint.
+    /// Balances as of the latest stable checkpoint.
     pub holdings: Vec<HoldingView>,
-    /// The asset behind which there is more; none if this is all.
+    /// The value to pass as `after` to get the next page. Null on the last page.
     pub next: Option<u32>,
-    /// That checkpoint's height.
+    /// Height of the checkpoint that the balances refer to.
     pub height: u64,
 }
 
-/// A proof of all that an account has, or of one entry.
+/// A proof of an account's balances, or of one state entry.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ProofView {
-    /// A `wmall_ledger::AccountProof`, or `KeyProof` for one entry.
+    /// An encoded `wmall_ledger::AccountProof`, or `wmall_ledger::KeyProof` for one entry.
     pub proof: Bytes,
-    /// The `wmall_ledger::CertifiedCheckpoint` that it is under.
+    /// The encoded `wmall_ledger::CertifiedCheckpoint` to verify the proof against.
     pub checkpoint: Bytes,
 }
 
 /// Diagnostics of a validator, for `wmall support bundle`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ReportView {
-    /// Its settings as they count, a line each.
+    /// The effective settings, one per line.
     pub settings: String,
-    /// Its metrics, as Prometheus reads them.
+    /// Metrics in the Prometheus text format.
     pub metrics: String,
-    /// The last lines of its log.
+    /// The most recent log lines.
     pub log: String,
 }
 
-/// A block.
+/// A block's header and transaction ids.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct BlockView {
-    /// Its height.
+    /// Height of the block.
     pub height: u64,
-    /// Its hash.
+    /// Hash of the block.
     pub hash: Hex,
-    /// Its header, as bytes: by docs/formats.md they lead to the hash.
+    /// The encoded header, from which the hash can be recomputed as described in docs/formats.md.
     pub header: Bytes,
-    /// The hash of the block before it.
+    /// Hash of the previous block.
     pub parent: Hex,
-    /// Its epoch.
+    /// Epoch of the block.
     pub epoch: u64,
-    /// Its time, in milliseconds since the Unix epoch.
+    /// Block time, in milliseconds since the Unix epoch.
     pub time_ms: u64,
-    /// Whether it is under a stable checkpoint.
+    /// Whether the block is final, that is, covered by a stable checkpoint.
     pub is_final: bool,
-    /// Its transactions that have a receipt, in order.
+    /// Ids of the executed transactions (those with a receipt), in order.
     pub transactions: Vec<Hex>,
 }
 
-/// Whose transactions are asked for.
+/// The account or topic whose transaction history is requested.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Subject {
-    /// Those that an account has sent, that name it, or that it has paid for.
+    /// Transactions that this account sent or paid for, or that name it, for example as a recipient.
     Account(Hex),
-    /// Those with an event of this topic; records have theirs.
+    /// Transactions that emitted an event with this topic. This includes records stored under the topic.
     Topic(String),
 }
 
-/// A place in the chain. Places are in the order of the blocks.
+/// The position of a transaction in the chain. Positions are ordered by height, then by index.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 pub struct PlaceView {
-    /// The block.
+    /// Height of the block.
     pub height: u64,
-    /// The number of the transaction among those of the block that have a receipt.
+    /// Zero-based index among the block's executed transactions (those with a receipt).
     pub index: u32,
 }
 
-/// A transaction of a history.
+/// A final transaction in the history of an account or topic.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct EntryView {
-    /// Its place.
+    /// Position of the transaction in the chain.
     pub place: PlaceView,
-    /// The time of its block, in milliseconds since the Unix epoch.
+    /// Block time, in milliseconds since the Unix epoch.
     pub time_ms: u64,
-    /// Its name.
+    /// Id of the transaction.
     pub id: Hex,
-    /// 0 if it had its effect; else the reason, by the numbers of its module.
+    /// Result code: 0 for success, otherwise an error code of the ledger or of the module that ran it.
     pub code: u16,
-    /// Units that it cost.
+    /// Fee paid, in the smallest unit of the fee asset.
     pub fee: u64,
-    /// A `wmall_ledger::Transaction`.
+    /// The encoded `wmall_ledger::Transaction`.
     pub transaction: Bytes,
 }
 
-/// A part of a history.
+/// One page of a transaction history.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct HistoryView {
-    /// Its transactions, in order.
+    /// The transactions, in chain order.
     pub entries: Vec<EntryView>,
-    /// Where the next part begins. There may be nothing yet.
+    /// The position to pass as `from` to get the next page, which may still be empty.
     pub next: PlaceView,
 }
 
-/// The price of transactions.
+/// The fee schedule. Amounts are in the smallest unit of the fee asset.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct FeeView {
-    /// The asset that it is paid in.
+    /// Id of the asset in which fees are paid.
     pub asset: u32,
-    /// Units for each transaction.
+    /// Fixed fee per transaction.
     pub base: u64,
-    /// Units for each of its bytes.
+    /// Fee per byte of the transaction.
     pub per_byte: u64,
-    /// Units for each key that it adds to the state.
+    /// Fee per key that the transaction adds to the state.
     pub per_leaf: u64,
 }
 
 /// The parameters of the chain.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ParametersView {
-    /// Blocks from one checkpoint to the next.
+    /// Number of blocks between checkpoints.
     pub checkpoint_interval: u64,
-    /// Blocks that may be agreed on beyond those that are archived.
+    /// Maximum number of blocks by which consensus may run ahead of the archive.
     pub archive_bound: u64,
-    /// The most batches of one block.
+    /// Maximum number of batches in a block.
     pub max_batches: u32,
-    /// The most bytes of one batch.
+    /// Maximum size of a batch in bytes.
     pub max_batch_bytes: u32,
-    /// The price of transactions.
+    /// The fee schedule.
     pub fees: FeeView,
 }
