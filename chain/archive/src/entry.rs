@@ -85,7 +85,7 @@ impl Entry {
         let wrong = |why: String| BadSegment::Block(sequence, why);
         let (entry, used) = bincode::decode_from_slice(bytes, config())
             .map_err(|e| wrong(wmall_rbft::describe_decode_error(e)))?;
-        if used == bytes.len() { Ok(entry) } else { Err(wrong("bytes after its end".into())) }
+        if used == bytes.len() { Ok(entry) } else { Err(wrong("unexpected trailing bytes".into())) }
     }
 
     /// Gives the receipts their transactions' ids again.
@@ -96,7 +96,7 @@ impl Entry {
         let having: Vec<_> =
             (0..).zip(ids).filter(|(number, _)| skipped.next_if_eq(number).is_none()).collect();
         if having.len() != receipts.len() || skipped.peek().is_some() {
-            return Err(BadSegment::Block(sequence, "its receipts are not those of its transactions".into()));
+            return Err(BadSegment::Block(sequence, "the receipts do not match the transactions".into()));
         }
         let whole = |((_, id), BareReceipt { code, fee, events })| Receipt { id, code, fee, events };
         Ok(Opened {

@@ -10,21 +10,21 @@ pub enum BadSegment {
     #[error(transparent)]
     Io(#[from] std::io::Error),
     /// They don't begin as a segment does.
-    #[error("it does not begin as a segment of this version")]
+    #[error("not an archive segment, or an unsupported format version")]
     Magic,
     /// They are of another chain.
-    #[error("it is a segment of another chain")]
+    #[error("the segment belongs to another chain")]
     OtherChain,
     /// The beginning makes no sense.
-    #[error("its beginning: {0}")]
+    #[error("invalid segment header: {0}")]
     Start(String),
     /// The table makes no sense.
-    #[error("its table: {0}")]
+    #[error("invalid segment table: {0}")]
     Table(String),
     /// A block makes no sense.
-    #[error("block {0}: {1}")]
+    #[error("invalid block {0}: {1}")]
     Block(Sequence, String),
     /// A batch makes no sense.
-    #[error("block {0}: {1}")]
+    #[error("invalid batch in block {0}: {1}")]
     Batch(Sequence, Malformed),
 }

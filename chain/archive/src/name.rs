@@ -90,7 +90,7 @@ impl fmt::Display for ArchiveName {
 
 /// It is no name of the archive's.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{0:?} is no name of the archive's")]
+#[error("{0:?} is not a valid archive name")]
 pub struct NoName(String);
 
 impl FromStr for ArchiveName {

@@ -40,14 +40,16 @@ impl<R: Read> SegmentReader<R> {
         from.read_exact(&mut length)?;
         let length = u32::from_le_bytes(length);
         if length > MAX_START {
-            return Err(BadSegment::Start(format!("{length} bytes")));
+            return Err(BadSegment::Start(format!("its length of {length} bytes exceeds the limit")));
         }
         let mut body = vec![0; length as usize];
         from.read_exact(&mut body)?;
         let start: SegmentStart = decode(&body).map_err(|e| BadSegment::Start(e.to_string()))?;
         let before = start.first.0.checked_sub(1);
         if !start.history.is_whole() || before != Some(start.history.count()) {
-            return Err(BadSegment::Start("its history is not that of its first block".into()));
+            return Err(BadSegment::Start(
+                "the block history does not match the height of the first block".into(),
+            ));
         }
         Ok(Self { from, chain: *chain, end: start.clone(), start, has_ended: false })
     }
@@ -88,13 +90,16 @@ impl<R: Read> SegmentReader<R> {
             return Ok(None);
         }
         if length > MAX_ENTRY {
-            return Err(BadSegment::Block(sequence, format!("{length} bytes")));
+            return Err(BadSegment::Block(
+                sequence,
+                format!("its length of {length} bytes exceeds the limit"),
+            ));
         }
         // Room is taken as bytes come, and not by their word.
         let mut bytes = Vec::new();
         self.from.by_ref().take(length as u64).read_to_end(&mut bytes)?;
         if bytes.len() < length {
-            return Err(BadSegment::Block(sequence, "its bytes end early".into()));
+            return Err(BadSegment::Block(sequence, "the data is truncated".into()));
         }
         let opened = Entry::decode(&bytes, sequence)?.open(self.start.time.0, sequence)?;
         let block = self.build(opened);

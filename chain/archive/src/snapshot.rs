@@ -80,16 +80,16 @@ bincode::impl_borrow_decode!(SnapshotIndex);
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum BadSnapshot {
     /// The index is none.
-    #[error("the index of the snapshot: {0}")]
+    #[error("invalid snapshot index: {0}")]
     Index(String),
     /// The roots of its parts are not those of the checkpoint's state.
-    #[error("the snapshot is not that of the checkpoint")]
+    #[error("the snapshot does not match the checkpoint's state")]
     OtherState,
     /// The leaves of a part are others.
-    #[error("part {0} of the snapshot is not what the index says")]
+    #[error("part {0} of the snapshot does not match the index")]
     Part(usize),
     /// The leaves of the history are not those of the chain's blocks.
-    #[error("the history of the snapshot is not that of the chain")]
+    #[error("the snapshot's block history does not match the checkpoint")]
     History,
 }
 
@@ -104,7 +104,9 @@ impl SnapshotIndex {
     pub fn read(bytes: &[u8], chain: &ChainId) -> Result<Self, BadSnapshot> {
         let body = bytes.strip_prefix(MAGIC).or_else(|| bytes.strip_prefix(MAGIC_2));
         let body = body.and_then(|rest| rest.strip_prefix(&chain.0.0));
-        let body = body.ok_or_else(|| BadSnapshot::Index("it is of another version or chain".into()))?;
+        let body = body.ok_or_else(|| {
+            BadSnapshot::Index("it belongs to another chain or has an unsupported version".into())
+        })?;
         decode(body).map_err(|e| BadSnapshot::Index(e.to_string()))
     }
 

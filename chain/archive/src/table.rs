@@ -85,7 +85,9 @@ impl SegmentTable {
     /// Reads the table from the last bytes of a segment. If these are too few, says how many it takes.
     pub fn read(end: &[u8]) -> Result<Result<Self, u64>, BadSegment> {
         let wrong = |why: String| BadSegment::Table(why);
-        let (rest, length) = end.split_last_chunk::<8>().ok_or_else(|| wrong("it is too short".into()))?;
+        let (rest, length) = end
+            .split_last_chunk::<8>()
+            .ok_or_else(|| wrong("the data is too short to hold a table".into()))?;
         let length = u64::from_le_bytes(*length);
         let Some(at) = (rest.len() as u64).checked_sub(length) else {
             return Ok(Err(length.saturating_add(8)));

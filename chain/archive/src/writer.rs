@@ -36,7 +36,10 @@ impl SegmentWriter {
     pub fn add(&mut self, block: StoredBlock) -> Result<Vec<u8>, BadSegment> {
         let sequence = block.header.sequence;
         if sequence != self.end.first || block.header.parent != self.end.parent {
-            return Err(BadSegment::Block(sequence, format!("block {} comes next", self.end.first)));
+            return Err(BadSegment::Block(
+                sequence,
+                format!("it does not follow the previous block; expected block {}", self.end.first),
+            ));
         }
         let before = self.end.clone();
         self.end.advance(&block);
