@@ -1,45 +1,45 @@
-//! A block as a validator keeps it, and as its archive has it.
+//! The form in which validators and the archive store a block.
 
 use bincode::{Decode, Encode};
 use wmall_ledger::{Header, Receipt};
 use wmall_rbft::{Batch, Epoch, Proposal, PublicKey, Sequence};
 
-/// A batch as the chain keeps it: without its origin's signature, which may be made in many ways.
+/// A stored batch. It omits the origin's signature, because many signatures are valid for the same batch.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct StoredBatch {
-    /// The validator that made it.
+    /// Public key of the validator that created the batch.
     pub origin: PublicKey,
-    /// Its transactions ([`wmall_ledger::join_batch`]).
+    /// The encoded transactions; see [`wmall_ledger::join_batch`].
     pub payload: Vec<u8>,
 }
 
-/// A block.
+/// A complete block: its header, batches and receipts.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct StoredBlock {
-    /// The time that its proposal had, in milliseconds since the Unix epoch.
+    /// Timestamp of the block's proposal, in milliseconds since the Unix epoch.
     pub proposed_ms: u64,
-    /// Its header.
+    /// The block's header.
     pub header: Header,
-    /// Its batches, in order.
+    /// The block's batches, in order.
     pub batches: Vec<StoredBatch>,
-    /// Of its transactions that have one, in order.
+    /// Receipts of the executed transactions, in order. Skipped transactions have none.
     pub receipts: Vec<Receipt>,
 }
 
 impl StoredBlock {
-    /// The proposal that was agreed on, from its parts. Its digest is in the header.
+    /// Reconstructs the proposal that consensus agreed on. The header contains its digest.
     pub fn proposal(&self) -> Proposal {
         let Header { epoch, sequence, .. } = self.header;
         proposal_of((epoch, sequence, self.proposed_ms), &self.batches)
     }
 
-    /// Bytes of its batches.
+    /// Returns the total size of the batch payloads in bytes.
     pub fn payload_bytes(&self) -> usize {
         self.batches.iter().map(|batch| batch.payload.len()).sum()
     }
 }
 
-/// The proposal with these batches, by its epoch, its sequence and its time.
+/// Builds the proposal for `batches` with the given epoch, sequence and time.
 pub(crate) fn proposal_of(
     (epoch, sequence, time_ms): (Epoch, Sequence, u64),
     batches: &[StoredBatch],

@@ -1,25 +1,25 @@
-//! Where segments end, and which validator writes one.
+//! Decides where segments end and which validator writes each file.
 
 use wmall_ledger::ArchiveRule;
 use wmall_rbft::{Sequence, Time};
 
-/// For so long each validator has its turn before the next one takes over.
+/// Time that each validator has to write a file before the next one takes over, in milliseconds.
 const TURN_MS: u64 = 2_000;
 
-/// The blocks that no sealed segment has yet.
+/// Totals of the blocks that are not in a sealed segment yet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Open {
-    /// Their bytes in a segment.
+    /// Encoded size of the blocks in bytes.
     pub bytes: u64,
-    /// How many there are.
+    /// Number of blocks.
     pub blocks: u64,
-    /// The time of the first one.
+    /// Time of the first block.
     pub since: Time,
 }
 
 impl Open {
-    /// Whether they become a sealed segment at this checkpoint. Every validator answers alike: nothing counts
-    /// but the chain.
+    /// Returns whether these blocks must be sealed into a segment at a checkpoint with block time `time`. The
+    /// result depends only on the chain, so all validators agree.
     pub fn is_full(&self, rule: &ArchiveRule, time: Time) -> bool {
         self.bytes >= rule.bytes
             || self.blocks >= rule.blocks
@@ -27,8 +27,9 @@ impl Open {
     }
 }
 
-/// After how long a validator writes the file that begins at this block, unless it is there by then. Each
-/// seat has its turn, and the first turn goes round with the blocks.
+/// Returns how many milliseconds validator `seat` waits before writing the file that starts at block `first`,
+/// if the file does not exist by then. Validators take turns, and the first turn rotates with each checkpoint
+/// interval.
 pub fn turn_delay_ms(first: Sequence, seat: u16, size: usize, checkpoint_interval: u64) -> u64 {
     let size = (size as u64).max(1);
     let number = first.0.checked_div(checkpoint_interval).unwrap_or(0);

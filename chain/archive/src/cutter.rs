@@ -9,7 +9,7 @@ use wmall_ledger::{KeyRange, part_bits};
 
 use crate::snapshot::{HEAD, Leaf};
 
-/// The size above which a part is split.
+/// The size in bytes above which a part is split.
 pub const MAX_PART_BYTES: usize = 64 << 20;
 
 /// A finished part: its range, and its leaves in key order.
@@ -94,7 +94,7 @@ mod tests {
 
     use super::*;
 
-    /// Keys that share `shared` leading bytes with one of three clusters.
+    /// Returns a state whose keys form three clusters, each with a common prefix of `shared` bytes.
     fn state(count: u32, shared: usize) -> BTreeMap<Key, Vec<u8>> {
         let entry = |n: u32| {
             let mut seed = [0; 32];

@@ -1,4 +1,5 @@
-//! A block in a segment: all that does not follow from its batches and from the blocks before it.
+//! The encoding of a block in a segment. It omits everything that can be derived from the block's batches and
+//! from earlier blocks.
 
 use bincode::config::{Configuration, Limit, LittleEndian, Varint};
 use bincode::{Decode, Encode};
@@ -8,7 +9,8 @@ use wmall_rbft::{Digest, Sequence};
 use crate::block::{StoredBatch, StoredBlock};
 use crate::error::BadSegment;
 
-/// The most bytes of one block: its batches have at most 32 MiB, and its receipts less than that again.
+/// Maximum size of an encoded block in bytes. Its batches take at most 32 MiB, and its receipts less than
+/// that.
 pub(crate) const MAX_ENTRY: usize = 128 << 20;
 
 /// A receipt without the transaction's id.
@@ -19,21 +21,22 @@ struct BareReceipt {
     events: Vec<Event>,
 }
 
-/// The block. An idle one takes at most 24 bytes, with its length and its place in the table.
+/// A block as stored in a segment. An idle block takes at most 24 bytes, including its length prefix and
+/// table entry.
 #[derive(Debug, Encode, Decode)]
 pub(crate) struct Entry {
     epoch: u64,
-    /// The time of its proposal, from the time that the segment begins with.
+    /// Proposal time relative to the segment's start time, in milliseconds.
     since_ms: i64,
-    /// The hash of its writes, unless it has changed the history alone.
+    /// Hash of the block's state writes. `None` for an idle block, which only updates the block history.
     writes: Option<Digest>,
     batches: Vec<StoredBatch>,
-    /// Numbers of the transactions that have no receipt.
+    /// Indexes of the transactions that have no receipt.
     skipped: Vec<u32>,
     receipts: Vec<BareReceipt>,
 }
 
-/// The parts of a block that are in its entry, with the ids of its transactions.
+/// The contents of an entry, with the transaction ids restored in the receipts.
 pub(crate) struct Opened {
     pub(crate) epoch: u64,
     pub(crate) proposed_ms: u64,
@@ -58,7 +61,7 @@ fn ids(sequence: Sequence, batches: &[StoredBatch]) -> Result<Vec<TransactionId>
 }
 
 impl Entry {
-    /// The entry of a block. `is_idle` says that it has changed the history alone.
+    /// Converts a block to an entry. `is_idle` means that the block only updated the block history.
     pub(crate) fn of(block: StoredBlock, start_ms: u64, is_idle: bool) -> Result<Self, BadSegment> {
         let StoredBlock { proposed_ms, header, batches, receipts } = block;
         let mut having = receipts.iter().map(|receipt| receipt.id).peekable();
@@ -88,7 +91,7 @@ impl Entry {
         if used == bytes.len() { Ok(entry) } else { Err(wrong("unexpected trailing bytes".into())) }
     }
 
-    /// Gives the receipts their transactions' ids again.
+    /// Expands the entry, restoring the transaction id of each receipt.
     pub(crate) fn open(self, start_ms: u64, sequence: Sequence) -> Result<Opened, BadSegment> {
         let Self { epoch, since_ms, writes, batches, skipped, receipts } = self;
         let ids = ids(sequence, &batches)?;

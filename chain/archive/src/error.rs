@@ -1,30 +1,30 @@
-//! Errors of reading a segment.
+//! Errors of reading and writing segments.
 
 use wmall_ledger::Malformed;
 use wmall_rbft::Sequence;
 
-/// Bytes that are no segment of the chain.
+/// The reason why a segment is unreadable or invalid.
 #[derive(Debug, thiserror::Error)]
 pub enum BadSegment {
-    /// They can't be read.
+    /// Reading failed, or the data ended early.
     #[error(transparent)]
     Io(#[from] std::io::Error),
-    /// They don't begin as a segment does.
+    /// The data does not start with the magic bytes of this format version.
     #[error("not an archive segment, or an unsupported format version")]
     Magic,
-    /// They are of another chain.
+    /// The segment belongs to another chain.
     #[error("the segment belongs to another chain")]
     OtherChain,
-    /// The beginning makes no sense.
+    /// The segment's header is invalid.
     #[error("invalid segment header: {0}")]
     Start(String),
-    /// The table makes no sense.
+    /// The segment's block table is invalid.
     #[error("invalid segment table: {0}")]
     Table(String),
-    /// A block makes no sense.
+    /// The block at this height is invalid.
     #[error("invalid block {0}: {1}")]
     Block(Sequence, String),
-    /// A batch makes no sense.
+    /// A batch in the block at this height is malformed.
     #[error("invalid batch in block {0}: {1}")]
     Batch(Sequence, Malformed),
 }

@@ -1,15 +1,18 @@
-//! The archive of a chain: the files in which its blocks are kept for good, and their names.
+//! File formats and object names of the ledger's archive, which stores blocks and state snapshots
+//! permanently.
 //!
-//! Every validator derives the same bytes from the same blocks. So any of them may write a file, doing it
-//! twice makes one file, and nothing has to be agreed on. A segment proves itself against the checkpoint at
-//! its last block: the root over all block hashes follows from the segment alone.
+//! Every validator derives the same bytes from the same blocks. Any validator can therefore write a file
+//! without coordination, and writing it twice yields one file. A segment (a file of consecutive blocks) can
+//! be verified against the checkpoint at its last block, because the root over all block hashes can be
+//! computed from the segment alone.
 //!
-//! Pure: no I/O but through [`std::io::Read`], no clocks. Deliberately absent: certificates and views, which
-//! differ between validators, and compression, which may change with a library.
+//! To stay deterministic, segments contain no certificates or view numbers, which differ between validators,
+//! and are not compressed, because the output could change with a library version. This crate reads no clock
+//! and does no I/O except through [`std::io::Read`].
 
 #![warn(missing_docs)]
 
-/// Bytes of a chunk of the archive's files: all validators cut alike, so that they name them alike.
+/// Chunk size of archive files, in bytes. All validators must use the same size to get the same file ids.
 pub const CHUNK_SIZE: u32 = 4 << 20;
 
 mod block;

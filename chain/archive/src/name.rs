@@ -1,6 +1,8 @@
-//! Names in the archive. The last height stands first, so one listing from a height on finds the file that
-//! has it. A name carries the id of its file, and counts only if it points to that. Where junk has taken a
-//! name, the file gets the same one with a random suffix.
+//! Object names in the archive.
+//!
+//! A name starts with the kind and the last height, so a single listing from a given height finds the file
+//! that contains it. The name also includes the file id, and is valid only if the object points to that file.
+//! If an invalid file has taken a name, the correct file is stored under the same name with a random suffix.
 
 use std::fmt;
 use std::str::FromStr;
@@ -9,26 +11,25 @@ use wmall_proto::names::NameError;
 use wmall_proto::{BucketName, FileId, ObjectName};
 use wmall_rbft::{ChainId, Sequence};
 
-/// Stands before a suffix.
+/// Separates a name from its random suffix.
 const SUFFIX: char = '~';
 
 /// The kind of a file in the archive.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Kind {
-    /// Blocks that are in no other segment.
+    /// A sealed segment: consecutive blocks that are in no other sealed segment.
     Segment,
-    /// Blocks that no sealed segment has yet.
+    /// A tail segment: recent blocks that are not in a sealed segment yet.
     Tail,
-    /// A checkpoint with the signatures of a quorum; its first and last height are the same.
+    /// A checkpoint with the signatures of a quorum. `first` and `last` are both its height.
     Checkpoint,
-    /// The checkpoint that ends an epoch. Its first and last height are the epoch's number.
+    /// The checkpoint that ends an epoch. `first` and `last` are both the epoch's number.
     Epoch,
-    /// The index of a snapshot of the state; here and for its files the first and the last height are the
-    /// same.
+    /// The index of a state snapshot. For the index and the snapshot's other files, `first` equals `last`.
     Snapshot,
     /// A part of a snapshot.
     Part,
-    /// Leaves of the tree over all blocks up to a snapshot.
+    /// The leaves of the block history tree, up to a snapshot's height.
     History,
 }
 
@@ -36,7 +37,7 @@ impl Kind {
     const ALL: [Self; 7] =
         [Self::Segment, Self::Tail, Self::Checkpoint, Self::Epoch, Self::Snapshot, Self::Part, Self::History];
 
-    /// The first part of its names.
+    /// Returns the prefix of object names of this kind.
     pub fn prefix(self) -> &'static str {
         match self {
             Self::Segment => "segments/",
@@ -50,33 +51,33 @@ impl Kind {
     }
 }
 
-/// A name.
+/// The parsed name of an archive file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ArchiveName {
-    /// The kind.
+    /// Kind of the file.
     pub kind: Kind,
-    /// The last block.
+    /// Height of the last block.
     pub last: Sequence,
-    /// The first one.
+    /// Height of the first block.
     pub first: Sequence,
-    /// The file.
+    /// Id of the file that the name must point to.
     pub file: FileId,
 }
 
 impl ArchiveName {
-    /// The object's name.
+    /// Returns the object name.
     pub fn object(&self) -> Result<ObjectName, NameError> {
         ObjectName::new(self.to_string())
     }
 
-    /// The object's name where the plain one is taken by another file.
+    /// Returns the object name with a suffix, for use when another file has taken the plain name.
     pub fn object_with(&self, suffix: u64) -> Result<ObjectName, NameError> {
         ObjectName::new(format!("{self}{SUFFIX}{suffix:016x}"))
     }
 
-    /// The name behind which a listing begins with the files that have this block or later ones.
+    /// Returns the name to list after in order to find the files whose last block is `height` or later.
     pub fn before(kind: Kind, height: Sequence) -> Result<ObjectName, NameError> {
-        // A full name is longer, so it comes behind its own beginning.
+        // A full name extends this prefix, so it sorts after it.
         ObjectName::new(format!("{}{:020}", kind.prefix(), height.0))
     }
 }
@@ -88,7 +89,7 @@ impl fmt::Display for ArchiveName {
     }
 }
 
-/// It is no name of the archive's.
+/// The error for a string that is not a valid archive name.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0:?} is not a valid archive name")]
 pub struct NoName(String);
@@ -113,19 +114,20 @@ impl FromStr for ArchiveName {
     }
 }
 
-/// The bucket of what stays for good: sealed segments, checkpoints and ends of epochs.
+/// Returns the name of the bucket for permanent files: sealed segments, checkpoints and epoch-ending
+/// checkpoints.
 pub fn long_bucket(chain: &ChainId) -> Result<BucketName, NameError> {
     let digits: String = chain.0.0.iter().take(8).map(|byte| format!("{byte:02x}")).collect();
     BucketName::new(format!("chain-{digits}"))
 }
 
-/// Whether a bucket has the name that [`long_bucket`] gives to some chain.
+/// Returns whether `name` has the form that [`long_bucket`] returns for some chain.
 pub fn is_long_bucket(name: &BucketName) -> bool {
     let digits = name.as_str().strip_prefix("chain-");
     digits.is_some_and(|digits| digits.len() == 16 && digits.bytes().all(|digit| digit.is_ascii_hexdigit()))
 }
 
-/// The bucket of what later files replace: tails, and snapshots.
+/// Returns the name of the bucket for files that later ones replace: tail segments and snapshots.
 pub fn short_bucket(chain: &ChainId) -> Result<BucketName, NameError> {
     BucketName::new(format!("{}-short", long_bucket(chain)?))
 }

@@ -1,4 +1,4 @@
-//! Proofs that lead from blocks to the signatures of the validators.
+//! Proofs that link blocks to a checkpoint signed by the validators.
 
 use bincode::{Decode, Encode};
 use wmall_ledger::{CertifiedCheckpoint, LightClient, NotProven, ReceiptRoots};
@@ -6,28 +6,28 @@ use wmall_rbft::{Checker, Digest};
 
 use crate::block::StoredBlock;
 
-/// The proof of a segment: its last block is part of the chain, and each block names the one before it.
+/// Proof that a segment's last block is in the chain. Parent hashes extend it to the segment's other blocks.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct SegmentProof {
-    /// A checkpoint at the last block or behind it.
+    /// A checkpoint at or after the segment's last block.
     pub checkpoint: CertifiedCheckpoint,
-    /// The way from the last block's hash to the root in that checkpoint.
+    /// Merkle path from the last block's hash to the checkpoint's history root.
     pub path: Vec<Digest>,
 }
 
-/// A block with all that leads from it to a checkpoint.
+/// A block with the proof that it is final.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct FinalBlock {
-    /// The block.
+    /// The block, with its batches and receipts.
     pub block: StoredBlock,
-    /// The way from its hash to the root in the checkpoint.
+    /// Merkle path from the block's hash to the checkpoint's history root.
     pub path: Vec<Digest>,
-    /// Any checkpoint at the block or behind it.
+    /// Any checkpoint at or after the block.
     pub checkpoint: CertifiedCheckpoint,
 }
 
 impl FinalBlock {
-    /// Whether the block is part of the chain for good, with all its batches and receipts.
+    /// Verifies that the block is final, and that its batches and receipts match its header.
     pub fn check(&self, client: &LightClient, checker: &dyn Checker) -> Result<(), NotProven> {
         let Self { block, path, checkpoint } = self;
         let header = &block.header;

@@ -1,4 +1,5 @@
-//! Reading a segment: each header is computed from its block's content, so the hashes prove all of it.
+//! Reads segments. Each block header is recomputed from the block's content, so the block hashes cover all of
+//! that content.
 
 use std::io::Read;
 
@@ -12,21 +13,21 @@ use crate::start::SegmentStart;
 use crate::table::BlockPlace;
 use crate::writer::MAGIC;
 
-/// The most bytes of a [`SegmentStart`]: its history has 64 roots at most.
+/// Maximum encoded size of a [`SegmentStart`] in bytes. Its history has at most 64 roots.
 const MAX_START: u32 = 4096;
 
-/// Blocks of a segment, in order.
+/// Reads the blocks of a segment in order.
 pub struct SegmentReader<R> {
     from: R,
     chain: ChainId,
     start: SegmentStart,
     end: SegmentStart,
-    /// The table has been reached.
+    /// Whether the end marker before the table has been read.
     has_ended: bool,
 }
 
 impl<R: Read> SegmentReader<R> {
-    /// Reads the beginning.
+    /// Reads the segment's header and checks that it belongs to `chain`.
     pub fn open(mut from: R, chain: &ChainId) -> Result<Self, BadSegment> {
         let (mut magic, mut id, mut length) = ([0; 16], [0; 32], [0; 4]);
         from.read_exact(&mut magic)?;
@@ -54,29 +55,29 @@ impl<R: Read> SegmentReader<R> {
         Ok(Self { from, chain: *chain, end: start.clone(), start, has_ended: false })
     }
 
-    /// Reads on amid a segment, where its table says that a block is.
+    /// Starts reading in the middle of a segment. `from` must yield the byte range `place.bytes`.
     pub fn resume(from: R, chain: &ChainId, place: &BlockPlace) -> Self {
         let (start, end) = (SegmentStart { time: place.time, ..place.start.clone() }, place.start.clone());
         Self { from, chain: *chain, start, end, has_ended: false }
     }
 
-    /// The chain before the segment, by its own word.
+    /// Returns the chain's position before the segment, as the segment states it. It is not verified.
     pub fn start(&self) -> &SegmentStart {
         &self.start
     }
 
-    /// The chain behind the block that was read last.
+    /// Returns the chain's position after the last block read.
     pub fn end(&self) -> &SegmentStart {
         &self.end
     }
 
-    /// The root over the chain's id and all blocks up to the one that was read last. If the checkpoint at
-    /// that block has the same, all that was read is the chain's.
+    /// Returns the Merkle root over the chain id and all blocks up to the last one read. If the checkpoint at
+    /// that block has the same history root, every block read is authentic.
     pub fn history_root(&self) -> Digest {
         self.end.history_root()
     }
 
-    /// The next block; none behind the last one.
+    /// Returns the next block, or `None` after the last one.
     pub fn next_block(&mut self) -> Result<Option<StoredBlock>, BadSegment> {
         if self.has_ended {
             return Ok(None);
@@ -95,7 +96,7 @@ impl<R: Read> SegmentReader<R> {
                 format!("its length of {length} bytes exceeds the limit"),
             ));
         }
-        // Room is taken as bytes come, and not by their word.
+        // Grow the buffer as data arrives, because the length prefix is untrusted.
         let mut bytes = Vec::new();
         self.from.by_ref().take(length as u64).read_to_end(&mut bytes)?;
         if bytes.len() < length {

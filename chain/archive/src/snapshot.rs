@@ -1,9 +1,9 @@
-//! Snapshots of the state: an index, and the leaves in parts by the first bits of their keys.
+//! State snapshots: an index file, and part files that hold the state's leaves, split by key prefix.
 //!
-//! The roots of the parts lead to the state root that a quorum has signed. So each part proves itself alone,
-//! from whichever source it comes, and one that has not changed since is the same file as before. Beside the
-//! state there are the leaves of the tree over all blocks, by which a validator that begins here proves old
-//! blocks as the others do.
+//! The roots of the parts combine to the state root that a quorum has signed. Each part can therefore be
+//! verified on its own, whatever its source, and an unchanged part is the same file as in the previous
+//! snapshot. A snapshot also includes the leaves of the block history tree, so that a validator that starts
+//! from it can prove old blocks like any other validator.
 
 use bincode::de::Decoder;
 use bincode::enc::Encoder;
@@ -14,35 +14,37 @@ use wmall_proto::FileId;
 use wmall_rbft::{ChainId, Digest, Sequence};
 
 const MAGIC: &[u8; 16] = b"wmall.snapshot.1";
-/// Opens a version 2 index, which lists the key range of each part.
+/// Magic bytes of a version 2 index, which lists the key range of each part.
 const MAGIC_2: &[u8; 16] = b"wmall.snapshot.2";
-/// Stands in the place of a version 1 index's sequence, where no magic precedes the encoding.
+/// Marks a version 2 index in encodings without magic bytes. It occupies the position of a version 1 index's
+/// sequence.
 const VERSION_2: Sequence = Sequence(u64::MAX);
-/// The most bytes of an index.
+/// Maximum size of a snapshot index in bytes.
 pub const MAX_INDEX: u64 = 32 << 20;
-/// Bytes of a leaf beside its value.
+/// Bytes that precede a leaf's value in a part: the 32-byte key and a 4-byte length.
 pub(crate) const HEAD: usize = 36;
 
-/// A leaf of the state.
+/// A leaf of the state tree: a key and its value.
 pub type Leaf = (Key, Vec<u8>);
 
-/// A part of a snapshot.
+/// The index entry for one part of a snapshot.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct SnapshotPart {
-    /// The file with its leaves.
+    /// Id of the file that holds the part's leaves.
     pub file: FileId,
-    /// The root over them.
+    /// Merkle root over the part's leaves.
     pub root: Digest,
-    /// How many there are.
+    /// Number of leaves in the part.
     pub leaves: u64,
 }
 
 /// The index of a snapshot.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SnapshotIndex {
-    /// The checkpoint of whose state it is.
+    /// Height of the checkpoint whose state the snapshot holds.
     pub sequence: Sequence,
-    /// Leaves of the tree over the chain's id and all blocks up to there: 32 bytes each.
+    /// Id of the file with the leaves of the block history tree (the chain id and all blocks up to the
+    /// checkpoint), 32 bytes each.
     pub history: FileId,
     /// The parts, in key order.
     pub parts: Vec<SnapshotPart>,
@@ -76,31 +78,31 @@ impl<C> Decode<C> for SnapshotIndex {
 
 bincode::impl_borrow_decode!(SnapshotIndex);
 
-/// Files that are no snapshot of the chain's state.
+/// The reason why a snapshot is invalid.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum BadSnapshot {
-    /// The index is none.
+    /// The index is malformed, or belongs to another chain or format version.
     #[error("invalid snapshot index: {0}")]
     Index(String),
-    /// The roots of its parts are not those of the checkpoint's state.
+    /// The index does not match the checkpoint's height, leaf count or state root.
     #[error("the snapshot does not match the checkpoint's state")]
     OtherState,
-    /// The leaves of a part are others.
+    /// The part with this number does not match the index.
     #[error("part {0} of the snapshot does not match the index")]
     Part(usize),
-    /// The leaves of the history are not those of the chain's blocks.
+    /// The block history does not match the checkpoint.
     #[error("the snapshot's block history does not match the checkpoint")]
     History,
 }
 
 impl SnapshotIndex {
-    /// Its bytes.
+    /// Encodes the index as a file for `chain`.
     pub fn to_bytes(&self, chain: &ChainId) -> Vec<u8> {
         let magic = if self.ranges.is_empty() { MAGIC } else { MAGIC_2 };
         [&magic[..], &chain.0.0, &encode(self)].concat()
     }
 
-    /// The index that these bytes are.
+    /// Decodes an index file, and checks that it belongs to `chain`.
     pub fn read(bytes: &[u8], chain: &ChainId) -> Result<Self, BadSnapshot> {
         let body = bytes.strip_prefix(MAGIC).or_else(|| bytes.strip_prefix(MAGIC_2));
         let body = body.and_then(|rest| rest.strip_prefix(&chain.0.0));
@@ -110,12 +112,12 @@ impl SnapshotIndex {
         decode(body).map_err(|e| BadSnapshot::Index(e.to_string()))
     }
 
-    /// Leaves of all parts.
+    /// Returns the total number of leaves in all parts.
     pub fn leaves(&self) -> u64 {
         self.parts.iter().fold(0, |sum, part| sum.saturating_add(part.leaves))
     }
 
-    /// Whether it leads to the state of a checkpoint.
+    /// Verifies that the parts' roots combine to the checkpoint's state root.
     pub fn check(&self, checkpoint: &Checkpoint) -> Result<(), BadSnapshot> {
         let uniform = 1u64 << part_bits(checkpoint.leaves);
         let count = self.parts.len() as u64;
@@ -142,7 +144,7 @@ impl SnapshotIndex {
         })
     }
 
-    /// Reads the leaves of a part, if these bytes are it.
+    /// Decodes part `number` and verifies its leaves against the index.
     pub fn read_part(&self, number: usize, bytes: &[u8]) -> Result<Vec<Leaf>, BadSnapshot> {
         let range = self.range(number, part_bits(self.leaves()));
         let wrong = || BadSnapshot::Part(number);
@@ -159,7 +161,7 @@ impl SnapshotIndex {
     }
 }
 
-/// Adds a leaf to the bytes of a part: key, length u32, value.
+/// Appends a leaf to an encoded part: the key, the value's length as a little-endian `u32`, and the value.
 pub fn write_leaf(part: &mut Vec<u8>, (key, value): &Leaf) {
     part.extend(key);
     part.extend((value.len() as u32).to_le_bytes());
@@ -178,7 +180,7 @@ fn read_leaves(mut bytes: &[u8]) -> Option<Vec<Leaf>> {
     Some(leaves)
 }
 
-/// Checks the leaves of all blocks against a checkpoint.
+/// Verifies the leaves of the block history tree against a checkpoint.
 pub fn check_history(
     leaves: impl Iterator<Item = Digest>,
     checkpoint: &Checkpoint,

@@ -1,4 +1,4 @@
-//! The chain as it is before a block: all that the next header is computed from.
+//! The chain's position between two blocks: everything needed to compute the next header.
 
 use bincode::{Decode, Encode};
 use wmall_ledger::Frontier;
@@ -6,33 +6,34 @@ use wmall_rbft::{ChainId, Digest, Sequence, Time};
 
 use crate::block::StoredBlock;
 
-/// The chain before a segment: all that its headers build on.
+/// The chain's position before a segment, from which the segment's block headers are computed.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct SegmentStart {
-    /// Its first block.
+    /// Height of the segment's first block.
     pub first: Sequence,
-    /// The hash of the block before that; the chain's id before the first one.
+    /// Hash of the previous block, or the chain id before block 1.
     pub parent: Digest,
-    /// The time of the block before; the genesis's before the first one.
+    /// Time of the previous block, or the genesis time before block 1.
     pub time: Time,
-    /// The edge of the tree over the chain's id and the hashes of all blocks before that one.
+    /// Frontier of the Merkle tree over the chain id and all block hashes, up to but excluding `parent`.
     pub history: Frontier,
 }
 
 impl SegmentStart {
-    /// The beginning of a chain.
+    /// Returns the position before block 1.
     pub fn genesis(chain: &ChainId, time: Time) -> Self {
         Self { first: Sequence(1), parent: chain.0, time, history: Frontier::default() }
     }
 
-    /// The start behind a block.
+    /// Advances the position past `block`.
     pub fn advance(&mut self, block: &StoredBlock) {
         self.history.push(&self.parent);
         (self.parent, self.time) = (block.header.hash(), block.header.time);
         self.first = block.header.sequence.next();
     }
 
-    /// The root over the chain's id and all blocks before the segment, as the checkpoint there has it.
+    /// Returns the Merkle root over the chain id and all blocks before the segment. It equals the history
+    /// root of a checkpoint at the previous block.
     pub fn history_root(&self) -> Digest {
         let mut history = self.history.clone();
         history.push(&self.parent);

@@ -1,7 +1,8 @@
-//! The table at the end of a segment: where each block is, and where reading may begin.
+//! The table at the end of a segment, which locates each block for random access.
 //!
-//! Each header is computed from the one before it. So the table has a waypoint every MiB, with all that the
-//! next header needs. Reading a block begins at the last waypoint before it, not at the start of the segment.
+//! Each header is computed from the previous one, so the table stores a waypoint every MiB with everything
+//! that the next header needs. Reading a block starts at the last waypoint before it, not at the start of the
+//! segment.
 
 use std::ops::Range;
 
@@ -12,34 +13,34 @@ use wmall_rbft::{Sequence, Time};
 use crate::error::BadSegment;
 use crate::start::SegmentStart;
 
-/// Bytes of blocks from one waypoint to the next, unless a block is longer.
+/// Minimum distance between waypoints in bytes. Waypoints lie on block boundaries.
 const WAYPOINT_BYTES: u64 = 1 << 20;
 
-/// A place where reading may begin.
+/// An offset at which reading can start, with the chain's position there.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 struct Waypoint {
     offset: u64,
     start: SegmentStart,
 }
 
-/// The table.
+/// The offsets of a segment's blocks, and the waypoints from which they can be read.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct SegmentTable {
-    /// The time that the segment begins with.
+    /// The segment's start time, to which proposal times are relative.
     time: Time,
-    /// Where each block begins, and the end of the last one.
+    /// Byte offset of each block, followed by the end offset of the last block.
     offsets: Vec<u64>,
     waypoints: Vec<Waypoint>,
 }
 
-/// The place of a block in its segment.
+/// The location of a block in its segment.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BlockPlace {
-    /// Bytes of the segment that lead to the block, and end with it.
+    /// The byte range to read: from the preceding waypoint to the end of the block.
     pub bytes: Range<u64>,
-    /// The chain before the first block of these bytes.
+    /// The chain's position before the first block in that range.
     pub start: SegmentStart,
-    /// The time that the segment begins with.
+    /// The segment's start time, to which proposal times are relative.
     pub(crate) time: Time,
 }
 
@@ -49,7 +50,7 @@ impl SegmentTable {
         Self { time: start.time, offsets: vec![offset], waypoints }
     }
 
-    /// Adds a block that begins where the last one ended. `before` is the chain before it.
+    /// Appends a block of `bytes` bytes. `before` is the chain's position before the block.
     pub(crate) fn add(&mut self, before: &SegmentStart, bytes: u64) {
         let offset = self.end();
         let last = self.waypoints.last().map_or(0, |last| last.offset);
@@ -59,7 +60,7 @@ impl SegmentTable {
         self.offsets.push(offset.saturating_add(bytes));
     }
 
-    /// Where the last block ends.
+    /// Returns the end offset of the last block.
     pub(crate) fn end(&self) -> u64 {
         self.offsets.last().copied().unwrap_or(0)
     }
@@ -68,7 +69,7 @@ impl SegmentTable {
         self.offsets.len().saturating_sub(1) as u64
     }
 
-    /// The table of the first blocks alone. None if there are not so many.
+    /// Returns the table for only the first `count` blocks, or `None` if there are fewer.
     pub(crate) fn first(&self, count: u64) -> Option<Self> {
         let offsets = self.offsets.get(..=usize::try_from(count).ok()?)?.to_vec();
         let end = *offsets.last()?;
@@ -76,13 +77,14 @@ impl SegmentTable {
         Some(Self { time: self.time, offsets, waypoints })
     }
 
-    /// The bytes behind the last block: the length of a block that there is not, the table, and its length.
+    /// Encodes the segment's trailer: a zero block length as end marker, the table, and the table's length.
     pub(crate) fn to_bytes(&self) -> Vec<u8> {
         let body = encode(self);
         [&[0; 4][..], &body, &(body.len() as u64).to_le_bytes()].concat()
     }
 
-    /// Reads the table from the last bytes of a segment. If these are too few, says how many it takes.
+    /// Decodes the table from the last bytes of a segment. Returns `Ok(Err(n))` if `end` is too short and the
+    /// last `n` bytes are needed.
     pub fn read(end: &[u8]) -> Result<Result<Self, u64>, BadSegment> {
         let wrong = |why: String| BadSegment::Table(why);
         let (rest, length) = end
@@ -96,7 +98,7 @@ impl SegmentTable {
         decode(body).map(Ok).map_err(|e| wrong(e.to_string()))
     }
 
-    /// Where a block is; none if it is not in the segment.
+    /// Returns the location of a block, or `None` if it is not in the segment.
     pub fn place(&self, height: Sequence) -> Option<BlockPlace> {
         let number = height.0.checked_sub(self.waypoints.first()?.start.first.0)?;
         let end = *self.offsets.get(usize::try_from(number.checked_add(1)?).ok()?)?;

@@ -1,4 +1,5 @@
-//! Segments of a chain that really ran: the golden one, with refused transactions, epochs and idle blocks.
+//! Tests of the archive formats on the golden chain, which has failed transactions, epoch changes and idle
+//! blocks.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +13,7 @@ use wmall_rbft::{ChainId, Digest, Epoch, Sequence, Time};
 use super::*;
 use crate::block::proposal_of;
 
-/// A chain's blocks, with the history root of the checkpoint that would be behind each.
+/// A chain's blocks, with the history root that a checkpoint after each block would have.
 struct Chain {
     id: ChainId,
     time: Time,
@@ -20,7 +21,7 @@ struct Chain {
     roots: Vec<Digest>,
 }
 
-/// Runs the golden chain, with an idle block behind each of its blocks.
+/// Executes the golden chain, inserting an idle block after each of its blocks.
 fn golden() -> Chain {
     let (genesis, blocks): (Genesis, Vec<Vec<Transaction>>) =
         decode(include_bytes!("../../runtime/golden/chain.bin")).unwrap();
@@ -28,13 +29,13 @@ fn golden() -> Chain {
     let mut state: BTreeMap<Key, Vec<u8>> = genesis.state().unwrap();
     let mut chain = Chain { id, time: genesis.time, blocks: Vec::new(), roots: Vec::new() };
     let (mut parent, mut time, mut epoch) = (id.0, genesis.time, Epoch(0));
-    // The first transaction of each block comes a second time, for which there is no receipt.
+    // Repeat the first transaction of each block. The duplicate is skipped and gets no receipt.
     let twice = |mut block: Vec<Transaction>| {
         block.extend(block.first().cloned());
         [block, Vec::new()]
     };
     for (number, transactions) in (1..).zip(blocks.into_iter().flat_map(twice)) {
-        // Every seventh proposal is older than the block before it.
+        // Every seventh proposal has a timestamp earlier than the previous block's.
         let proposed_ms = if number % 7 == 0 { time.0 - 3 } else { time.0 + 1 };
         let half = transactions.len() / 2;
         let parts = [&transactions[..half], &transactions[half..]];
@@ -73,14 +74,14 @@ fn golden() -> Chain {
     chain
 }
 
-/// The checkpoint behind a block, if this were the state there.
+/// Returns the checkpoint at block `height`, as if `state` were the state there.
 fn checkpoint_of(chain: &Chain, height: usize, state: &BTreeMap<Key, Vec<u8>>) -> Checkpoint {
     let header = &chain.blocks[height - 1].header;
     let behind = Checkpoint::behind(header, state, (state_root(state), state.len() as u64)).unwrap();
     Checkpoint { history: chain.roots[height - 1], ..behind }
 }
 
-/// The bytes of a segment from a start on, up to a block.
+/// Encodes a segment with the blocks from `start` through `last`.
 fn segment(chain: &Chain, start: SegmentStart, last: u64) -> Vec<u8> {
     let first = start.first.0;
     let (mut writer, mut bytes) = SegmentWriter::begin(&chain.id, start);
@@ -103,7 +104,7 @@ fn read(chain: &Chain, bytes: &[u8]) -> Result<(Vec<StoredBlock>, Digest), BadSe
     Ok((blocks, reader.history_root()))
 }
 
-/// Where the last block ends: 4 zero bytes, the table and its length come behind it.
+/// Returns the end offset of the last block. Four zero bytes, the table and its length follow.
 fn blocks_end(segment: &[u8]) -> usize {
     let (rest, length) = segment.split_last_chunk().unwrap();
     rest.len() - u64::from_le_bytes(*length) as usize - 4
@@ -132,7 +133,7 @@ fn a_block_is_read_by_its_height() {
     assert!(SegmentTable::read(&bytes).is_err());
 }
 
-/// Long blocks: not all of the segment has to be read for one of them.
+/// Reading one block of a large segment needs only the bytes from the preceding waypoint.
 #[test]
 fn a_long_segment_can_be_entered_in_its_middle() {
     let start = |first| SegmentStart {
@@ -220,7 +221,7 @@ fn a_longer_segment_begins_with_the_bytes_of_a_shorter_one() {
     assert!(longer.len() - long.len() <= 24, "an idle block takes {} bytes", longer.len() - long.len());
 }
 
-/// Validators of different versions have to write the same file.
+/// Validators of different releases must write identical files.
 #[test]
 fn the_bytes_of_a_segment_are_for_good() {
     let chain = golden();
@@ -239,7 +240,7 @@ fn no_changed_byte_goes_unnoticed() {
         let mut changed = bytes.clone();
         changed[at] ^= 1;
         let found = read(&chain, &changed);
-        // Some numbers have a longer form as well: then the blocks are the same.
+        // Some integers have an alternative, longer encoding, which decodes to the same blocks.
         let is_same = found.as_ref().is_ok_and(|(found, _)| *found == blocks);
         assert!(is_same || found.is_err() || found.is_ok_and(|(_, other)| other != root), "byte {at}");
     }
@@ -278,7 +279,7 @@ fn names_are_found_by_the_last_height_and_nothing_else_is_one() {
 #[test]
 fn an_hour_of_a_transaction_a_second_is_one_segment() {
     let rule = ArchiveRule::default();
-    // A block a second, a checkpoint every ten blocks, up to the first one behind the hour.
+    // One block per second and a checkpoint every ten blocks, up to the first checkpoint after one hour.
     let (mut sealed, mut open) = (0, Open { bytes: 0, blocks: 0, since: Time(0) });
     for second in 0..3610u64 {
         if open.blocks == 0 {

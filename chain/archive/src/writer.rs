@@ -1,7 +1,7 @@
-//! Writing a segment, block by block.
+//! Writes segments block by block.
 //!
-//! The beginning of a segment says nothing of its end. So a longer segment from the same block on begins with
-//! the same bytes, and a store that has the shorter one takes only the new chunks.
+//! A segment's header does not depend on where the segment ends. A longer segment with the same first block
+//! therefore starts with the same bytes, and a store that has the shorter one needs only the new chunks.
 
 use wmall_ledger::{encode, hash_idle_writes};
 use wmall_rbft::{ChainId, Sequence};
@@ -14,17 +14,17 @@ use crate::table::SegmentTable;
 
 pub(crate) const MAGIC: &[u8; 16] = b"wmall.segment.01";
 
-/// A segment that grows.
+/// Encodes a segment incrementally. The caller stores the returned bytes.
 #[derive(Debug, Clone)]
 pub struct SegmentWriter {
     start: SegmentStart,
-    /// Behind the last block.
+    /// The chain's position after the last block added.
     end: SegmentStart,
     table: SegmentTable,
 }
 
 impl SegmentWriter {
-    /// Begins one. Returns its first bytes.
+    /// Starts a segment. Returns the writer and the encoded segment header.
     pub fn begin(chain: &ChainId, start: SegmentStart) -> (Self, Vec<u8>) {
         let body = encode(&start);
         let head = [&MAGIC[..], &chain.0.0, &(body.len() as u32).to_le_bytes(), &body].concat();
@@ -32,7 +32,7 @@ impl SegmentWriter {
         (Self { end: start.clone(), start, table }, head)
     }
 
-    /// Adds the next block. Returns its bytes.
+    /// Appends the next block and returns its encoding. Fails if the block does not follow the previous one.
     pub fn add(&mut self, block: StoredBlock) -> Result<Vec<u8>, BadSegment> {
         let sequence = block.header.sequence;
         if sequence != self.end.first || block.header.parent != self.end.parent {
@@ -50,28 +50,28 @@ impl SegmentWriter {
         Ok(bytes)
     }
 
-    /// The chain before its first block.
+    /// Returns the chain's position before the segment's first block.
     pub fn start(&self) -> &SegmentStart {
         &self.start
     }
 
-    /// The chain behind its last block.
+    /// Returns the chain's position after the last block added.
     pub fn end(&self) -> &SegmentStart {
         &self.end
     }
 
-    /// How many blocks it has.
+    /// Returns the number of blocks added.
     pub fn count(&self) -> u64 {
         self.table.count()
     }
 
-    /// Bytes so far, without the table.
+    /// Returns the segment's size so far in bytes, without the table.
     pub fn length(&self) -> u64 {
         self.table.end()
     }
 
-    /// The end of a segment that has the blocks up to this one: where its blocks' bytes end, and the table of
-    /// the places of all blocks, which comes behind these. None for a block that is not in it.
+    /// Returns what is needed to end the segment at block `last`: the offset at which that block ends, and
+    /// the encoded table to append there. Returns `None` if the block is not in the segment.
     pub fn finish(&self, last: Sequence) -> Option<(u64, Vec<u8>)> {
         let count = last.0.checked_sub(self.start.first.0)?.checked_add(1)?;
         let table = self.table.first(count)?;
