@@ -38,13 +38,13 @@ pub enum AddressError {
     #[error("{0:?} is not HOST:PORT")]
     Port(String),
     /// An IPv6 address whose end can't be told from the port.
-    #[error("{0:?} is not HOST:PORT; an IPv6 address stands in brackets, as in [::1]:7400")]
+    #[error("{0:?} is not HOST:PORT; put an IPv6 address in brackets, as in [::1]:7400")]
     Brackets(String),
     /// The host is neither an IP address nor a name.
     #[error(transparent)]
     Host(#[from] NameError),
     /// No process is reached there.
-    #[error("{0} can't be dialled")]
+    #[error("{0} cannot be dialled: it has a wildcard host or port 0")]
     Undialable(Address),
 }
 

@@ -40,7 +40,7 @@ pub struct SignedAttestation {
 
 /// The signature is not this disk's over these bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("the attestation's signature does not verify")]
+#[error("the attestation's signature is invalid")]
 pub struct BadAttestation;
 
 impl Attestation {

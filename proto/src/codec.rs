@@ -19,7 +19,7 @@ pub const TRACED: [u8; 4] = [0xff; 4];
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum CodecError {
     /// More bytes than a message may have.
-    #[error("a message of {length} bytes is over the limit of {limit}")]
+    #[error("message over the size limit: {length} bytes, limit {limit}")]
     TooLarge {
         /// How many there are, or are claimed to be.
         length: usize,
@@ -30,7 +30,7 @@ pub enum CodecError {
     #[error("malformed message: {0}")]
     Malformed(String),
     /// They decode and some are left.
-    #[error("malformed message: {extra} bytes after its end")]
+    #[error("malformed message: {extra} trailing bytes")]
     Trailing {
         /// How many are left.
         extra: usize,
@@ -84,9 +84,9 @@ pub fn encode_frame<T: Encode>(value: &T) -> Vec<u8> {
 /// Describes a decoding error in words. bincode's own `Display` prints its `Debug` form.
 fn describe_decode_error(error: DecodeError) -> String {
     match error {
-        DecodeError::UnexpectedEnd { .. } => "it ends early".into(),
+        DecodeError::UnexpectedEnd { .. } => "unexpected end of input".into(),
         DecodeError::LimitExceeded | DecodeError::OutsideUsizeRange(_) => "a length exceeds the limit".into(),
-        DecodeError::UnexpectedVariant { found, .. } => format!("tag {found} is unknown"),
+        DecodeError::UnexpectedVariant { found, .. } => format!("unknown tag {found}"),
         DecodeError::Utf8 { .. } => "a string is not UTF-8".into(),
         DecodeError::Other(why) => why.into(),
         DecodeError::OtherString(why) => why,

@@ -193,13 +193,13 @@ impl RpcError {
 
     /// A refusal of a name that no data node has.
     pub fn unknown_node(node: &NodeName) -> Self {
-        Self::not_found(format!("data node named {node}")).hint("`wmall node ls` lists them")
+        Self::not_found(format!("data node named {node}")).hint("list the data nodes with `wmall node ls`")
     }
 
     /// A refusal by a member that does not lead, with the one that does, if known.
     pub fn not_leader(leader: Option<&MetadataAddress>) -> Self {
         let hint = leader.map_or_else(String::new, ToString::to_string);
-        Self::new(ErrorCode::NotLeader, "this metadata node does not lead").hint(hint)
+        Self::new(ErrorCode::NotLeader, "this metadata node is not the leader").hint(hint)
     }
 
     /// The name of the leader that a `not_leader` hints at.

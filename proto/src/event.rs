@@ -130,45 +130,55 @@ impl fmt::Display for EventKind {
             Self::DiskDown { disk } => {
                 write!(
                     f,
-                    "{disk} has not answered for longer than the grace; what it holds is made anew elsewhere"
+                    "{disk} has been unresponsive for longer than the grace period; its data is being \
+                     rebuilt on other disks"
                 )
             }
-            Self::DiskBack { disk } => write!(f, "{disk} answers again"),
+            Self::DiskBack { disk } => write!(f, "{disk} is responding again"),
             Self::DiskUnvouched { disk, groups } => {
-                write!(f, "nothing on {disk} is vouched for any more; its {groups} groups are looked through")
+                write!(f, "{disk} may have lost data; its {groups} placement groups are being rechecked")
             }
             Self::DiskCopied { disk } => {
                 write!(
                     f,
-                    "{disk} came up as an older or a second copy of itself; what it holds is looked through"
+                    "{disk} started as an outdated copy or a duplicate of itself; its contents are being \
+                     rechecked"
                 )
             }
             Self::SlotsMove { reason, slots } => {
                 let why = match reason.as_str() {
-                    "lost" => "their disks do not answer",
-                    "zone_rule" => "their rows break the zone rule",
-                    "drain" => "their disks are to be emptied",
+                    "lost" => "their disks are not responding",
+                    "zone_rule" => "their replica sets violate the zone rule",
+                    "drain" => "their disks are being drained",
                     "balance" => "other disks have less than their share",
                     other => other,
                 };
-                write!(f, "{slots} slots move to other disks: {why}")
+                write!(f, "{slots} slots are moving to other disks: {why}")
             }
             Self::MovesArrived { disk, slots } => {
-                write!(f, "{disk} has all of the {slots} slots that it was given")
+                write!(f, "{disk} has received all data of its {slots} new slots")
             }
             Self::PiecesBad { disk, pieces } => {
-                write!(f, "{disk} found {pieces} of its pieces missing or rotten")
+                write!(f, "{disk} found {pieces} of its pieces missing or corrupt")
             }
             Self::Capacity { level, ratio_ppm } => {
-                write!(f, "the completeness ratio is {:.2}: {}", *ratio_ppm as f64 / 1e6, level.as_str())
+                write!(
+                    f,
+                    "cluster fullness (completeness ratio) is {:.2}: {}",
+                    *ratio_ppm as f64 / 1e6,
+                    level.as_str()
+                )
             }
             Self::RepairHalted { disks, of } => {
-                write!(f, "{disks} of {of} disks in use vanished together; nothing is substituted")
+                write!(
+                    f,
+                    "{disks} of {of} disks in use became unresponsive at the same time; repairs are halted"
+                )
             }
-            Self::RepairResumed => f.write_str("repairs go on"),
+            Self::RepairResumed => f.write_str("repairs resumed"),
             Self::JobDone { job, what } => write!(f, "job {job} is done: {what} is empty"),
             Self::DiskQuarantined { disk, why } => {
-                write!(f, "{disk} is in quarantine: {why}; what it holds is made anew elsewhere")
+                write!(f, "{disk} is quarantined: {why}; its data is being rebuilt on other disks")
             }
         }
     }

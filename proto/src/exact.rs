@@ -6,6 +6,6 @@ use std::ops::Sub;
 /// Lowers an exact counter. One that has less was wrong before: tests end there, and a member in use goes on
 /// with nothing left.
 pub fn lower<N: Copy + Default + Display + PartialOrd + Sub<Output = N>>(counter: &mut N, by: N) {
-    debug_assert!(*counter >= by, "an exact counter has {counter}, and {by} is taken from it");
+    debug_assert!(*counter >= by, "exact counter underflow: cannot subtract {by} from {counter}");
     *counter = if *counter >= by { *counter - by } else { N::default() };
 }

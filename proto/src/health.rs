@@ -89,7 +89,8 @@ pub const CHAIN_HALTS: [&str; 3] = ["CHAIN_FORKED", "CHAIN_STOPPED", "CHAIN_WAIT
 /// Replaces the advice of `DELETION_HELD` while a chain's archive may depend on data that the restore forgot.
 pub fn keep_deletion_held(findings: &mut [Finding]) {
     for finding in findings.iter_mut().filter(|finding| finding.code == "DELETION_HELD") {
-        finding.advice = "keep it held until the validators have checked and repaired the chain's archive";
+        finding.advice =
+            "do not allow deletion until the validators have checked and repaired the chain's archive";
     }
 }
 

@@ -100,7 +100,7 @@ impl fmt::Display for Scope {
 impl FromStr for Scope {
     type Err = String;
     fn from_str(text: &str) -> Result<Self, String> {
-        let malformed = || format!("{text:?} is no scope; write BUCKET:read, BUCKET:write or BUCKET:admin");
+        let malformed = || format!("invalid scope {text:?}; use BUCKET:read, BUCKET:write or BUCKET:admin");
         let (bucket, access) = text.rsplit_once(':').ok_or_else(malformed)?;
         let access = [Access::Read, Access::Write, Access::Admin].into_iter().find(|a| a.as_str() == access);
         let bucket = match bucket {

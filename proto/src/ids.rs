@@ -23,13 +23,13 @@ const CODEC_WMALL_FILE: u64 = 0x30_0001;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ParseIdError {
     /// Neither a CID nor 64 hexadecimal digits.
-    #[error("not a CID and not 64 hex digits")]
+    #[error("expected a CID or 64 hex digits")]
     Malformed,
     /// A CID whose multihash is not a 32-byte BLAKE3 digest.
     #[error("the CID's hash is not BLAKE3-256 (multihash 0x1e, 32 bytes)")]
     WrongHash,
     /// A CID that names another kind of thing.
-    #[error("the CID names a {found}, not a {wanted}")]
+    #[error("the CID identifies a {found}, not a {wanted}")]
     WrongCodec {
         /// The kind that the caller asked for.
         wanted: &'static str,
@@ -42,7 +42,7 @@ fn codec_name(codec: u64) -> &'static str {
     match codec {
         CODEC_RAW => "chunk",
         CODEC_WMALL_FILE => "file",
-        _ => "thing of another system",
+        _ => "resource of another system",
     }
 }
 

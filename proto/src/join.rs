@@ -73,10 +73,10 @@ impl fmt::Debug for JoinToken {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum TokenError {
     /// It does not begin as one.
-    #[error("this is no join token; it begins with {PREFIX}")]
+    #[error("not a join token; a token starts with {PREFIX}")]
     Prefix,
     /// Characters are missing, added or changed.
-    #[error("the join token is damaged; copy it whole")]
+    #[error("the join token is truncated or corrupt; copy the whole token again")]
     Damaged,
 }
 

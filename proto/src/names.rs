@@ -11,13 +11,13 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum NameError {
     /// The name is empty.
-    #[error("a {kind} name must not be empty")]
+    #[error("the {kind} name must not be empty")]
     Empty {
         /// The kind of name.
         kind: &'static str,
     },
     /// Longer than the limit.
-    #[error("a {kind} name has at most {limit} bytes; this one has {length}")]
+    #[error("the {kind} name is too long: {length} bytes, limit {limit}")]
     TooLong {
         /// The kind of name.
         kind: &'static str,
@@ -27,7 +27,7 @@ pub enum NameError {
         length: usize,
     },
     /// A character that the kind of name does not allow.
-    #[error("a {kind} name has {allowed}; {found:?} is not allowed")]
+    #[error("the {kind} name has an invalid character {found:?}; use {allowed}")]
     Character {
         /// The kind of name.
         kind: &'static str,
@@ -38,7 +38,7 @@ pub enum NameError {
     },
 }
 
-const LABEL_RULE: &str = "lower-case letters, digits, '-' and '.', and starts with a letter or digit";
+const LABEL_RULE: &str = "lower-case letters, digits, '-' and '.', starting with a letter or digit";
 
 fn check_label(kind: &'static str, text: &str) -> Result<(), NameError> {
     check_length(kind, text, 63)?;
@@ -55,7 +55,7 @@ fn check_object(kind: &'static str, text: &str) -> Result<(), NameError> {
     check_length(kind, text, 1024)?;
     match text.chars().find(|c| c.is_control()) {
         Some(found) => {
-            Err(NameError::Character { kind, allowed: "any character but control characters", found })
+            Err(NameError::Character { kind, allowed: "any characters except control characters", found })
         }
         None => Ok(()),
     }
@@ -64,7 +64,7 @@ fn check_object(kind: &'static str, text: &str) -> Result<(), NameError> {
 /// RFC 1123 names, and the underscores that service names have in practice. Resolvers read a last part of
 /// digits as an IP address, whole or not.
 const HOST_RULE: &str =
-    "letters, digits, '-' and '_', in parts with a '.' between them, the last of which is no number";
+    "dot-separated labels of letters, digits, '-' and '_', with a last label that is not a number";
 
 fn check_host(kind: &'static str, text: &str) -> Result<(), NameError> {
     check_length(kind, text, 253)?;

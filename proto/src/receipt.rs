@@ -59,7 +59,7 @@ pub struct SignedReceipt {
 
 /// The signature is not this disk's over these bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("the receipt's signature does not verify")]
+#[error("the receipt's signature is invalid")]
 pub struct BadReceipt;
 
 impl Receipt {

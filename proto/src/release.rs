@@ -15,8 +15,8 @@ use crate::{ErrorCode, RpcError};
 
 /// Each level, with the features that it brings. A new one is a line here.
 pub const LEVELS: &[(u32, &str)] = &[
-    (1, "all that there was before levels"),
-    (2, "the role `viewer`: operators who see the cluster, but neither files nor users, and change nothing"),
+    (1, "all features that predate feature levels"),
+    (2, "the `viewer` role: read-only operators who can see the cluster but not its files or users"),
     (3, "importing objects with their original times (`wmall migrate`), and purging removed objects"),
 ];
 
@@ -60,7 +60,8 @@ impl Release {
     /// Says that a process does not know a level; none if it does. `what` names it.
     pub fn lacks(&self, what: &dyn fmt::Display, level: u32) -> Option<String> {
         let known = self.newest_level;
-        let reason = || format!("{what} is of release {self}, which knows feature levels up to {known}");
+        let reason =
+            || format!("{what} runs release {self}, which supports feature levels only up to {known}");
         (known < level).then(reason)
     }
 
@@ -71,13 +72,13 @@ impl Release {
         }
         let Self { version, oldest_level, newest_level } = self;
         let reason = format!(
-            "{what} is of release {version}, which runs at feature levels {oldest_level} to {newest_level}; the cluster is at \
-             level {level}"
+            "{what} runs release {version}, which supports feature levels {oldest_level} to \
+             {newest_level}; the cluster is at level {level}"
         );
         let hint = if level > *newest_level {
-            "install a later release: the level of a cluster never goes down"
+            "install a later release; a cluster's feature level cannot be lowered"
         } else {
-            "install an earlier release, and raise the level with it first: `wmall upgrade finalize`"
+            "install an earlier release first, and raise the feature level with `wmall upgrade finalize`"
         };
         Err(RpcError::new(ErrorCode::OtherRelease, reason).hint(hint))
     }

@@ -37,11 +37,12 @@ pub enum Scheme {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum SchemeError {
     /// Not of the form `3x` or `rs:4+2`.
-    #[error("{0:?} is no scheme; write 3x for three copies or rs:4+2 for Reed-Solomon")]
+    #[error("invalid scheme {0:?}; use 3x for three copies or rs:4+2 for Reed-Solomon")]
     Malformed(String),
     /// Outside what is supported.
     #[error(
-        "{0} is out of bounds: 1 to {MAX_COPIES} copies, or up to {MAX_WIDTH} shards with at least one of each kind"
+        "{0} is out of bounds: use 1 to {MAX_COPIES} copies, or up to {MAX_WIDTH} shards with at least one \
+         data and one parity shard"
     )]
     OutOfBounds(Scheme),
 }
@@ -148,7 +149,10 @@ impl Serialize for Scheme {
     }
 }
 
-text_schema!(Scheme, "Copies, such as `3x`, or shards, such as `rs:4+2`.");
+text_schema!(
+    Scheme,
+    "Redundancy scheme: replication, such as `3x`, or Reed-Solomon erasure coding, such as `rs:4+2`."
+);
 
 impl<'de> Deserialize<'de> for Scheme {
     fn deserialize<D: serde::Deserializer<'de>>(d: D) -> Result<Self, D::Error> {

@@ -259,11 +259,12 @@ impl StopView {
         let groups = self.refusing.saturating_sub(self.refusing_now);
         match (chunks, groups) {
             (0, 0) => None,
-            (0, groups) => Some(format!("{groups} groups would take no new chunks")),
-            (chunks, 0) => Some(format!("{chunks} chunks could not be read")),
-            (chunks, groups) => {
-                Some(format!("{chunks} chunks could not be read, and {groups} groups would take no new ones"))
-            }
+            (0, groups) => Some(format!("{groups} placement groups would reject writes")),
+            (chunks, 0) => Some(format!("{chunks} chunks would be unreadable")),
+            (chunks, groups) => Some(format!(
+                "{chunks} chunks would be unreadable, and {groups} placement groups would reject \
+                     writes"
+            )),
         }
     }
 }

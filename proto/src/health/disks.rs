@@ -32,7 +32,7 @@ pub(super) fn slow_disks(status: &ClusterStatus) -> Option<String> {
         match ms {
             _ if !is_heard(node) => None,
             SLOW_DISK_MS.. => Some(format!(" ({ms} ms)")),
-            _ if delays.len() > 2 && ms > others => Some(format!(" ({ms} ms, others {median} ms)")),
+            _ if delays.len() > 2 && ms > others => Some(format!(" ({ms} ms, median {median} ms)")),
             _ => None,
         }
     })

@@ -21,143 +21,168 @@ pub const TABLE: &[Promise] = &[
     Promise {
         code: "CHUNKS_LOST",
         severity: Severity::Error,
-        promise: "What was committed can be read",
-        known_by: "tickets, dirty groups, and disks that are gone, counted for every chunk",
-        advice: "bring back disks that are gone; restore the files from elsewhere",
-        broken: |s| (s.chunks.lost > 0).then(|| format!("{} chunks have too few pieces left", s.chunks.lost)),
+        promise: "No committed data is lost",
+        known_by: "too few pieces of a chunk remain, counting repair tickets, dirty placement groups and missing \
+             disks",
+        advice: "bring back any missing disks and do not wipe them; otherwise upload the affected files again \
+             from another copy",
+        broken: |s| {
+            (s.chunks.lost > 0)
+                .then(|| format!("{} chunks are lost: too few of their pieces remain", s.chunks.lost))
+        },
     },
     Promise {
         code: "CHUNKS_UNAVAILABLE",
         severity: Severity::Error,
-        promise: "What was committed can be read now",
-        known_by: "chunks that only the disks of silent nodes would make whole enough; these may come back",
-        advice: "start the nodes that are down; `wmall node ls`",
+        promise: "All committed data is readable now",
+        known_by: "a chunk cannot be read without pieces on unresponsive nodes",
+        advice: "start the nodes that `wmall node ls` shows as down or suspect",
         broken: |s| {
             let count = s.chunks.unavailable;
-            (count > 0).then(|| format!("{count} chunks can't be read until disks come back"))
+            (count > 0).then(|| format!("{count} chunks cannot be read until their disks come back"))
         },
     },
     Promise {
         code: "CHUNKS_IN_DANGER",
         severity: Severity::Error,
-        promise: "The next loss loses nothing",
-        known_by: "chunks that have just as many pieces as it takes to read them",
-        advice: "let repairs end before anything else is taken down",
+        promise: "One more failure would not lose data",
+        known_by: "a chunk has only the minimum number of pieces needed to read it",
+        advice: "start any nodes that are down; do not stop or wipe anything until repairs finish",
         broken: |s| {
-            (s.chunks.danger > 0).then(|| format!("the next loss may lose {} chunks", s.chunks.danger))
+            (s.chunks.danger > 0)
+                .then(|| format!("{} chunks may be lost if one more disk fails", s.chunks.danger))
         },
     },
     Promise {
         code: "CHUNKS_DEGRADED",
         severity: Severity::Warning,
-        promise: "Every chunk has all its pieces",
-        known_by: "tickets of readers, scrubs, challenges and comparisons; dirty groups; silent nodes",
-        advice: "nothing, if repairs are under way; `wmall events`",
-        broken: |s| (s.chunks.warning > 0).then(|| format!("{} chunks miss a piece", s.chunks.warning)),
+        promise: "Every chunk has full redundancy",
+        known_by: "repair tickets from reads, scrubs, challenges and range comparisons; dirty placement groups; \
+             unresponsive nodes",
+        advice: "start any nodes that are down, or wait for repairs; follow them with `wmall events`",
+        broken: |s| {
+            (s.chunks.warning > 0).then(|| format!("{} chunks have reduced redundancy", s.chunks.warning))
+        },
     },
     Promise {
         code: "WRITES_REFUSED",
         severity: Severity::Error,
-        promise: "Every group takes new chunks",
-        known_by: "rows with fewer disks that take writes, or in fewer zones, than a quorum of receipts asks for",
-        advice: "start the nodes of these groups, or let repairs give their slots to others; `wmall node ls`",
+        promise: "Every placement group accepts writes",
+        known_by: "a replica set has too few writable disks, or too few zones, for a write quorum",
+        advice: "start the nodes that `wmall node ls` shows as down, or wait for repairs to replace their \
+             disks",
         broken: writes_refused,
     },
     Promise {
         code: "WRITES_FENCED",
         severity: Severity::Error,
-        promise: "An upload that begins now may commit",
-        known_by: "the fence of the metadata, and those that the disks have been told, held against the cluster's clock",
-        advice: "set the nodes' clocks, and wait until the cluster's has passed the fence; or wipe such disks, one after the other",
+        promise: "New uploads can commit",
+        known_by: "the upload fence of the metadata or of a disk is ahead of the cluster clock",
+        advice: "correct the nodes' clocks and wait until the cluster clock passes the fence, or wipe the \
+             listed disks one at a time",
         broken: writes_fenced,
     },
     Promise {
         code: "WRITES_WAIT",
         severity: Severity::Error,
-        promise: "Commits are judged at once after a restore",
-        known_by: "how long this leader has been without a life of the metadata of its own",
-        advice: "start the other metadata nodes, and most of the data nodes: the clock waits for theirs",
+        promise: "Commits resume promptly after a restore",
+        known_by: "the leader has waited more than ten seconds to start a new incarnation of the metadata",
+        advice: "start the other metadata nodes and most of the data nodes; the cluster clock cannot start \
+             without them",
         broken: |s| {
             let waiting = s.writes.waiting_ms.filter(|ms| *ms > WRITES_WAIT_MS)?;
-            Some(format!("commits are told to wait since a restore, for {} now", span(waiting)))
+            Some(format!("commits have been blocked for {} after a metadata restore", span(waiting)))
         },
     },
     Promise {
         code: "NODES_IN_MAINTENANCE",
         severity: Severity::Warning,
-        promise: "No node is expected to be silent",
-        known_by: "what operators have announced",
-        advice: "end it when it is over: `wmall node maintenance NAME --end`",
+        promise: "No node is in maintenance",
+        known_by: "an operator has put a node into maintenance",
+        advice: "when the work is finished, run `wmall node maintenance NAME --end`",
         broken: |s| {
             let expected = names(s.nodes.iter().filter(|n| n.maintenance_until_ms.is_some()));
-            (!expected.is_empty()).then(|| format!("in maintenance: {expected}"))
+            (!expected.is_empty()).then(|| format!("nodes in maintenance: {expected}"))
         },
     },
     Promise {
         code: "NODES_DOWN",
         severity: Severity::Warning,
-        promise: "Every data node is heard of",
+        promise: "Every data node sends heartbeats",
         known_by: "heartbeats",
-        advice: "start them, or let the others take over what they held",
+        advice: "start these nodes, or wait for the cluster to rebuild their data on other nodes",
         broken: nodes_down,
     },
     Promise {
         code: "NODE_UNREACHABLE",
         severity: Severity::Warning,
-        promise: "A data node that is heard of can be called",
-        known_by: "calls of the leader to the address that the node advertises, every ten seconds",
-        advice: "see that UDP reaches this address, and nobody else is there: `advertise` of data-node.toml, firewalls, NAT",
+        promise: "Every running data node accepts connections",
+        known_by: "three calls in a row from the leader to the node's advertised address failed; it calls every \
+             ten seconds",
+        advice: "check `advertise` in data-node.toml, firewalls and NAT: UDP must reach this node at that \
+             address",
         broken: nodes_unreachable,
     },
     Promise {
         code: "NODE_FLAPPING",
         severity: Severity::Warning,
-        promise: "A data node that is up stays up",
-        known_by: "how often the leader heard it again in the last hour after a silence: five times",
-        advice: "see the node's log and that of its supervisor; is its network, or its memory, at the limit?",
+        promise: "Data nodes stay up",
+        known_by: "a node became unresponsive and came back at least five times in the last hour",
+        advice: "check the logs of the node and its supervisor for restarts, and check its network and memory",
         broken: nodes_flap,
     },
     Promise {
         code: "DISKS_FAILED",
         severity: Severity::Warning,
-        promise: "Every disk of a node that runs is in use",
-        known_by: "heartbeats: a write or its index failed, or the node came up without it",
-        advice: "replace them; what they held is made anew elsewhere",
+        promise: "Every disk of a running node is in use",
+        known_by: "a heartbeat reports a failed write or index, or the node started without the disk",
+        advice: "check that the disks are mounted, and replace them if they are broken; their data is rebuilt \
+             on other disks",
         broken: |s| disks(s, "failed disks", |n, d| (is_heard(n) && d.failed).then(String::new)),
     },
     Promise {
         code: "DISKS_READ_ONLY",
         severity: Severity::Warning,
-        promise: "A disk that is well takes writes",
-        known_by: "heartbeats: it has no room for another segment",
-        advice: "delete something, or add disks or nodes; `df` on the node: others may fill its file system",
+        promise: "Every healthy disk accepts writes",
+        known_by: "a heartbeat reports that the disk has no space for another segment",
+        advice: "delete data, or add disks or nodes; run `df` on the node to see whether other files fill the \
+             file system",
         broken: |s| {
             let refuses = |n: &NodeStatus, d: &DiskStatus| is_heard(n) && !d.writable && !d.failed;
-            disks(s, "they take no writes, for want of room", |n, d| refuses(n, d).then(String::new))
+            disks(s, "disks that are full and reject writes", |n, d| refuses(n, d).then(String::new))
         },
     },
     Promise {
         code: "DISK_SLOW",
         severity: Severity::Warning,
-        promise: "A disk is as fast as others, and what is written is durable within two seconds",
-        known_by: "heartbeats: the second longest read or write of the last minute, or the write under way; or what it was in each of the last ten, against half of the disks",
-        advice: "look at the disk: `smartctl -a`, `iostat -x 1`, the kernel's log; drain it if it stays so",
+        promise: "No disk is much slower than the others or takes two seconds for a read or write",
+        known_by: "heartbeats report the second slowest read or write of each minute: it or the write in \
+             progress reached two seconds, or it exceeded five times the median of all disks for ten \
+             minutes",
+        advice: "check the disk with `smartctl -a`, `iostat -x 1` and the kernel log; drain it if it stays \
+             slow",
         broken: slow_disks,
     },
     Promise {
         code: "DISKS_QUARANTINED",
         severity: Severity::Warning,
-        promise: "Disks prove that they have what they said",
-        known_by: "challenges: three of the last sixteen failed",
-        advice: "find out why, then `wmall disk release NODE/DISK`, or drain it",
-        broken: |s| disks(s, "in quarantine, for failing challenges", |_, d| d.quarantined.then(String::new)),
+        promise: "Every disk can prove that it stores its pieces",
+        known_by: "the disk failed three of its last sixteen storage challenges",
+        advice: "check the disk and the node's log; once fixed, run `wmall disk release NODE/DISK`, otherwise \
+             drain the disk",
+        broken: |s| {
+            disks(s, "disks quarantined for failing storage challenges", |_, d| {
+                d.quarantined.then(String::new)
+            })
+        },
     },
     Promise {
         code: "SCRUB_OVERDUE",
         severity: Severity::Warning,
-        promise: "Each piece is read again within twice the time of a scrub",
-        known_by: "heartbeats: when the pass over the disk began",
-        advice: "the disk is busy, or slow: `iostat -x 1`; or give it more time, `scrub_pass`",
+        promise: "Every scrub finishes within twice its planned time",
+        known_by: "a heartbeat reports that the current scrub pass is overdue",
+        advice: "check with `iostat -x 1` whether the disk is busy or slow, or raise `scrub_pass` in \
+             data-node.toml",
         broken: |s| {
             let late =
                 |d: &DiskStatus| (d.scrub_late_ms > 0).then(|| format!(" by {}", span(d.scrub_late_ms)));
@@ -167,109 +192,113 @@ pub const TABLE: &[Promise] = &[
     Promise {
         code: "NODE_CLONED",
         severity: Severity::Warning,
-        promise: "A name is one process",
-        known_by: "processes that were refused in the last day, since another one goes by their name",
-        advice: "stop one of the two; wipe the disks of a copy before it joins; then `wmall health mute NODE_CLONED`",
+        promise: "Each node name is used by only one process",
+        known_by: "a process was rejected in the last day because another process uses its name",
+        advice: "stop the duplicate process, and wipe a cloned machine's disks before it joins; then run \
+             `wmall health mute NODE_CLONED`",
         broken: nodes_cloned,
     },
     Promise {
         code: "JOBS_PAUSED",
         severity: Severity::Warning,
-        promise: "What was begun goes on",
-        known_by: "the records of jobs",
-        advice: "`wmall job ls`; resume or cancel them",
+        promise: "No job is paused",
+        known_by: "a drain or replace job is in the paused state",
+        advice: "list the jobs with `wmall job ls`, then resume or cancel them",
         broken: |s| (s.jobs_paused > 0).then(|| format!("{} jobs are paused", s.jobs_paused)),
     },
     Promise {
         code: "REPAIR_HALTED",
         severity: Severity::Error,
-        promise: "What is lost is made anew",
-        known_by: "more than a quarter of the disks, or more than one zone, vanished together",
-        advice: "mend the network, or set [repair] override_halt",
+        promise: "Lost pieces are being rebuilt",
+        known_by: "more than a quarter of the disks, or more than one zone, became unresponsive at the same time",
+        advice: "fix the network or start the nodes; if they are gone for good, set `override_halt` under \
+             `[repair]`",
         broken: |s| s.repair.halted.clone(),
     },
     Promise {
         code: "REPAIR_STUCK",
         severity: Severity::Warning,
-        promise: "What should move has a place to go",
-        known_by: "the last plan of repairs",
-        advice: "add nodes or room in the zones that lack it",
+        promise: "Every slot that must move has a target disk",
+        known_by: "the latest repair plan found no target disk for a slot",
+        advice: "start any nodes that are down, or add nodes or disks in the zones that lack capacity",
         broken: |s| {
             let stuck = s.repair.stuck;
-            (stuck > 0).then(|| format!("{stuck} slots should move and have no place"))
+            (stuck > 0).then(|| format!("{stuck} slots need to move, but no disk can take them"))
         },
     },
     Promise {
         code: "DELETION_HELD",
         severity: Severity::Warning,
-        promise: "What was deleted gives its room back",
-        known_by: "the mark that a restore leaves",
-        advice: "check the data and any chain's archive, then `wmall meta allow-deletion`",
+        promise: "Deleted data frees its space",
+        known_by: "a metadata restore suspended deletion, and no operator has allowed it again",
+        advice: "check the data and any chain's archive, then run `wmall meta allow-deletion`",
         broken: |s| {
-            s.deletion_held.then(|| "nothing is deleted since the metadata were restored".to_string())
+            s.deletion_held.then(|| "deletion is suspended because the metadata was restored".to_string())
         },
     },
     Promise {
         code: "CAPACITY_WARNING",
         severity: Severity::Warning,
-        promise: "There is room: the completeness ratio is below 0.70",
-        known_by: "needed bytes at full redundancy over usable ones",
-        advice: "add disks or nodes; `wmall capacity`",
+        promise: "Cluster fullness (completeness ratio) is below 0.70",
+        known_by: "bytes required at full redundancy, divided by usable capacity",
+        advice: "add disks or nodes; see `wmall capacity` for details",
         broken: |s| fullness(s, |level| level == CapacityLevel::Warning),
     },
     Promise {
         code: "CAPACITY_DANGER",
         severity: Severity::Error,
-        promise: "There is room: the completeness ratio is below 0.85",
-        known_by: "needed bytes at full redundancy over usable ones",
+        promise: "Cluster fullness (completeness ratio) is below 0.85",
+        known_by: "bytes required at full redundancy, divided by usable capacity",
         advice: "add disks or nodes now; writes stop at 0.90",
         broken: |s| fullness(s, |level| level == CapacityLevel::Danger),
     },
     Promise {
         code: "CAPACITY_FULL",
         severity: Severity::Error,
-        promise: "Everybody may write: the completeness ratio is below 0.90",
-        known_by: "needed bytes at full redundancy over usable ones",
-        advice: "delete something, or add disks or nodes",
+        promise: "Cluster fullness (completeness ratio) is below 0.90, so all writes are accepted",
+        known_by: "bytes required at full redundancy, divided by usable capacity",
+        advice: "writes are being rejected: start any nodes that are down, delete data, or add disks or nodes",
         broken: |s| fullness(s, |l| matches!(l, CapacityLevel::WritesStopped | CapacityLevel::LedgerStopped)),
     },
     Promise {
         code: "CAPACITY_SOON",
         severity: Severity::Warning,
-        promise: "There will be room for 30 days",
-        known_by: "the forecast, from samples of an hour",
-        advice: "order disks or nodes; `wmall capacity forecast` says how many",
+        promise: "Cluster fullness will stay below 0.70 for 30 days",
+        known_by: "a forecast based on hourly usage samples",
+        advice: "order disks or nodes; `wmall capacity forecast` shows how many",
         broken: capacity_soon,
     },
     Promise {
         code: "CAPACITY_AFTER_LOSS",
         severity: Severity::Warning,
-        promise: "The others have room for what the largest node holds",
-        known_by: "the completeness ratio without that node: from 0.90 on writes would stop",
-        advice: "add disks or nodes before one is lost: `wmall capacity plan --add 1x16T@hall-a` computes it",
+        promise: "The cluster has enough capacity to lose its largest node",
+        known_by: "without that node, cluster fullness would reach 0.90 and writes would stop",
+        advice: "add disks or nodes before a node fails; preview the effect with `wmall capacity plan --add \
+             1x16T@hall-a`",
         broken: capacity_after_loss,
     },
     Promise {
         code: "MEMBERS_SILENT",
         severity: Severity::Warning,
-        promise: "Every metadata node takes part",
-        known_by: "when it last answered the leader, which asks three times a second",
-        advice: "start them: with a majority gone nothing is written",
+        promise: "Every metadata node responds to the leader",
+        known_by: "no response for more than five seconds; the leader polls three times a second",
+        advice: "start these metadata nodes; all writes stop if a majority is down",
         broken: |s| {
             let silent = |m: &MemberStatus| m.silent_ms > MEMBER_SILENT_MS;
-            members(s, "metadata nodes that the leader does not hear", |m| {
-                silent(m).then(|| format!(", for {}", span(m.silent_ms)))
+            members(s, "metadata nodes not responding to the leader", |m| {
+                silent(m).then(|| format!(" for {}", span(m.silent_ms)))
             })
         },
     },
     Promise {
         code: "MEMBERS_BEHIND",
         severity: Severity::Warning,
-        promise: "Every metadata node has the log",
-        known_by: "entries of the leader's log that a member has not acknowledged",
-        advice: "see whether its disk or its link is slow: with two of three behind, commits wait for them",
+        promise: "Every metadata node keeps up with the Raft log",
+        known_by: "a metadata node has not acknowledged more than 2000 of the leader's log entries",
+        advice: "check whether the node's disk or network is slow; if two of three nodes lag, commits wait for \
+             them",
         broken: |s| {
-            members(s, "metadata nodes that lag", |m| {
+            members(s, "metadata nodes lagging behind the leader", |m| {
                 m.behind.filter(|n| *n > MEMBER_BEHIND).map(|n| format!(" by {n} entries"))
             })
         },
@@ -277,11 +306,13 @@ pub const TABLE: &[Promise] = &[
     Promise {
         code: "BACKUP_FAILED",
         severity: Severity::Warning,
-        promise: "Backups are written, and read back",
-        known_by: "the last try of each metadata node with a `[backup]`, and a look at its folder every ten seconds",
-        advice: "make room in the folder, or mount it; `wmall meta snapshot ls`; the node tries again by itself",
+        promise: "Metadata backups are written and verified",
+        known_by: "the last backup attempt of a node with `[backup]` failed, or its backup directory failed a \
+             check that runs every ten seconds",
+        advice: "mount the backup directory or free space in it; the node retries by itself; confirm with \
+             `wmall meta snapshot ls`",
         broken: |s| {
-            members(s, "backups fail", |m| {
+            members(s, "metadata backups are failing", |m| {
                 m.backup.as_ref()?.failed.as_ref().map(|why| format!(": {}", why.trim_end_matches('.')))
             })
         },
@@ -289,13 +320,13 @@ pub const TABLE: &[Promise] = &[
     Promise {
         code: "BACKUP_STALE",
         severity: Severity::Warning,
-        promise: "The newest backup is younger than two intervals",
-        known_by: "the time in the name of each member's newest file",
-        advice: "see the log of these metadata nodes; is the folder slow, or hung?",
+        promise: "The newest backup is at most two backup intervals old",
+        known_by: "the timestamp in the name of each metadata node's newest backup file",
+        advice: "read the logs of these metadata nodes, and check whether the backup directory is slow or hung",
         broken: |s| {
             let old =
                 |b: &crate::status::BackupStatus| b.age_ms > b.every_ms.saturating_mul(BACKUP_INTERVALS);
-            members(s, "no new backup", |m| {
+            members(s, "no recent metadata backup", |m| {
                 let backup = m.backup.as_ref().filter(|b| old(b))?;
                 Some(format!(" for {}", span(backup.age_ms)))
             })
@@ -304,11 +335,12 @@ pub const TABLE: &[Promise] = &[
     Promise {
         code: "BACKUP_UNVERIFIED",
         severity: Severity::Warning,
-        promise: "Each backup can be restored",
-        known_by: "each metadata node reads its own files again, one after the other",
-        advice: "remove the file, and see whether the disk is well; `wmall meta snapshot verify FILE`",
+        promise: "Every backup can be restored",
+        known_by: "each metadata node rereads its own backup files in turn",
+        advice: "check the file with `wmall meta snapshot verify FILE`; if it is damaged, remove it and check \
+             the disk",
         broken: |s| {
-            members(s, "backups can't be read back", |m| {
+            members(s, "damaged metadata backups", |m| {
                 m.backup.as_ref()?.damaged.as_ref().map(|why| format!(": {why}"))
             })
         },
@@ -316,73 +348,79 @@ pub const TABLE: &[Promise] = &[
     Promise {
         code: "METADATA_FULL",
         severity: Severity::Error,
-        promise: "The metadata have room to grow",
-        known_by: "the free space that each member says of its own volume: too few of them have room",
-        advice: "make room on the volumes of `data_dir`, or enlarge them",
+        promise: "A majority of metadata nodes has enough free space",
+        known_by: "too few metadata nodes report enough free space on their data volume",
+        advice: "free space on the `data_dir` volumes of these metadata nodes, or enlarge them",
         broken: metadata_full,
     },
     Promise {
         code: "METADATA_VOLUME_LOW",
         severity: Severity::Warning,
-        promise: "Each metadata node has room to grow",
-        known_by: "the free space that each member says of its own volume",
-        advice: "make room on the volume of `data_dir`, or enlarge it",
+        promise: "Every metadata node has enough free space",
+        known_by: "a metadata node reports low free space on its data volume",
+        advice: "free space on the node's `data_dir` volume, or enlarge it",
         broken: metadata_low,
     },
     Promise {
         code: "BACKUP_VOLUME_LOW",
         severity: Severity::Warning,
-        promise: "The next backups have room",
-        known_by: "the free space that each member says of the volume of its backups",
-        advice: "make room there, or keep fewer: [backup] keep",
+        promise: "There is enough free space for the next backups",
+        known_by: "a metadata node reports low free space on its backup volume",
+        advice: "free space on the backup volume, or lower `keep` under `[backup]` to keep fewer backups",
         broken: backup_low,
     },
     Promise {
         code: "LAYOUT_WAITING",
         severity: Severity::Warning,
-        promise: "Nodes have the weights and zones of their configurations",
-        known_by: "what they ask for when they register, and may not take by themselves",
-        advice: "`wmall layout show`, `wmall layout accept NODE`, `wmall layout apply`; or change its configuration",
+        promise: "The configured weights and zones of all nodes are in effect",
+        known_by: "a node registered with a weight or zone that needs an operator's approval",
+        advice: "review with `wmall layout show`, then run `wmall layout accept NODE` and `wmall layout \
+             apply`; or correct the node's configuration",
         broken: layout_waiting,
     },
     Promise {
         code: "VERSION_SKEW",
         severity: Severity::Warning,
-        promise: "All processes are of one release, and the cluster uses what it brings",
-        known_by: "registrations, and answers of metadata nodes",
-        advice: "go on with the upgrade: `wmall upgrade status`, and at its end `wmall upgrade finalize`",
+        promise: "All processes run the same release, and its features are enabled",
+        known_by: "the releases that data nodes and metadata nodes report, compared with the cluster's feature \
+             level",
+        advice: "continue the upgrade (see `wmall upgrade status`), and finish it with `wmall upgrade \
+             finalize`",
         broken: version_skew,
     },
     Promise {
         code: "CERTIFICATE_ENDS",
         severity: Severity::Warning,
-        promise: "Certificates renew themselves",
-        known_by: "heartbeats and answers of members: less than a quarter of a certificate's life is left",
-        advice: "see the node's log for what is in the way; `wmall cluster issue` makes one by hand",
+        promise: "Certificates are renewed on time",
+        known_by: "a node reports that less than a quarter of its certificate's validity period remains",
+        advice: "check the node's log for why renewal fails, or issue a certificate manually with `wmall \
+             cluster issue`",
         broken: certificates_end,
     },
     Promise {
         code: "BUFFERS_SMALL",
         severity: Severity::Warning,
-        promise: "UDP sockets have the buffers that they ask for",
-        known_by: "heartbeats and answers of members, but for those on loopback",
-        advice: "`sysctl -w net.core.rmem_max=8388608 net.core.wmem_max=8388608` on these machines; `wmall doctor`",
+        promise: "UDP sockets get the buffer sizes that they request",
+        known_by: "a node reports small socket buffers; nodes on loopback addresses are ignored",
+        advice: "on these machines, run `sysctl -w net.core.rmem_max=8388608 net.core.wmem_max=8388608`, check \
+             with `wmall doctor`, then restart the nodes one at a time",
         broken: buffers_small,
     },
     Promise {
         code: "SETTINGS_CHANGED",
         severity: Severity::Warning,
-        promise: "Each process runs by its file",
-        known_by: "heartbeats and answers of members: settings that `wmall node set` has changed since",
-        advice: "write them into the file; SIGHUP has the process go by the file again: `systemctl reload`",
+        promise: "Every process runs with the settings in its configuration file",
+        known_by: "a node reports settings that were changed with `wmall node set`",
+        advice: "to keep the settings, write them to the configuration file; then reload it with `systemctl \
+             reload` (SIGHUP)",
         broken: settings_changed,
     },
     Promise {
         code: "CLOCK_SKEW",
         severity: Severity::Warning,
-        promise: "Clocks agree within ten seconds, and the cluster's with most of them within an hour",
-        known_by: "heartbeats and answers of members, against the median of all",
-        advice: "set these nodes' clocks: `timedatectl`, `chronyc tracking`",
+        promise: "Node clocks are within ten seconds of their median, and the cluster clock within an hour",
+        known_by: "the time that each node reports, compared with the median of all nodes",
+        advice: "correct the clocks of these nodes; check them with `timedatectl` and `chronyc tracking`",
         broken: clock_skew,
     },
 ];
@@ -403,42 +441,52 @@ fn members(
 }
 
 fn writes_refused(status: &ClusterStatus) -> Option<String> {
-    let of = |p: &RefusingPool| format!("{} of {} groups of pool {}", p.refusing, p.groups, p.pool);
+    let of = |p: &RefusingPool| format!("{} of {} placement groups of pool {}", p.refusing, p.groups, p.pool);
     let pools: Vec<String> = status.writes.refusing.iter().map(of).collect();
-    let told = || format!("too few disks take writes for {}: new chunks there fail", pools.join(", "));
+    let told = || format!("writes fail in {}: too few disks are writable", pools.join(", "));
     (!pools.is_empty()).then(told)
 }
 
 fn writes_fenced(status: &ClusterStatus) -> Option<String> {
     let ahead = |fence: u64| fence.checked_sub(status.now_ms).filter(|ms| *ms > 0);
     if let Some(ms) = ahead(status.writes.fenced_before_ms) {
-        return Some(format!("the fence is {} ahead of the cluster's clock: every put is refused", span(ms)));
+        return Some(format!(
+            "the upload fence is {} ahead of the cluster clock, so every upload is rejected",
+            span(ms)
+        ));
     }
-    disks(status, "fenced ahead of the cluster's clock, so that they refuse every put", |_, d| {
-        Some(format!(" by {}", span(ahead(d.fenced_before_ms)?)))
-    })
+    disks(
+        status,
+        "disks that reject every upload because their upload fence is ahead of the cluster clock",
+        |_, d| Some(format!(" by {}", span(ahead(d.fenced_before_ms)?))),
+    )
 }
 
 fn nodes_down(status: &ClusterStatus) -> Option<String> {
     let is_down = |n: &&NodeStatus| n.state != NodeState::Up && n.maintenance_until_ms.is_none();
     let count = status.nodes.iter().filter(is_down).count();
     let down = names(status.nodes.iter().filter(is_down));
-    (count > 0).then(|| format!("{count} of {} data nodes do not answer: {down}", status.nodes.len()))
+    (count > 0).then(|| format!("{count} of {} data nodes are not responding: {down}", status.nodes.len()))
 }
 
 fn nodes_unreachable(status: &ClusterStatus) -> Option<String> {
     let is_cut_off = |n: &&NodeStatus| n.state == NodeState::Up && n.failed_calls >= UNREACHABLE_CALLS;
     let of = |n: &NodeStatus| format!("{} at {} ({} calls failed)", n.name, n.address, n.failed_calls);
     let nodes: Vec<String> = status.nodes.iter().filter(is_cut_off).map(of).collect();
-    (!nodes.is_empty()).then(|| format!("heard of, and can't be called: {}", nodes.join(", ")))
+    (!nodes.is_empty()).then(|| {
+        format!("nodes that send heartbeats but are unreachable from the leader: {}", nodes.join(", "))
+    })
 }
 
 fn nodes_cloned(status: &ClusterStatus) -> Option<String> {
     let of = |c: &CloneStatus| match &c.refused {
         Some(refused) => {
-            format!("a second process of {} at {refused}, while it ran at {}", c.name, c.address)
+            format!(
+                "a second process named {} at {refused} was rejected while the node ran at {}",
+                c.name, c.address
+            )
         }
-        None => format!("a second process of {}, whose place was taken at {}", c.name, c.address),
+        None => format!("a second process named {} was replaced by the one at {}", c.name, c.address),
     };
     let clones: Vec<String> = status.clones.iter().map(of).collect();
     (!clones.is_empty()).then(|| clones.join("; "))
@@ -447,9 +495,11 @@ fn nodes_cloned(status: &ClusterStatus) -> Option<String> {
 fn fullness(status: &ClusterStatus, at: impl Fn(CapacityLevel) -> bool) -> Option<String> {
     let told = || match status.capacity.overall_ppm {
         CapacityReport::NO_ROOM_PPM => {
-            "the schemes of the pools do not fit on the nodes there are".to_string()
+            "the available nodes cannot hold the pools' redundancy schemes".to_string()
         }
-        _ => format!("the completeness ratio is {:.2}", status.capacity.ratio_ppm as f64 / 1e6),
+        _ => {
+            format!("cluster fullness (completeness ratio) is {:.2}", status.capacity.ratio_ppm as f64 / 1e6)
+        }
     };
     at(status.capacity.level).then(told)
 }
@@ -457,7 +507,7 @@ fn fullness(status: &ClusterStatus, at: impl Fn(CapacityLevel) -> bool) -> Optio
 fn capacity_soon(status: &ClusterStatus) -> Option<String> {
     let left = status.forecast.as_ref().and_then(|f| f.alarm_in_ms(status.now_ms))? / 86_400_000;
     let is_near = left < SOON_DAYS && status.capacity.level == CapacityLevel::Safe;
-    is_near.then(|| format!("the completeness ratio may reach 0.70 in {left} days"))
+    is_near.then(|| format!("cluster fullness (completeness ratio) may reach 0.70 in {left} days"))
 }
 
 fn clock_skew(status: &ClusterStatus) -> Option<String> {
@@ -465,11 +515,11 @@ fn clock_skew(status: &ClusterStatus) -> Option<String> {
     let mut clocks: Vec<String> = off.map(|c| format!("{} by {}", c.name, signed(c.off_ms))).collect();
     if status.clock_behind_ms > UPLOAD_SKEW_MS {
         let behind = span(status.clock_behind_ms);
-        clocks.push(format!("the cluster's own by -{behind}, which it makes up for at a second a second"));
+        clocks.push(format!("the cluster clock by -{behind} (it catches up by one second per second)"));
     }
     if status.clock_ahead_ms > UPLOAD_SKEW_MS {
         let ahead = span(status.clock_ahead_ms);
-        clocks.push(format!("the cluster's own by +{ahead}, for which it stands still"));
+        clocks.push(format!("the cluster clock by +{ahead} (it is paused until the nodes' clocks catch up)"));
     }
     (!clocks.is_empty()).then(|| format!("clocks are off: {}", clocks.join("; ")))
 }

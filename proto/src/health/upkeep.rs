@@ -27,13 +27,17 @@ pub(super) fn version_skew(status: &ClusterStatus) -> Option<String> {
     if releases.len() > 1 {
         let processes = |count: u64| if count == 1 { "process" } else { "processes" };
         let each =
-            releases.iter().map(|(version, count)| format!("{count} {} of {version}", processes(*count)));
+            releases.iter().map(|(version, count)| format!("{count} {} on {version}", processes(*count)));
         let each: Vec<String> = each.collect();
-        return Some(format!("releases run side by side: {}", each.join(", ")));
+        return Some(format!("mixed releases are running: {}", each.join(", ")));
     }
     let waits = processes > 0 && status.feature_level > 0 && known > status.feature_level;
     waits.then(|| {
-        format!("every process knows feature level {known}, and the cluster is at {}", status.feature_level)
+        format!(
+            "the upgrade is not finalized: every process supports feature level {known}, but the cluster \
+             is at level {}",
+            status.feature_level
+        )
     })
 }
 
@@ -41,8 +45,8 @@ pub(super) fn certificates_end(status: &ClusterStatus) -> Option<String> {
     let late = |facts: &ProcessFacts| facts.certificate_ms < facts.certificate_life_ms / 4;
     let late = heard(status).filter(|(_, _, facts)| late(facts));
     let named: Vec<String> =
-        late.map(|(name, _, facts)| format!("{name} in {}", span(facts.certificate_ms))).collect();
-    (!named.is_empty()).then(|| format!("certificates end and were not renewed: {}", named.join(", ")))
+        late.map(|(name, _, facts)| format!("{name} expires in {}", span(facts.certificate_ms))).collect();
+    (!named.is_empty()).then(|| format!("certificates were not renewed: {}", named.join(", ")))
 }
 
 /// On loopback nothing is lost for want of a buffer.
@@ -53,19 +57,21 @@ pub(super) fn buffers_small(status: &ClusterStatus) -> Option<String> {
     let members = status.members.iter().filter(|m| small(&m.facts) && is_remote(&m.address));
     let nodes = status.nodes.iter().filter(|n| small(&n.facts) && !is_local(&n.address));
     let named: Vec<&str> = members.map(|m| m.name.as_str()).chain(nodes.map(|n| n.name.as_str())).collect();
-    (!named.is_empty()).then(|| format!("small UDP buffers: {}", named.join(", ")))
+    (!named.is_empty()).then(|| format!("UDP buffers are too small on: {}", named.join(", ")))
 }
 
 pub(super) fn settings_changed(status: &ClusterStatus) -> Option<String> {
     let changed = heard(status).filter(|(_, _, facts)| facts.changed_settings > 0);
     let named: Vec<String> =
-        changed.map(|(name, _, facts)| format!("{} of {name}", facts.changed_settings)).collect();
-    (!named.is_empty()).then(|| format!("settings are not those of the file: {}", named.join(", ")))
+        changed.map(|(name, _, facts)| format!("{} on {name}", facts.changed_settings)).collect();
+    (!named.is_empty())
+        .then(|| format!("settings that differ from the configuration file: {}", named.join(", ")))
 }
 
 pub(super) fn nodes_flap(status: &ClusterStatus) -> Option<String> {
     let flaps = |node: &&NodeStatus| node.returns >= FLAPPING_RETURNS;
-    let of = |node: &NodeStatus| format!("{} {} times", node.name, node.returns);
+    let of = |node: &NodeStatus| format!("{} ({} times)", node.name, node.returns);
     let named: Vec<String> = status.nodes.iter().filter(flaps).map(of).collect();
-    (!named.is_empty()).then(|| format!("silent and back again within the last hour: {}", named.join(", ")))
+    (!named.is_empty())
+        .then(|| format!("nodes that repeatedly became unresponsive in the last hour: {}", named.join(", ")))
 }
