@@ -1,4 +1,4 @@
-//! The table of roles and calls: denied unless it says otherwise.
+//! Access control: which role may make which call. Any call that is not listed is denied.
 
 use std::fmt;
 use std::str::FromStr;
@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::rpc::kind::CallKind;
 
-/// The role that a certificate gives its holder.
+/// Role that a certificate grants to its principal.
 #[derive(
     Debug,
     Clone,
@@ -31,27 +31,28 @@ pub enum Role {
     Metadata,
     /// A data node.
     Data,
-    /// A validator of the ledger; to the store it is a client.
+    /// A validator of the ledger. The store treats it as a client.
     Validator,
-    /// A user that reads and writes.
+    /// A user who reads and writes files.
     Client,
     /// An operator.
     Admin,
-    /// An operator who sees the cluster and changes nothing. From feature level 2 on.
+    /// An operator with read-only access to the cluster's state. Requires feature level 2.
     Viewer,
 }
 
 impl Role {
-    /// True for roles that may draw from the reserves of what holders share.
+    /// Returns true if the role may use the part of a shared resource that is reserved for nodes and
+    /// operators.
     pub fn is_privileged(self) -> bool {
         matches!(self, Self::Metadata | Self::Data | Self::Admin)
     }
 
-    /// All of them.
+    /// All roles.
     pub const ALL: [Self; 6] =
         [Self::Metadata, Self::Data, Self::Validator, Self::Client, Self::Admin, Self::Viewer];
 
-    /// The word in the certificate's URI.
+    /// Returns the role's name as it appears in a certificate's URI.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Metadata => "metadata",
@@ -63,7 +64,7 @@ impl Role {
         }
     }
 
-    /// Whether the holder of this role may make this call.
+    /// Returns true if a principal with this role may make `call`.
     pub fn may_call(self, call: CallKind) -> bool {
         use CallKind as C;
         match self {
@@ -155,8 +156,7 @@ impl FromStr for Role {
 mod tests {
     use super::*;
 
-    /// The roles that may make each call, one letter a role, and `w` for viewers. A call that is not in here
-    /// is nobody's.
+    /// The roles that may make each call, by initial letter (`w` for viewer). Every call needs an entry.
     const TABLE: [(CallKind, &str); 30] = [
         (CallKind::Raft, "m"),
         (CallKind::GetTopology, "mdvcaw"),

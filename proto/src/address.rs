@@ -1,8 +1,8 @@
-//! Where a process is reached: `HOST:PORT`, with a name, an IPv4 address or an IPv6 address in brackets.
+//! Network addresses of processes: `HOST:PORT`, where the host is a name, an IPv4 address, or an IPv6 address
+//! in brackets.
 //!
-//! A name stays a name: it is resolved anew at each dial, so that the addresses behind it may change.
-//! Deliberately absent: the address that a process binds (`listen` in its configuration), for that is an IP
-//! address.
+//! A host name is resolved again at every dial, so its IP addresses may change. The address that a process
+//! binds (`listen` in its configuration) is always an IP address and does not use these types.
 
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
@@ -15,12 +15,12 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use crate::names::{HostName, NameError, NodeName};
 use crate::schema::text_schema;
 
-/// The part before the port.
+/// Host part of an [`Address`].
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
 pub enum Host {
-    /// An IP address; never an IPv4 address in the clothes of an IPv6 one.
+    /// An IP address. IPv4-mapped IPv6 addresses are stored as IPv4.
     Ip(IpAddr),
-    /// A name, to be resolved.
+    /// A host name, resolved at each dial.
     Name(HostName),
 }
 
@@ -31,51 +31,50 @@ pub struct Address {
     port: u16,
 }
 
-/// Why a text is no address.
+/// Error from parsing an [`Address`].
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum AddressError {
-    /// No port, or no number in its place.
+    /// The port is missing or is not a valid port number.
     #[error("{0:?} is not HOST:PORT")]
     Port(String),
-    /// An IPv6 address whose end can't be told from the port.
+    /// An IPv6 address lacks the brackets that separate it from the port.
     #[error("{0:?} is not HOST:PORT; put an IPv6 address in brackets, as in [::1]:7400")]
     Brackets(String),
-    /// The host is neither an IP address nor a name.
+    /// The host is neither an IP address nor a valid host name.
     #[error(transparent)]
     Host(#[from] NameError),
-    /// No process is reached there.
+    /// The address has a wildcard host or port 0, so no peer can connect to it.
     #[error("{0} cannot be dialled: it has a wildcard host or port 0")]
     Undialable(Address),
 }
 
 impl Address {
-    /// Puts them together.
+    /// Creates an address from a host and a port.
     pub fn new(host: Host, port: u16) -> Self {
         Self { host, port }
     }
 
-    /// The part before the port.
+    /// Returns the host.
     pub fn host(&self) -> &Host {
         &self.host
     }
 
-    /// The port.
+    /// Returns the port.
     pub fn port(&self) -> u16 {
         self.port
     }
 
-    /// This host at another port.
+    /// Returns an address with the same host and the given port.
     pub fn at_port(&self, port: u16) -> Self {
         Self { host: self.host.clone(), port }
     }
 
-    /// False for what can only be bound: a wildcard, or port 0.
+    /// Returns false for a wildcard host or port 0, which can only be bound.
     pub fn can_be_dialled(&self) -> bool {
         self.port != 0 && !matches!(self.host, Host::Ip(ip) if ip.is_unspecified())
     }
 
-    /// The address that a process binds unless told otherwise: the IP address itself, and all addresses of
-    /// the machine where a name leads to it.
+    /// Returns the default address to bind: the IP address itself, or all interfaces if the host is a name.
     pub fn to_bind(&self) -> SocketAddr {
         match self.host {
             Host::Ip(ip) => SocketAddr::new(ip, self.port),
@@ -83,7 +82,12 @@ impl Address {
         }
     }
 
-    /// Reads an address that others are to dial.
+    /// Parses an address that peers will dial.
+    ///
+    /// # Errors
+    ///
+    /// Fails if `text` is not `HOST:PORT`, and with [`AddressError::Undialable`] for a wildcard host or port
+    /// 0.
     pub fn parse_dialled(text: &str) -> Result<Self, AddressError> {
         let address: Self = text.parse()?;
         if address.can_be_dialled() { Ok(address) } else { Err(AddressError::Undialable(address)) }
@@ -148,15 +152,15 @@ impl<'de> Deserialize<'de> for Address {
     }
 }
 
-/// A metadata node and where it is reached. As text: `NAME=HOST:PORT`.
+/// Name and address of a metadata node. The text form is `NAME=HOST:PORT`.
 #[derive(
     Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode, Serialize, Deserialize, JsonSchema,
 )]
 #[serde(deny_unknown_fields)]
 pub struct MetadataAddress {
-    /// Its name.
+    /// Name of the metadata node.
     pub name: NodeName,
-    /// Where the others reach it.
+    /// Address at which other processes reach the node.
     pub address: Address,
 }
 

@@ -1,6 +1,6 @@
-//! Attestations: a disk's signed answer to "have you got this piece now?".
+//! Attestations: a disk's signed statement that it currently holds a piece.
 //!
-//! An attestation promises nothing, and no commit takes it for a receipt.
+//! Unlike a receipt, an attestation does not oblige the disk to keep the piece, and commits do not accept it.
 
 use bincode::{Decode, Encode};
 use ed25519_zebra::{Signature, SigningKey, VerificationKey};
@@ -10,41 +10,41 @@ use crate::ids::{ChunkId, ClusterId, DiskId, Incarnation, PoolId};
 /// Domain separator and version of the signed bytes.
 const DOMAIN: &[u8; 16] = b"wmall.attest..v1";
 
-/// A disk's word, to the one who asked, that it has a piece now.
+/// A disk's statement to one caller that it currently holds a piece.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub struct Attestation {
-    /// The disk.
+    /// Disk that holds the piece.
     pub disk: DiskId,
-    /// Its present life.
+    /// Current incarnation of the disk.
     pub incarnation: Incarnation,
-    /// Drawn by the asker, so that an old answer does not pass for a new one.
+    /// Random value chosen by the caller, so that an old attestation cannot be replayed.
     pub nonce: [u8; 16],
-    /// The chunk's pool.
+    /// Pool of the chunk.
     pub pool: PoolId,
-    /// The chunk.
+    /// Chunk that the piece belongs to.
     pub chunk: ChunkId,
-    /// The slot that the piece was written for.
+    /// Slot that the piece was written for.
     pub slot: u8,
-    /// Bytes of the piece.
+    /// Length of the piece in bytes.
     pub length: u32,
 }
 
 /// An attestation with its signature.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct SignedAttestation {
-    /// The answer itself.
+    /// The statement that was signed.
     pub attestation: Attestation,
-    /// ed25519 over [`Attestation::signing_bytes`].
+    /// Ed25519 signature over [`Attestation::signing_bytes`].
     pub signature: [u8; 64],
 }
 
-/// The signature is not this disk's over these bytes.
+/// Error returned when an attestation's signature does not verify against the disk's key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("the attestation's signature is invalid")]
 pub struct BadAttestation;
 
 impl Attestation {
-    /// The canonical bytes that are signed; the layout is in `docs/formats.md`.
+    /// Returns the canonical bytes to sign. The layout is in `docs/formats.md`.
     pub fn signing_bytes(&self, cluster: &ClusterId) -> Vec<u8> {
         let mut out = Vec::with_capacity(107);
         out.extend_from_slice(DOMAIN);
@@ -59,7 +59,7 @@ impl Attestation {
         out
     }
 
-    /// Signs it with the disk's key.
+    /// Signs the attestation with the disk's key.
     pub fn sign(self, cluster: &ClusterId, key: &SigningKey) -> SignedAttestation {
         let signature = key.sign(&self.signing_bytes(cluster)).to_bytes();
         SignedAttestation { attestation: self, signature }
@@ -67,7 +67,11 @@ impl Attestation {
 }
 
 impl SignedAttestation {
-    /// Checks the signature against the disk's public key, as the map has it.
+    /// Verifies the signature against the disk's public key from the cluster map.
+    ///
+    /// # Errors
+    ///
+    /// Fails with [`BadAttestation`] if `key` is malformed or the signature does not match.
     pub fn verify(&self, cluster: &ClusterId, key: &[u8; 32]) -> Result<(), BadAttestation> {
         let key = VerificationKey::try_from(*key).map_err(|_| BadAttestation)?;
         let signature = Signature::from_bytes(&self.signature);

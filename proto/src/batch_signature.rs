@@ -1,56 +1,58 @@
-//! One signature for a handful of receipts: over the root of a Merkle tree whose leaves they are.
+//! Signs a small batch of receipts with one signature, over the root of a Merkle tree whose leaves are the
+//! receipts.
 //!
-//! Each receipt carries its own way up, so it verifies alone. Leaves and nodes are hashed apart, as in RFC
-//! 9162 section 2.1, and a lone node moves up as it is; the root therefore says which bytes are leaves, and
-//! neither a leaf's number nor the count of leaves needs to be signed.
+//! Each receipt carries its own Merkle path, so it can be verified alone. Leaves and inner nodes are hashed
+//! with different prefixes, as in RFC 9162 section 2.1, and a node without a sibling is promoted unchanged.
+//! The root therefore determines which bytes are leaves, and neither a leaf's index nor the number of leaves
+//! has to be signed.
 
 use bincode::{Decode, Encode};
 use ed25519_zebra::{Signature, SigningKey, VerificationKey};
 
 use crate::ids::{ClusterId, DiskId, Incarnation};
 
-/// The most leaves under one signature.
+/// Maximum number of leaves under one signature.
 pub const MAX_BATCH: usize = 1 << MAX_DEPTH;
-/// Hashes from a leaf to the root, at most.
+/// Maximum number of hashes on the path from a leaf to the root.
 const MAX_DEPTH: usize = 3;
 /// Domain separator and version of the signed bytes.
 const DOMAIN: &[u8; 16] = b"wmall.receipt.v2";
-/// Bytes that are signed.
+/// Length of the signed statement in bytes.
 const STATEMENT: usize = 84;
 
 type Hash = [u8; 32];
 
-/// A node beside the way from a leaf to the root.
+/// A sibling node on the Merkle path from a leaf to the root.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub struct Sibling {
-    /// Whether it is the left one of the pair.
+    /// Whether the sibling is the left node of the pair.
     pub is_left: bool,
-    /// Its hash.
+    /// Hash of the sibling.
     pub hash: Hash,
 }
 
-/// A disk's signature over a batch, with the way from one leaf to what is signed.
+/// A disk's signature over a batch, with the Merkle path from one leaf to the signed root.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub struct BatchSignature {
-    /// The siblings, from the leaf up, then nothing.
+    /// Siblings from the leaf upwards. Unused entries at the end are `None`.
     pub path: [Option<Sibling>; MAX_DEPTH],
-    /// ed25519 over the statement of the disk, its incarnation and the root.
+    /// Ed25519 signature over the cluster id, the disk id, the disk's incarnation and the root.
     pub signature: [u8; 64],
 }
 
-/// Names the disk in one incarnation, which is where its key is from.
+/// Identifies the signing disk. Each incarnation of a disk has its own key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Signer {
-    /// The cluster.
+    /// Cluster that the disk belongs to.
     pub cluster: ClusterId,
-    /// The disk.
+    /// Disk that signs.
     pub disk: DiskId,
-    /// Its incarnation.
+    /// Incarnation of the disk.
     pub incarnation: Incarnation,
 }
 
 impl Signer {
-    /// The canonical bytes that are signed; the layout is in `docs/formats.md`.
+    /// Returns the canonical bytes to sign. The layout is in `docs/formats.md`.
     fn statement(&self, root: &Hash) -> [u8; STATEMENT] {
         let mut out = [0; STATEMENT];
         let disk = self.disk.0.to_le_bytes();
@@ -63,7 +65,7 @@ impl Signer {
         out
     }
 
-    /// Signs leaves, [`MAX_BATCH`] at most, once. Returns a proof for each, in their order.
+    /// Signs up to [`MAX_BATCH`] leaves with one signature. Returns one proof per leaf, in order.
     pub(crate) fn sign(&self, leaves: &[Vec<u8>], key: &SigningKey) -> Vec<BatchSignature> {
         debug_assert!(leaves.len() <= MAX_BATCH);
         let (root, paths) = tree(leaves.iter().map(|bytes| leaf(bytes)).collect());
@@ -79,7 +81,7 @@ impl Signer {
 }
 
 impl BatchSignature {
-    /// Follows the path up from a leaf.
+    /// Computes the root from a leaf and its Merkle path.
     pub(crate) fn signed_root(&self, signer: &Signer, bytes: &[u8]) -> SignedRoot {
         let root = self.path.iter().flatten().fold(leaf(bytes), |below, sibling| match sibling.is_left {
             true => node(&sibling.hash, &below),
@@ -88,13 +90,13 @@ impl BatchSignature {
         SignedRoot { statement: signer.statement(&root), signature: self.signature }
     }
 
-    /// Whether it is for one receipt alone.
+    /// Returns true if the signature covers only one receipt.
     pub fn is_single(&self) -> bool {
         self.path == [None; MAX_DEPTH]
     }
 }
 
-/// A root, the disk that is said to have signed it, and the signature: to be verified.
+/// A Merkle root with its claimed signer and signature, not yet verified.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct SignedRoot {
     statement: [u8; STATEMENT],
@@ -102,7 +104,7 @@ pub struct SignedRoot {
 }
 
 impl SignedRoot {
-    /// Whether the signature is this key's.
+    /// Returns true if the signature is valid for `key`.
     pub fn verify(&self, key: &VerificationKey) -> bool {
         key.verify(&Signature::from_bytes(&self.signature), &self.statement).is_ok()
     }
@@ -116,7 +118,7 @@ fn node(left: &Hash, right: &Hash) -> Hash {
     *blake3::Hasher::new().update(&[1]).update(left).update(right).finalize().as_bytes()
 }
 
-/// The root over these leaves, and the way up from each.
+/// Returns the Merkle root of these leaves and the path of each leaf.
 fn tree(mut level: Vec<Hash>) -> (Hash, Vec<[Option<Sibling>; MAX_DEPTH]>) {
     let mut paths = vec![[None; MAX_DEPTH]; level.len()];
     for depth in 0..MAX_DEPTH {

@@ -1,4 +1,4 @@
-//! How full the cluster is, as everybody prints it.
+//! Capacity reports and forecasts, shared by the CLI, the dashboard and the metrics.
 
 use bincode::{Decode, Encode};
 use schemars::JsonSchema;
@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::names::{NodeName, ZoneName};
 
-/// How near the cluster is to where it can't hold everything.
+/// How full the cluster is, by its completeness ratio (required capacity divided by usable capacity).
 #[derive(
     Debug,
     Clone,
@@ -24,30 +24,30 @@ use crate::names::{NodeName, ZoneName};
 )]
 #[serde(rename_all = "snake_case")]
 pub enum CapacityLevel {
-    /// Below 0.70.
+    /// The ratio is below 0.70.
     #[default]
     Safe,
-    /// From 0.70: the alarm.
+    /// The ratio is at least 0.70, which raises a warning.
     Warning,
-    /// From 0.85.
+    /// The ratio is at least 0.85.
     Danger,
-    /// From 0.90: ordinary writes are refused.
+    /// The ratio is at least 0.90. Client writes are rejected.
     WritesStopped,
-    /// From 0.95: the ledger's are, too. Deletes never are.
+    /// The ratio is at least 0.95. The ledger's writes are also rejected. Deletes are always accepted.
     LedgerStopped,
 }
 
 impl CapacityLevel {
-    /// The ratio in millionths from which the alarm is raised.
+    /// Ratio, in millionths, at which a warning is raised.
     pub const WARNING_PPM: u64 = 700_000;
-    /// From which it is urgent.
+    /// Ratio, in millionths, at which the warning becomes an error.
     pub const DANGER_PPM: u64 = 850_000;
-    /// From which ordinary writes are refused.
+    /// Ratio, in millionths, at which client writes are rejected.
     pub const WRITES_STOP_PPM: u64 = 900_000;
-    /// From which the ledger's are.
+    /// Ratio, in millionths, at which the ledger's writes are rejected.
     pub const LEDGER_STOPS_PPM: u64 = 950_000;
 
-    /// The level of a ratio in millionths.
+    /// Returns the level for a completeness ratio given in millionths.
     pub fn of(ratio_ppm: u64) -> Self {
         match ratio_ppm {
             Self::LEDGER_STOPS_PPM.. => Self::LedgerStopped,
@@ -58,7 +58,7 @@ impl CapacityLevel {
         }
     }
 
-    /// The word, as it is printed.
+    /// Returns the level's name as it is printed.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Safe => "safe",
@@ -70,95 +70,99 @@ impl CapacityLevel {
     }
 }
 
-/// The ratio without something.
+/// The completeness ratio that the cluster would have after losing a node or a zone.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 pub struct Loss {
-    /// The lost node or zone.
+    /// Name of the node or zone that is assumed lost.
     pub name: String,
-    /// The ratio then, in millionths.
+    /// Completeness ratio after the loss, in millionths.
     pub ratio_ppm: u64,
 }
 
 /// How full the cluster is. Ratios are in millionths.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 pub struct CapacityReport {
-    /// The completeness ratio: the larger of the next two.
+    /// Completeness ratio (how full the cluster is): the larger of `overall_ppm` and `held_ppm`.
     pub ratio_ppm: u64,
-    /// Bytes needed over bytes that can be used.
+    /// Required bytes divided by usable bytes, in millionths.
     pub overall_ppm: u64,
-    /// Bytes that the disks say they hold over bytes that can be used; each node's word counts up to its
-    /// part.
+    /// Bytes that the disks report as used divided by usable bytes, in millionths. Each node's report is
+    /// capped at its share of the capacity.
     pub held_ppm: u64,
-    /// The fill of the fullest disk, which is no part of the ratio: that disk refuses by itself.
+    /// Fill level of the fullest disk, in millionths. It does not affect the completeness ratio, because a
+    /// full disk rejects writes by itself.
     pub fullest_ppm: u64,
-    /// That disk, as `NODE/DISK`.
+    /// The fullest disk, as `NODE/DISK`.
     pub fullest_disk: Option<String>,
-    /// The meaning of the ratio.
+    /// Capacity level that the completeness ratio falls into.
     pub level: CapacityLevel,
-    /// Bytes needed to hold everything at full redundancy, with dead bytes that are not compacted yet.
+    /// Bytes required to store everything at full redundancy, including `dead_bytes`.
     pub needed_bytes: u64,
-    /// Those dead bytes.
+    /// Bytes of deleted data that compaction has not reclaimed yet.
     pub dead_bytes: u64,
-    /// Bytes that the zone rule lets the disks take, without what they keep for compaction.
+    /// Usable capacity in bytes: what the zone rule lets the disks store, less the space reserved for
+    /// compaction.
     pub total_bytes: u64,
-    /// Bytes of the disks, whatever the rule.
+    /// Capacity of the disks in bytes, ignoring the zone rule.
     pub raw_bytes: u64,
-    /// The ratio if the node with the most room is gone.
+    /// Completeness ratio if the node with the most capacity were lost.
     pub without_largest_node: Option<Loss>,
-    /// The ratio if the zone with the most room is gone.
+    /// Completeness ratio if the zone with the most capacity were lost.
     pub without_largest_zone: Option<Loss>,
 }
 
 impl CapacityReport {
-    /// The ratio where there is no room at all.
+    /// Ratio that is reported when there is no usable capacity.
     pub const NO_ROOM_PPM: u64 = 1_000_000_000;
 }
 
-/// When a ratio is reached, if growth goes on as it did.
+/// Forecast of when the completeness ratio reaches a threshold, if past growth continues.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 pub struct Crossing {
-    /// The ratio, in millionths.
+    /// The threshold, in millionths.
     pub ratio_ppm: u64,
-    /// Whether it is reached already.
+    /// Whether the threshold has already been reached.
     pub reached: bool,
-    /// The time by which it is reached as likely as not, in milliseconds since the Unix epoch; none if it is
-    /// more than a hundred years away.
+    /// Time by which the threshold is reached with 50% probability, in milliseconds since the Unix epoch.
+    /// Unset if it is already reached or more than 100 years away.
     pub p50_ms: Option<u64>,
-    /// The time before which it is reached in one case of ten.
+    /// Pessimistic estimate: time by which the threshold is reached with 10% probability, in milliseconds
+    /// since the Unix epoch.
     pub p90_ms: Option<u64>,
 }
 
-/// How many peers of a size would bring the ratio back under the alarm.
+/// Number of data nodes to add to bring the completeness ratio below the warning threshold.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 pub struct PeerAdvice {
-    /// Bytes of each.
+    /// Assumed capacity of each new node, in bytes.
     pub peer_bytes: u64,
-    /// So many for what is stored now; none if no number helps, because the zone rule can't use them.
+    /// Nodes needed for the data stored now. Unset if no number is enough, because the zone rule cannot use
+    /// them.
     pub now: Option<u32>,
-    /// So many for what will be stored in 90 days.
+    /// Nodes needed for the data expected in 90 days.
     pub in_90_days: Option<u32>,
 }
 
-/// When the cluster will be full.
+/// Forecast of when the cluster will be full.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 pub struct Forecast {
-    /// Samples of the past that it is made from, one an hour.
+    /// Number of hourly usage samples that the forecast is based on.
     pub samples: u32,
-    /// The time that they span, in milliseconds.
+    /// Time that the samples span, in milliseconds.
     pub span_ms: u64,
-    /// Bytes that are needed more each day, by the median.
+    /// Median growth of the required capacity, in bytes per day.
     pub growth_per_day: i64,
-    /// Growth a day that is exceeded in one case of ten.
+    /// 90th percentile of the growth, in bytes per day.
     pub growth_per_day_p90: i64,
-    /// When 0.70, 0.85 and 1.00 are reached.
+    /// When the completeness ratio reaches 0.70, 0.85 and 1.00.
     pub crossings: Vec<Crossing>,
-    /// The remedy.
+    /// How many data nodes to add.
     pub peers: PeerAdvice,
 }
 
 impl Forecast {
-    /// In so many milliseconds the alarm at 0.70 may be raised, in one case of ten; none if it is raised
-    /// already, or not in a hundred years.
+    /// Returns the milliseconds until the ratio reaches 0.70 with 10% probability. Returns `None` if it is
+    /// already reached or more than 100 years away.
     pub fn alarm_in_ms(&self, now_ms: u64) -> Option<u64> {
         let alarm =
             self.crossings.iter().find(|c| c.ratio_ppm == CapacityLevel::WARNING_PPM && !c.reached)?;
@@ -166,41 +170,41 @@ impl Forecast {
     }
 }
 
-/// Data nodes that may be bought.
+/// Hypothetical data nodes to add in a capacity plan.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct NewNodes {
-    /// How many.
+    /// Number of nodes.
     pub count: u32,
-    /// Bytes of each.
+    /// Capacity of each node in bytes.
     pub bytes: u64,
-    /// Their failure domain.
+    /// Zone (failure domain) of the nodes.
     pub zone: ZoneName,
 }
 
-/// Changes of the hardware, to be thought through.
+/// Hypothetical hardware changes whose effect on capacity is to be computed.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
 pub struct CapacityPlan {
-    /// Nodes that come.
+    /// Nodes to add.
     pub add: Vec<NewNodes>,
-    /// Nodes that go.
+    /// Nodes to remove.
     pub remove: Vec<NodeName>,
 }
 
-/// How full the cluster would be.
+/// How full the cluster would be after a capacity plan is carried out.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 pub struct PlannedCapacity {
-    /// With what is stored now.
+    /// Capacity report for the data stored now.
     pub capacity: CapacityReport,
-    /// If growth goes on as it did; none as long as too little is known.
+    /// Forecast if past growth continues. Unset until there are enough samples.
     pub forecast: Option<Forecast>,
 }
 
-/// Bytes needed at a time: what the forecast is made from. Repairs do not change it.
+/// Required capacity at one point in time: the input of the forecast. Repairs do not affect it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 pub struct UsageSample {
-    /// When, in milliseconds since the Unix epoch.
+    /// Time of the sample, in milliseconds since the Unix epoch.
     pub at_ms: u64,
-    /// Live bytes at full redundancy.
+    /// Bytes of live data at full redundancy.
     pub needed_bytes: u64,
 }
 

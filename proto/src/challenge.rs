@@ -1,48 +1,47 @@
-//! Random challenges: a metadata node asks a disk for a part of a piece that nobody told it to expect, with a
-//! proof that it is what the piece hashes to. A disk that has the bytes answers; one that only says that it
-//! has them can't.
+//! Storage challenges: a metadata node asks a disk for a random part of a piece, with a proof that the part
+//! matches the piece's hash. Only a disk that really stores the bytes can respond.
 
 use bincode::{Decode, Encode};
 
 use crate::attestation::SignedAttestation;
 use crate::ids::{ChunkId, DiskId, PoolId};
 
-/// Bytes of a leaf: what a challenge asks for. The last leaf of a piece may be shorter.
+/// Length in bytes of a leaf, the part that a challenge requests. The last leaf of a piece may be shorter.
 pub const LEAF: usize = 64 << 10;
 
-/// The wanted part.
+/// Request for one leaf of a piece.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct Challenge {
-    /// The disk that is asked.
+    /// Disk that is challenged.
     pub disk: DiskId,
-    /// The chunk's pool.
+    /// Pool of the chunk.
     pub pool: PoolId,
-    /// The chunk.
+    /// Chunk that the piece belongs to.
     pub chunk: ChunkId,
-    /// The slot whose piece is meant.
+    /// Slot of the piece.
     pub slot: u8,
-    /// The number of the leaf, from 0 on.
+    /// Zero-based index of the leaf.
     pub leaf: u32,
-    /// The nonce that the answer must carry.
+    /// Nonce that the response must include.
     pub nonce: [u8; 16],
 }
 
-/// The answer.
+/// Response to a [`Challenge`].
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct ChallengeAnswer {
-    /// The disk's signature, with the nonce, for that it has the piece.
+    /// The disk's signed statement that it holds the piece, including the nonce.
     pub attested: SignedAttestation,
-    /// Bytes of the piece.
+    /// Length of the piece in bytes.
     pub piece_length: u32,
-    /// The leaf and its way up.
+    /// The leaf and its Merkle path.
     pub proof: SliceProof,
 }
 
-/// A leaf of a BLAKE3 tree and what leads from it to the root: the other half at each node, from the root
-/// down (the BLAKE3 paper, section 2.1). No tree is stored; it is made from the bytes.
+/// A leaf of a BLAKE3 tree with the siblings on its path to the root (BLAKE3 paper, section 2.1). The tree is
+/// not stored; it is computed from the piece.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct SliceProof {
-    /// The leaf's bytes.
+    /// Contents of the leaf.
     pub bytes: Vec<u8>,
     /// Chaining values of the siblings, from the root's child down to the leaf's own sibling.
     pub siblings: Vec<[u8; 32]>,

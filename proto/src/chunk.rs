@@ -1,4 +1,4 @@
-//! The metadata of a chunk, and a client's claims about one at commit.
+//! Chunk metadata, and the chunk entries that a client sends in a commit.
 
 use bincode::{Decode, Encode};
 use schemars::JsonSchema;
@@ -10,156 +10,161 @@ use crate::names::NodeName;
 use crate::receipt::{Receipt, ReceiptProof, SignedReceipt};
 use crate::scheme::Scheme;
 
-/// The smallest chunk size a file may have.
+/// Minimum chunk size of a file, in bytes.
 pub const MIN_CHUNK_SIZE: u32 = 64 << 10;
-/// The largest.
+/// Maximum chunk size of a file, in bytes.
 pub const MAX_CHUNK_SIZE: u32 = 16 << 20;
-/// The default of files.
+/// Default chunk size of a file, in bytes.
 pub const DEFAULT_CHUNK_SIZE: u32 = 4 << 20;
-/// The most chunks that one Raft entry may commit; longer files come in parts.
+/// Maximum number of a file's chunks in one Raft entry. Longer files are committed in parts.
 pub const MAX_CHUNKS_PER_COMMIT: usize = 4096;
 
-/// The most pieces that one Raft entry may commit: its chunks, and the block of the manifest with their ids.
+/// Maximum number of [`ChunkCommit`] items in one Raft entry: the file's chunks, plus the manifest block that
+/// lists their ids.
 pub const MAX_PIECES_PER_COMMIT: usize = MAX_CHUNKS_PER_COMMIT + 1;
 
 /// A chunk in a commit: its id, its length and the receipts that the client holds for it.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct ChunkCommit {
-    /// Name of the bytes.
+    /// Id (content hash) of the chunk.
     pub id: ChunkId,
-    /// How many bytes.
+    /// Length of the chunk in bytes.
     pub length: u32,
-    /// The row version that every receipt of it was given under.
+    /// Version of the replica set under which all the receipts were issued.
     pub row_version: u64,
-    /// BLAKE3 of each slot's piece where pieces are shards; nothing where they are copies.
+    /// BLAKE3 digest of each slot's shard. Empty in a replicated pool.
     pub digests: Vec<PieceDigest>,
-    /// One promise a slot, at most. None at all claims that the chunk is committed already.
+    /// At most one receipt per slot. An empty list claims that the chunk is already committed.
     pub receipts: Vec<ReceiptProof>,
 }
 
-/// BLAKE3-256 of a piece that is a shard; a copy's is the chunk's own id.
+/// BLAKE3-256 digest of a shard. The digest of a replica is the chunk id.
 pub type PieceDigest = [u8; 32];
 
-/// The piece's digest is not known: no disk has given a receipt for it, or it was lost with the metadata.
+/// Placeholder for an unknown digest: no disk issued a receipt for the piece, or the digest was lost with the
+/// metadata.
 pub const UNKNOWN_DIGEST: PieceDigest = [0; 32];
 
-/// The part of a shard's record about itself, beside its chunk and slot.
+/// Fields that describe a shard, in addition to its chunk and slot.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub struct Shard {
-    /// BLAKE3 of its bytes.
+    /// BLAKE3 digest of the shard.
     pub digest: PieceDigest,
-    /// Bytes of the whole chunk.
+    /// Length of the whole chunk in bytes.
     pub chunk_length: u32,
 }
 
-/// A committed chunk of a pool, as the state machine keeps it.
+/// The state machine's record of a committed chunk in one pool.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 pub struct ChunkRecord {
-    /// Bytes.
+    /// Length of the chunk in bytes.
     pub length: u32,
-    /// How many places in committed files and in parts that wait point here.
+    /// Number of references from committed files and from parts of unfinished uploads.
     pub references: u64,
-    /// Raft index of the entry that first committed it.
+    /// Raft index of the entry that first committed the chunk.
     pub committed_at: u64,
-    /// Since when nothing points here; none while something does.
+    /// When the last reference was released. Unset while the chunk is referenced.
     pub condemned: Option<Condemned>,
 }
 
-/// A chunk that nothing refers to. It is deleted after a grace, unless a file with it is committed before.
+/// Marks an unreferenced chunk. The chunk is deleted after a grace period, unless a file that contains it is
+/// committed first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 pub struct Condemned {
-    /// Raft index of the entry that released the last reference; tells one condemnation from the next.
+    /// Raft index of the entry that released the last reference. Distinguishes repeated releases of the same
+    /// chunk.
     pub at: u64,
-    /// When that was, in milliseconds since the Unix epoch.
+    /// When the last reference was released, in milliseconds since the Unix epoch.
     pub since_ms: u64,
 }
 
-/// A durable note: this disk should hold a good piece of this chunk and does not.
+/// Repair ticket: a durable record that a disk lacks a good piece of a chunk that it should hold.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 pub struct Ticket {
-    /// The slot whose piece is missing.
+    /// Slot whose piece is missing.
     pub slot: u8,
-    /// Raft index at which the note was made.
+    /// Raft index at which the ticket was created.
     pub since: u64,
-    /// The reason.
+    /// Why the piece is missing.
     pub reason: TicketReason,
 }
 
-/// The cause of a ticket.
+/// Why a repair ticket was created.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum TicketReason {
-    /// The write that committed the chunk had no receipt from this disk.
+    /// The commit of the chunk had no receipt from this disk.
     MissedWrite,
-    /// The disk itself found its piece missing or rotten.
+    /// The disk found its piece missing or corrupt.
     BadPiece,
 }
 
-/// A piece that a disk should fetch: one line of the work that a ticket or a dirty slot makes.
+/// A piece that a disk has to fetch, because of a repair ticket or a dirty slot.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct MissingPiece {
-    /// The chunk's pool.
+    /// Pool of the chunk.
     pub pool: PoolId,
-    /// The chunk.
+    /// Chunk that the piece belongs to.
     pub chunk: ChunkId,
-    /// Its length in bytes: of the chunk, not of the piece.
+    /// Length of the whole chunk in bytes, not of the piece.
     pub length: u32,
-    /// The slot that the asking disk has for it.
+    /// The requesting disk's slot in the chunk's replica set.
     pub slot: u8,
-    /// The row version to put it under.
+    /// Version of the replica set under which to store the piece.
     pub row_version: u64,
-    /// BLAKE3 of each slot's piece where pieces are shards; nothing where they are copies.
+    /// BLAKE3 digest of each slot's shard. Empty in a replicated pool.
     pub digests: Vec<PieceDigest>,
 }
 
-/// Where one piece of a chunk should be and whether it counts.
+/// Location and state of one piece of a chunk.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 pub struct PieceView {
-    /// The slot.
+    /// Slot in the replica set.
     pub slot: u8,
-    /// The disk of that slot.
+    /// Disk assigned to the slot.
     pub disk: DiskId,
-    /// Its node.
+    /// Node that the disk belongs to.
     pub node: NodeName,
-    /// That disk's present life.
+    /// Current incarnation of the disk.
     pub incarnation: Incarnation,
-    /// Whether it counts towards the margin now.
+    /// Whether the piece currently counts towards the chunk's redundancy.
     pub state: PieceState,
 }
 
-/// Whether a piece counts.
+/// Whether a piece counts towards its chunk's redundancy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum PieceState {
-    /// Promised by receipt, on a disk that answers.
+    /// The disk issued a receipt for the piece and is responding.
     Live,
-    /// Promised, on a disk that does not answer now.
+    /// The disk issued a receipt for the piece but is not responding.
     Suspect,
-    /// Known to be missing or bad; a ticket or a dirty slot says so.
+    /// The piece is missing or corrupt, according to a repair ticket or a dirty slot.
     Missing,
 }
 
-/// A chunk with the places of its pieces, for `wmall chunk show`.
+/// A chunk and the locations of its pieces, as shown by `wmall chunk show`.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 pub struct ChunkView {
-    /// Its pool.
+    /// Pool of the chunk.
     pub pool: PoolId,
-    /// Its id.
+    /// Id of the chunk.
     pub id: ChunkId,
-    /// The record.
+    /// Metadata record of the chunk.
     pub record: ChunkRecord,
-    /// The row version that the places were computed from.
+    /// Version of the replica set that the locations come from.
     pub row_version: u64,
-    /// BLAKE3 of each slot's piece where pieces are shards; nothing where they are copies.
+    /// BLAKE3 digest of each slot's shard. Empty in a replicated pool.
     pub digests: Vec<PieceDigest>,
-    /// One a slot.
+    /// One entry per slot.
     pub pieces: Vec<PieceView>,
-    /// The sum of that.
+    /// Redundancy grade that results from the states of the pieces.
     pub grade: Grade,
 }
 
 impl ChunkCommit {
-    /// Puts a receipt together again from its proof: none if this chunk has no such piece.
+    /// Reconstructs a full receipt from its compact form. Returns `None` if the chunk has no digest for that
+    /// slot's shard.
     pub fn receipt(
         &self,
         proof: &ReceiptProof,

@@ -1,38 +1,38 @@
-//! The one codec: bincode's native derive with fixed-width integers and a size limit.
+//! The codec for wire and disk formats: bincode's native derive, with fixed-width integers and a size limit.
 //!
-//! A message comes off the wire or off the disk only through [`decode`], which refuses lengths beyond the
-//! limit before it allocates and bytes that are left over. Bytes that are *signed* never pass through here:
-//! they are laid out by hand.
+//! Every message from the network or from disk is read with [`decode`], which rejects oversized lengths
+//! before it allocates, and rejects trailing bytes. Bytes that are signed do not use this codec: their layout
+//! is written by hand.
 
 use bincode::config::{Configuration, Fixint, Limit, LittleEndian};
 use bincode::error::DecodeError;
 use bincode::{Decode, Encode};
 
-/// The most bytes a message header may have, encoded; bulk bytes travel behind the header.
+/// Maximum size of an encoded message header, in bytes. Bulk data follows the header and does not count.
 pub const MAX_MESSAGE: usize = 8 << 20;
 
-/// The length that stands for a trace: 24 bytes of it follow, and then the frame of the request. No frame has
-/// this length.
+/// Length prefix that announces a trace context. It is followed by the 24-byte context, then by the request's
+/// frame. No real frame has this length.
 pub const TRACED: [u8; 4] = [0xff; 4];
 
-/// Why bytes are no message.
+/// Error from decoding a message.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum CodecError {
-    /// More bytes than a message may have.
+    /// The message exceeds the size limit.
     #[error("message over the size limit: {length} bytes, limit {limit}")]
     TooLarge {
-        /// How many there are, or are claimed to be.
+        /// Actual or declared length in bytes.
         length: usize,
-        /// How many there may be.
+        /// Maximum length in bytes.
         limit: usize,
     },
-    /// They do not decode, or claim lengths beyond the limit.
+    /// The bytes do not decode, or contain a length that exceeds the limit.
     #[error("malformed message: {0}")]
     Malformed(String),
-    /// They decode and some are left.
+    /// Bytes remain after the decoded value.
     #[error("malformed message: {extra} trailing bytes")]
     Trailing {
-        /// How many are left.
+        /// Number of trailing bytes.
         extra: usize,
     },
 }
@@ -43,14 +43,18 @@ fn config() -> Config {
     bincode::config::standard().with_fixed_int_encoding().with_limit::<MAX_MESSAGE>()
 }
 
-/// Encodes a value. Values of this crate's types always encode.
+/// Encodes a value. Encoding never fails for this crate's types.
 pub fn encode<T: Encode>(value: &T) -> Vec<u8> {
-    // The writer is a vector and no type of ours has a fallible `Encode`, so there is no error to
-    // report; an empty message would be refused by every decoder.
+    // The writer is a vector and none of our `Encode` implementations can fail, so there is no error to
+    // report. Every decoder would reject the empty fallback.
     bincode::encode_to_vec(value, bincode::config::standard().with_fixed_int_encoding()).unwrap_or_default()
 }
 
-/// Decodes a value from exactly these bytes.
+/// Decodes a value that fills `bytes` exactly.
+///
+/// # Errors
+///
+/// Fails if `bytes` is longer than [`MAX_MESSAGE`], is malformed, or continues after the value.
 pub fn decode<T: Decode<()>>(bytes: &[u8]) -> Result<T, CodecError> {
     if bytes.len() > MAX_MESSAGE {
         return Err(CodecError::TooLarge { length: bytes.len(), limit: MAX_MESSAGE });
@@ -63,7 +67,11 @@ pub fn decode<T: Decode<()>>(bytes: &[u8]) -> Result<T, CodecError> {
     }
 }
 
-/// Checks the length prefix of a frame before anything is allocated for it.
+/// Returns the length in a frame's prefix. Call this before allocating a buffer for the frame.
+///
+/// # Errors
+///
+/// Fails with [`CodecError::TooLarge`] if the length exceeds [`MAX_MESSAGE`].
 pub fn check_frame_length(prefix: [u8; 4]) -> Result<usize, CodecError> {
     let length = u32::from_le_bytes(prefix) as usize;
     if length > MAX_MESSAGE {
@@ -102,7 +110,7 @@ mod tests {
 
     #[test]
     fn hostile_lengths_are_refused_before_they_are_believed() {
-        // A vector that claims 2^60 entries, in sixteen bytes.
+        // Sixteen bytes that declare a vector of 2^60 entries.
         let mut bytes = (1u64 << 60).to_le_bytes().to_vec();
         bytes.extend_from_slice(&[0; 8]);
         assert!(matches!(decode::<Vec<u8>>(&bytes), Err(CodecError::Malformed(_))));

@@ -1,5 +1,5 @@
-//! When a chunk counts as durable: one rule, by which a client stops sending, a commit is judged, and groups
-//! that take no new chunks are found.
+//! The rule that decides when a chunk is durable. Clients use it to stop sending, the state machine to
+//! validate commits, and the leader to find placement groups that cannot accept writes.
 
 use std::collections::BTreeSet;
 
@@ -9,21 +9,21 @@ use crate::rpc::Ack;
 use crate::scheme::Scheme;
 use crate::topology::Topology;
 
-/// Promises for the slots of a row, beside those that an acknowledgement asks for.
+/// Receipts collected for a replica set, compared with what the acknowledgement mode requires.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Promised {
-    /// Disks that promised.
+    /// Number of disks that issued a receipt.
     pub disks: usize,
-    /// Disks that have to: every slot, or a quorum of the scheme.
+    /// Number of disks required: one per slot, or the scheme's quorum.
     pub disks_needed: usize,
-    /// Distinct zones of the disks that promised.
+    /// Number of distinct zones among the disks that issued a receipt.
     pub zones: usize,
-    /// Two, or as many as the row spans or the quorum has disks, if that is less.
+    /// Number of zones required: the smallest of 2, the zones in the replica set, and `disks_needed`.
     pub zones_needed: usize,
 }
 
 impl Promised {
-    /// Counts the promises of these distinct disks.
+    /// Counts the receipts of `disks`, which must be distinct.
     pub fn count(
         topology: &Topology,
         row: &PgRow,
@@ -42,7 +42,7 @@ impl Promised {
         }
     }
 
-    /// True if the chunk counts as durable.
+    /// Returns true if the chunk counts as durable.
     pub fn is_enough(&self) -> bool {
         self.disks >= self.disks_needed && self.zones >= self.zones_needed
     }

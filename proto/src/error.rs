@@ -1,4 +1,4 @@
-//! Errors, as every peer, the SDK and the command line name them.
+//! Error codes and the error type shared by nodes, the SDK and the CLI.
 
 use std::fmt;
 
@@ -9,84 +9,84 @@ use serde::{Deserialize, Serialize};
 use crate::address::MetadataAddress;
 use crate::names::NodeName;
 
-/// A stable code: scripts match on it, so a code never changes its meaning.
+/// Stable error code. Scripts match on these, so a code never changes its meaning.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum ErrorCode {
-    /// The message breaks the protocol or a limit.
+    /// The request violates the protocol or a limit.
     BadRequest,
-    /// This role may not make this call.
+    /// The caller is not allowed to make this call.
     Denied,
-    /// No such thing.
+    /// The requested item does not exist.
     NotFound,
-    /// It is there already, with other content.
+    /// The item already exists with different content.
     AlreadyExists,
-    /// A bucket that still holds objects.
+    /// The bucket still contains objects.
     NotEmpty,
-    /// A range that lies outside the file.
+    /// The requested range lies outside the file.
     RangeOutOfBounds,
-    /// A limit of the format: chunk size, name length, file size.
+    /// A value exceeds a format limit, such as chunk size, name length or file size.
     OutOfBounds,
-    /// The name points to something else than the caller's condition says.
+    /// A precondition does not hold, for example the object name does not point to the expected file.
     PreconditionFailed,
-    /// A retention rule forbids it for now.
+    /// A retention rule currently forbids the operation.
     Locked,
     /// The bucket's quota would be exceeded.
     QuotaExceeded,
-    /// The upload began too long ago and may not commit any more.
+    /// The upload started before the upload fence and can no longer commit.
     UploadFenced,
-    /// The request was born so long ago that the answer to an earlier try may be forgotten.
+    /// The request is so old that the response to an earlier attempt may no longer be cached.
     RequestExpired,
-    /// The input changed while it was read.
+    /// The input changed while it was being read.
     Changed,
-    /// The row has changed since the caller read it; read it again.
+    /// The replica set has changed. Refresh the cluster map and retry.
     StaleRow,
-    /// Too few nodes, disks or zones for the scheme.
+    /// There are too few nodes, disks or zones for the redundancy scheme.
     TooFewNodes,
-    /// Too few receipts for the acknowledgement that was asked for.
+    /// There are too few receipts for the requested acknowledgement mode.
     TooFewReceipts,
-    /// A receipt that does not verify, or of a disk that has no say in it.
+    /// A receipt is invalid, or comes from a disk that is not assigned to the chunk.
     BadReceipt,
-    /// The bytes are not those that their id names.
+    /// The content does not hash to its id.
     HashMismatch,
-    /// This member does not lead; the hint names the one that does, if known, with its address.
+    /// This metadata node is not the leader. The hint gives the leader's name and address, if known.
     NotLeader,
-    /// No majority of metadata nodes answers.
+    /// A majority of the metadata nodes is not responding.
     NoQuorum,
     /// A peer could not be reached.
     Unreachable,
-    /// The time allowed ran out.
+    /// The operation timed out.
     Timeout,
-    /// A queue is full; try again shortly.
+    /// A queue is full. Retry shortly.
     Busy,
-    /// The disk has no room left.
+    /// The disk has no free space.
     DiskFull,
-    /// The disk failed and takes no more writes.
+    /// The disk has failed and accepts no more writes.
     DiskFailed,
-    /// A write to the disk does not end; until it has, the disk takes no other.
+    /// A write to the disk is hanging. The disk accepts no other writes until it completes.
     DiskStalled,
-    /// Bytes on disk that are not what was written.
+    /// Data on disk differs from what was written.
     Corrupt,
     /// Too few pieces of a chunk could be read.
     Unavailable,
-    /// A scheme or option that this version does not offer.
+    /// This version does not support the scheme or option.
     Unsupported,
-    /// The receiver is stopping.
+    /// The server is shutting down.
     ShuttingDown,
-    /// A defect of ours.
+    /// An internal error, which indicates a bug.
     Internal,
-    /// A join token that is unknown, used up or expired.
+    /// The join token is unknown, already used or expired.
     BadToken,
-    /// It would put data at risk, or could not be ended.
+    /// The operation would put data at risk, or could not complete.
     Unsafe,
-    /// The cluster is so full that this writer has to wait.
+    /// The cluster is too full to accept writes from this caller.
     ClusterFull,
-    /// The caller's release does not run at the cluster's feature level.
+    /// The caller's release does not support the cluster's feature level.
     OtherRelease,
 }
 
 impl ErrorCode {
-    /// The code as text.
+    /// Returns the code as text, such as `not_found`.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::BadRequest => "bad_request",
@@ -127,7 +127,7 @@ impl ErrorCode {
         }
     }
 
-    /// Whether the same call may succeed later, or elsewhere, without a change of its own.
+    /// Returns true if the same call may succeed later or on another node.
     pub fn is_transient(self) -> bool {
         matches!(
             self,
@@ -142,14 +142,14 @@ impl ErrorCode {
         )
     }
 
-    /// Whether it says something of one disk alone, and nothing of its node.
+    /// Returns true if the error concerns a single disk rather than its whole node.
     pub fn is_of_disk(self) -> bool {
         matches!(self, Self::DiskFull | Self::DiskFailed | Self::DiskStalled)
     }
 
-    /// Whether it may be the view of the one peer that says so: of its clock, its disks, its connections, its
-    /// load. Another peer may see it otherwise. Every other code is a verdict on the request or on the state
-    /// that all share.
+    /// Returns true if the error may have a cause local to the peer that returned it, such as its clock,
+    /// disks, connections or load. Another peer may respond differently. Every other code depends only on the
+    /// request or on the replicated state.
     pub fn is_own_view(self) -> bool {
         self.is_transient()
             || matches!(
@@ -165,60 +165,60 @@ impl fmt::Display for ErrorCode {
     }
 }
 
-/// An answer that says no: the code, why, and what may help.
+/// An error response, with a stable code, a reason and a hint.
 #[derive(
     Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, thiserror::Error, JsonSchema,
 )]
 #[error("{code}: {reason}")]
 pub struct RpcError {
-    /// The kind of refusal.
+    /// Stable code for the kind of error.
     pub code: ErrorCode,
-    /// Why, in a sentence with the numbers in it.
+    /// Human-readable explanation, including the relevant numbers.
     pub reason: String,
-    /// The advice, or for `not_leader` the leader, as `NAME=HOST:PORT`; may be empty.
+    /// What to try, or for `not_leader` the leader as `NAME=HOST:PORT`. May be empty.
     pub hint: String,
 }
 
 impl RpcError {
-    /// An error without a hint.
+    /// Creates an error without a hint.
     pub fn new(code: ErrorCode, reason: impl Into<String>) -> Self {
         Self { code, reason: reason.into(), hint: String::new() }
     }
 
-    /// Adds what to try.
+    /// Sets the hint, which says what to try.
     pub fn hint(mut self, hint: impl Into<String>) -> Self {
         self.hint = hint.into();
         self
     }
 
-    /// A refusal of a name that no data node has.
+    /// Creates a `not_found` error for an unknown data node.
     pub fn unknown_node(node: &NodeName) -> Self {
         Self::not_found(format!("data node named {node}")).hint("list the data nodes with `wmall node ls`")
     }
 
-    /// A refusal by a member that does not lead, with the one that does, if known.
+    /// Creates a `not_leader` error whose hint names the leader, if known.
     pub fn not_leader(leader: Option<&MetadataAddress>) -> Self {
         let hint = leader.map_or_else(String::new, ToString::to_string);
         Self::new(ErrorCode::NotLeader, "this metadata node is not the leader").hint(hint)
     }
 
-    /// The name of the leader that a `not_leader` hints at.
+    /// Returns the leader's name from the hint of a `not_leader` error.
     pub fn leader_name(&self) -> Option<&str> {
         let hint = Some(self.hint.as_str()).filter(|_| self.code == ErrorCode::NotLeader);
         hint.map(|hint| hint.split_once('=').map_or(hint, |(name, _)| name)).filter(|name| !name.is_empty())
     }
 
-    /// The leader that a `not_leader` hints at, with its address.
+    /// Returns the leader's name and address from the hint of a `not_leader` error.
     pub fn leader(&self) -> Option<MetadataAddress> {
         self.leader_name().and_then(|_| self.hint.parse().ok())
     }
 
-    /// There is no thing of that name.
+    /// Creates a `not_found` error with the reason "there is no `what`".
     pub fn not_found(what: impl fmt::Display) -> Self {
         Self::new(ErrorCode::NotFound, format!("there is no {what}"))
     }
 
-    /// A defect of ours, with what is known of it.
+    /// Creates an `internal` error, which indicates a bug.
     pub fn internal(why: impl fmt::Display) -> Self {
         Self::new(ErrorCode::Internal, why.to_string())
     }

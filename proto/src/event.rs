@@ -1,5 +1,5 @@
-//! Events: acts and findings of the cluster itself, and their reasons. These are the lines of `wmall events`.
-//! Acts of operators are in the audit log (`identity.rs`), not here.
+//! Events: what the cluster did or detected by itself, as shown by `wmall events`. Operator actions are
+//! recorded in the audit log (`identity.rs`) instead.
 
 use std::fmt;
 
@@ -10,102 +10,103 @@ use serde::{Deserialize, Serialize};
 use crate::capacity::CapacityLevel;
 use crate::ids::DiskId;
 
-/// Lines that are kept; the oldest go.
+/// Maximum number of events kept. The oldest are pruned first.
 pub const MAX_EVENTS: u64 = 10_000;
 
-/// A line.
+/// An entry of the event log.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 pub struct Event {
-    /// Its number: 1, 2, 3 and so on, for ever.
+    /// Sequence number, starting at 1 and never reused.
     pub number: u64,
-    /// The leader's clock, in milliseconds since the Unix epoch.
+    /// Time of the event by the leader's clock, in milliseconds since the Unix epoch.
     pub at_ms: u64,
-    /// The event.
+    /// What happened.
     pub what: EventKind,
 }
 
-/// The kinds of events.
+/// Kind and details of an event.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case", tag = "kind")]
 pub enum EventKind {
-    /// A disk has not answered for longer than the grace.
+    /// A disk has been unresponsive for longer than the grace period.
     DiskDown {
-        /// The disk.
+        /// Disk that is down.
         disk: DiskId,
     },
-    /// It answers again.
+    /// A disk that was down is responding again.
     DiskBack {
-        /// The disk.
+        /// Disk that is back.
         disk: DiskId,
     },
-    /// A disk's pieces are not vouched for any more: it was wiped, or can't tell what it lost.
+    /// A disk's contents can no longer be relied on: it was wiped, or cannot determine what it lost.
     DiskUnvouched {
-        /// The disk.
+        /// Affected disk.
         disk: DiskId,
-        /// Groups that it has slots of.
+        /// Number of placement groups in which the disk has a slot.
         groups: u64,
     },
-    /// A disk came up as an older copy of what it was, or as a second one: what it holds is looked through
-    /// before it counts.
+    /// A disk started as an outdated copy or a duplicate of itself. Its pieces count only after they have
+    /// been rechecked.
     DiskCopied {
-        /// The disk.
+        /// Affected disk.
         disk: DiskId,
     },
-    /// Slots were given to other disks: the first of them at once, those that follow once a minute.
+    /// Slots were reassigned to other disks. The first move is logged immediately, later ones once a minute.
     SlotsMove {
-        /// Why, in the planner's words.
+        /// The planner's reason: `lost`, `zone_rule`, `drain` or `balance`.
         reason: String,
-        /// How many since the last such line.
+        /// Number of slots reassigned since the previous event of this kind.
         slots: u64,
     },
-    /// All moves have ended: the slots that a disk has been given since the last time that this was so.
+    /// All moves have completed. Reports the slots that one disk has received since the last time no move was
+    /// in progress.
     MovesArrived {
-        /// The disk.
+        /// Disk that received the slots.
         disk: DiskId,
-        /// Slots that it has all of.
+        /// Number of slots that the disk received in full.
         slots: u64,
     },
-    /// A disk's own pieces were found missing or rotten, and will be fetched anew.
+    /// A disk found pieces missing or corrupt, and will fetch them again.
     PiecesBad {
-        /// The disk.
+        /// Disk that reported the pieces.
         disk: DiskId,
-        /// How many, in one report.
+        /// Number of pieces in the report.
         pieces: u64,
     },
-    /// The completeness ratio came to another level.
+    /// The completeness ratio moved to another capacity level.
     Capacity {
-        /// The level.
+        /// The new level.
         level: CapacityLevel,
-        /// The ratio in millionths.
+        /// Completeness ratio in millionths.
         ratio_ppm: u64,
     },
-    /// Too much vanished together: nothing is substituted.
+    /// Too many disks became unresponsive at the same time, so their slots are not reassigned.
     RepairHalted {
-        /// Disks that vanished.
+        /// Number of disks that became unresponsive.
         disks: u64,
-        /// Of so many in use.
+        /// Number of disks in use.
         of: u64,
     },
-    /// Repairs go on.
+    /// Repairs resumed after a halt.
     RepairResumed,
-    /// A job has ended by itself: its disks are empty.
+    /// A job completed: its disks are empty.
     JobDone {
-        /// Its number.
+        /// Number of the job.
         job: u64,
-        /// The emptied node or disk.
+        /// Node or disk that was drained.
         what: String,
     },
-    /// A disk failed challenges: what it says it holds does not count, and is made anew elsewhere.
+    /// A disk failed storage challenges. Its pieces no longer count and are rebuilt on other disks.
     DiskQuarantined {
-        /// The disk.
+        /// Disk that was quarantined.
         disk: DiskId,
-        /// The job's kind.
+        /// Why the disk was quarantined.
         why: String,
     },
 }
 
 impl EventKind {
-    /// The word for metrics and filters.
+    /// Returns the kind's name, as used in metrics and filters.
     pub fn as_str(&self) -> &'static str {
         match self {
             Self::DiskDown { .. } => "disk_down",

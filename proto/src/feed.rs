@@ -1,58 +1,60 @@
-//! The ordered feed of what became of chunks, from the metadata leader to each data node.
+//! The commit feed: an ordered stream of chunk commits and deletions from the metadata leader to each data
+//! node.
 //!
-//! A data node keeps a piece as `staged` until the feed says that its chunk is committed, and removes it
-//! only because the feed says so. The leader holds the last stretch of the feed in memory; a node that is
-//! behind it asks about the pieces it holds instead ([`FeedPage::Behind`]).
+//! A data node keeps a piece as `staged` until the feed reports that its chunk is committed, and removes a
+//! piece only on instruction from the feed. The leader keeps the most recent items in memory. A node that
+//! lags further behind queries the state of each of its pieces instead ([`FeedPage::Behind`]).
 
 use bincode::{Decode, Encode};
 
 use crate::ids::{ChunkId, DiskId, PoolId};
 use crate::pg::PgId;
 
-/// A chunk of a pool.
+/// Identifies a chunk within a pool.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
 pub struct PoolChunk {
-    /// Its pool.
+    /// Pool of the chunk.
     pub pool: PoolId,
-    /// Its id.
+    /// Id of the chunk.
     pub chunk: ChunkId,
 }
 
-/// The item.
+/// An item of the commit feed.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub enum FeedItem {
-    /// A file with this chunk was committed.
+    /// A file that contains this chunk was committed.
     Committed {
-        /// The chunk.
+        /// Chunk that was committed.
         chunk: PoolChunk,
-        /// The disks whose pieces the commit counts on. One of them that lacks its piece reports that, which
-        /// becomes a ticket.
+        /// Disks whose pieces the commit relies on. A listed disk that lacks its piece reports this, which
+        /// creates a repair ticket.
         counted: Vec<DiskId>,
     },
-    /// This chunk has no references any more and its grace is over. A piece stays that was promised to an
-    /// upload which may still commit.
+    /// The chunk is unreferenced and its grace period has expired. A disk keeps its piece if it issued a
+    /// receipt for an upload that may still commit.
     Deleted(PoolChunk),
-    /// A slot of this group has reached its new disk: the one that it came from keeps nothing of the group
-    /// but what uploads are promised.
+    /// A slot of this placement group has finished moving. The source disk drops the group's pieces, except
+    /// those covered by a valid receipt.
     Released {
-        /// The group's pool.
+        /// Pool of the placement group.
         pool: PoolId,
-        /// Its number.
+        /// Number of the placement group.
         pg: PgId,
-        /// Bits of a chunk id that number the pool's groups.
+        /// Number of leading bits of a chunk id that select the placement group in this pool.
         pg_bits: u8,
-        /// The disk.
+        /// Source disk that is released.
         disk: DiskId,
     },
-    /// No upload that began before this time will ever commit; promises to them are void.
+    /// The upload fence advanced. Uploads that started before it can never commit, and their receipts are
+    /// invalid.
     Fenced {
-        /// Milliseconds since the Unix epoch.
+        /// The upload fence, in milliseconds since the Unix epoch.
         before_ms: u64,
     },
 }
 
 impl FeedItem {
-    /// The chunk it is about; none if it is about all.
+    /// Returns the chunk that the item concerns, or `None` if it does not concern a single chunk.
     pub fn chunk(&self) -> Option<&PoolChunk> {
         match self {
             Self::Committed { chunk, .. } | Self::Deleted(chunk) => Some(chunk),
@@ -61,28 +63,29 @@ impl FeedItem {
     }
 }
 
-/// A stretch of the feed.
+/// A page of the commit feed.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub enum FeedPage {
-    /// Everything after the asked position up to and with `position`.
+    /// All items after the requested position, up to and including `position`.
     Items {
-        /// Raft index that this page reaches.
+        /// Raft index up to which this page is complete.
         position: u64,
-        /// The items, in that order, as far as they concern the asking node.
+        /// Items that concern the requesting node, in order.
         items: Vec<FeedItem>,
-        /// Whether there is more already.
+        /// Whether more items are already available.
         more: bool,
     },
-    /// The asked position is older than what the leader holds: ask about every piece, then go on from
-    /// `position`.
+    /// The requested position is older than the leader's oldest item. The node must query the state of every
+    /// piece, then continue from `position`.
     Behind {
-        /// Where the feed stands.
+        /// Current position of the feed.
         position: u64,
     },
 }
 
 impl FeedPage {
-    /// Empties the page for an answer that has no room for it: nothing yet, and more to come at once.
+    /// Defers the page's items when they do not fit in a response: returns an empty page at `position` with
+    /// `more` set.
     pub fn put_off(self, position: u64) -> Self {
         match self {
             Self::Items { items, .. } if !items.is_empty() => {
@@ -93,14 +96,14 @@ impl FeedPage {
     }
 }
 
-/// The metadata nodes' knowledge of pieces that a data node asked about.
+/// Response to a data node that asked which of its pieces are committed.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct PiecesKnown {
-    /// Those of the chunks that are committed, in the order asked.
+    /// The queried chunks that are committed, in request order.
     pub committed: Vec<PoolChunk>,
-    /// No upload that began before this time will ever commit.
+    /// The upload fence: uploads that started before this time can never commit.
     pub fenced_before_ms: u64,
-    /// Deletion is held: the cluster's metadata came out of a backup, and an operator has not yet confirmed
-    /// that it is whole.
+    /// Whether deletion is suspended because the metadata was restored from a backup and no operator has
+    /// confirmed that it is complete.
     pub deletion_held: bool,
 }

@@ -1,4 +1,4 @@
-//! Files and objects, as the metadata nodes answer for them.
+//! Records of files and objects, as served by the metadata nodes.
 
 use bincode::{Decode, Encode};
 use schemars::JsonSchema;
@@ -7,27 +7,27 @@ use serde::{Deserialize, Serialize};
 use crate::ids::{ChunkId, FileId, PoolId};
 use crate::names::ObjectName;
 
-/// A committed file: what its id binds, and where it lives.
+/// A committed file: the values that its id is computed from, and where it is stored.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 pub struct FileRecord {
-    /// Bytes.
+    /// Size of the file in bytes.
     pub size: u64,
-    /// Bytes of every chunk but the last.
+    /// Size in bytes of every chunk except the last.
     pub chunk_size: u32,
-    /// Root of the Merkle tree over its chunk ids.
+    /// Root of the Merkle tree over the file's chunk ids.
     pub merkle_root: [u8; 32],
-    /// Pools that hold its chunks.
+    /// Pools that store the file's chunks.
     pub pools: Vec<PoolId>,
-    /// Objects that point to it, those in the trash included.
+    /// Number of objects that point to the file, including noncurrent versions in the trash.
     pub references: u64,
-    /// Whether it was put without a name, which holds it until it is let go by its id.
+    /// Pin state. A file that is uploaded without a name is pinned until it is removed by its id.
     pub pin: Pin,
-    /// When it was first committed, in milliseconds since the Unix epoch.
+    /// When the file was first committed, in milliseconds since the Unix epoch.
     pub created_ms: u64,
 }
 
 impl FileRecord {
-    /// How many chunks it has.
+    /// Returns the number of chunks in the file.
     pub fn chunk_count(&self) -> u64 {
         self.size.div_ceil(u64::from(self.chunk_size.max(1)))
     }
@@ -36,69 +36,70 @@ impl FileRecord {
 /// A file's record with a page of its chunk ids.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct FilePage {
-    /// The file.
+    /// Id of the file.
     pub id: FileId,
-    /// Its record.
+    /// Metadata record of the file.
     pub record: FileRecord,
-    /// Number of the first chunk of this page.
+    /// Index of the first chunk in this page.
     pub first: u64,
-    /// Its chunk ids from there on, as many as a page holds.
+    /// Chunk ids starting at `first`, up to the page size.
     pub chunks: Vec<ChunkId>,
 }
 
 /// An object: a name that points to a file.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 pub struct ObjectRecord {
-    /// Its file.
+    /// Id of the file that the object points to.
     pub file: FileId,
-    /// That file's size in bytes.
+    /// Size of the file in bytes.
     pub size: u64,
-    /// When it was last pointed there, in milliseconds since the Unix epoch.
+    /// When the object was last written, in milliseconds since the Unix epoch.
     pub modified_ms: u64,
 }
 
-/// The hold on a file that has no name.
+/// Pin state of a file. A pin keeps a file that has no name from being deleted.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Pin {
-    /// No hold.
+    /// The file is not pinned.
     #[default]
     None,
-    /// It was put so.
+    /// The file was uploaded without a name and is pinned.
     Held,
-    /// It was let go, and can be had back until then (milliseconds since the Unix epoch).
+    /// The file was unpinned and can be restored until this time, in milliseconds since the Unix epoch.
     Until(u64),
 }
 
-/// A former target of a name, from before it was removed or pointed elsewhere; kept for a grace.
+/// A noncurrent version of an object that was removed or overwritten. It can be restored during a grace
+/// period.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 pub struct TrashRecord {
-    /// The former record. Its reference to the file is held.
+    /// The object as it was. It still holds a reference to its file.
     pub object: ObjectRecord,
-    /// When it went.
+    /// When the object was removed or overwritten, in milliseconds since the Unix epoch.
     pub removed_ms: u64,
-    /// When its grace ends.
+    /// When the grace period expires, in milliseconds since the Unix epoch.
     pub due_ms: u64,
 }
 
-/// A line of a listing of the trash.
+/// An entry in a listing of noncurrent versions (the trash).
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 pub struct TrashEntry {
-    /// The name it had.
+    /// Name of the object.
     pub name: ObjectName,
-    /// Raft index at which it went; tells versions of a name apart.
+    /// Version number: the Raft index at which the object was removed or overwritten.
     pub version: u64,
-    /// The former record.
+    /// The noncurrent version.
     #[serde(flatten)]
     pub record: TrashRecord,
 }
 
-/// A line of a listing.
+/// An entry in a listing of objects.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 pub struct ObjectEntry {
-    /// Its name in the bucket.
+    /// Name of the object within its bucket.
     pub name: ObjectName,
-    /// Its file.
+    /// File, size and modification time of the object.
     #[serde(flatten)]
     pub record: ObjectRecord,
 }

@@ -1,4 +1,4 @@
-//! Grades: how far a chunk is from loss, in one word.
+//! Redundancy grades, which summarise how close a chunk is to being lost.
 
 use std::ops::AddAssign;
 
@@ -10,7 +10,7 @@ use crate::ids::{DiskId, FileId, PoolId};
 use crate::names::NodeName;
 use crate::pg::PgId;
 
-/// From best to worst; the order of the variants is the order of concern.
+/// Redundancy grade of a chunk, ordered from best to worst.
 #[derive(
     Debug,
     Clone,
@@ -28,23 +28,23 @@ use crate::pg::PgId;
 )]
 #[serde(rename_all = "snake_case")]
 pub enum Grade {
-    /// Every promised piece is live and the zone rule is kept.
+    /// All pieces are available and the zone rule is satisfied.
     Stable,
-    /// Less than promised, but the next loss loses no data.
+    /// Redundancy is reduced, but one more failure would not lose data.
     Warning,
-    /// The next loss loses data.
+    /// One more failure would lose data.
     Danger,
-    /// Too few pieces answer now; enough are on disks that may come back.
+    /// Too few pieces are reachable to read the chunk, but enough are on disks that may come back.
     Unavailable,
-    /// Too few pieces are left anywhere.
+    /// Too few pieces remain to recover the chunk.
     Lost,
 }
 
 impl Grade {
-    /// All of them, best first.
+    /// All grades, best first.
     pub const ALL: [Self; 5] = [Self::Stable, Self::Warning, Self::Danger, Self::Unavailable, Self::Lost];
 
-    /// The word, as it is printed and exported.
+    /// Returns the grade's name, as printed and used in metrics.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Stable => "stable",
@@ -56,7 +56,7 @@ impl Grade {
     }
 }
 
-/// Chunks per grade.
+/// Number of chunks in each redundancy grade.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 pub struct GradeCounts {
     /// Chunks graded stable.
@@ -77,18 +77,18 @@ impl GradeCounts {
         *self.slot(grade) += count;
     }
 
-    /// How many have this grade.
+    /// Returns the number of chunks with this grade.
     pub fn get(&self, grade: Grade) -> u64 {
         let mut copy = *self;
         *copy.slot(grade)
     }
 
-    /// All chunks.
+    /// Returns the total number of chunks.
     pub fn total(&self) -> u64 {
         Grade::ALL.iter().map(|&g| self.get(g)).sum()
     }
 
-    /// The worst grade that any chunk has; stable when there are none.
+    /// Returns the worst grade of any chunk, or `Stable` if there are no chunks.
     pub fn worst(&self) -> Grade {
         Grade::ALL.into_iter().rev().find(|&g| self.get(g) > 0).unwrap_or(Grade::Stable)
     }
@@ -104,37 +104,37 @@ impl GradeCounts {
     }
 }
 
-/// Whose grades are asked for.
+/// Selects the chunks whose redundancy grades are requested.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub enum GradesOf {
-    /// The chunks of a file from this one on, as many as a page of it has.
+    /// One page of a file's chunks.
     File {
-        /// The file.
+        /// Id of the file.
         id: FileId,
-        /// Number of the first chunk.
+        /// Index of the first chunk.
         first: u64,
     },
     /// The chunks of a placement group.
     Group(PoolId, PgId),
-    /// The chunks that a disk has pieces of.
+    /// The chunks that have a piece on this disk.
     Disk(DiskId),
-    /// The chunks that a node has pieces of.
+    /// The chunks that have a piece on this node.
     Node(NodeName),
     /// All chunks of a pool.
     Pool(PoolId),
 }
 
-/// The answer.
+/// Redundancy grades of a set of chunks, now and after a hypothetical failure.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 pub struct GradesView {
-    /// Chunks by grade, now.
+    /// Current number of chunks per grade.
     pub now: GradeCounts,
-    /// Grades of these chunks if the disk or the node were gone; for the others, if the node were gone whose
-    /// loss is the worst.
+    /// Chunks per grade if the queried disk or node failed. For other queries, if the node whose loss would
+    /// be worst failed.
     pub without: GradeCounts,
-    /// The lost zone.
+    /// Node that is assumed to fail in `without`, or the node of the queried disk.
     pub lost: Option<NodeName>,
-    /// Chunks that the answer is about: of a file, as many as the page has.
+    /// Number of chunks covered. For a file, this is the number in the page.
     pub chunks: u64,
 }
 

@@ -1,8 +1,8 @@
-//! Findings that need attention, from a status, with codes that stay the same, for people and for alarms.
+//! Health checks: derives findings with stable codes from the cluster status, for operators and for alerts.
 //!
-//! One table ([`TABLE`]) says for each promise how it is known to be broken, under which code, and what to do
-//! then. `wmall health`, the operations endpoint and docs/health.md go by it and have no list of their own.
-//! Each part is a function of the status.
+//! [`TABLE`] defines each check, its code, how a failure is detected and what to do about it. `wmall health`,
+//! the operations endpoint and docs/health.md all use this table. Every check is a pure function of the
+//! status.
 
 mod bounds;
 mod disks;
@@ -21,48 +21,48 @@ pub use upkeep::heard;
 
 use crate::status::ClusterStatus;
 
-/// How bad it is.
+/// Severity of a finding.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Severity {
-    /// No data is lost or refused now; it may come to that.
+    /// No data is lost and no requests are rejected yet, but that may follow.
     Warning,
-    /// Something is lost, unreadable or refused.
+    /// Data is lost or unreadable, or requests are rejected.
     Error,
 }
 
-/// A promise, and all there is to say of its being broken.
+/// Definition of a health check.
 pub struct Promise {
-    /// The code of the finding, which does not change between versions.
+    /// Code of the finding. Stable across versions.
     pub code: &'static str,
-    /// How bad it is when it is broken.
+    /// Severity of the finding when the check fails.
     pub severity: Severity,
-    /// The promise.
+    /// The condition that should hold.
     pub promise: &'static str,
-    /// How the cluster knows that it is broken.
+    /// How the cluster detects a failure.
     pub known_by: &'static str,
     /// Advice for the operator.
     pub advice: &'static str,
-    /// Says what is the matter; none as long as the promise holds.
+    /// Runs the check. Returns a description of the problem, or `None` if the check passes.
     pub broken: fn(&ClusterStatus) -> Option<String>,
 }
 
-/// A finding.
+/// A failed health check.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Finding {
-    /// Its code, which does not change between versions.
+    /// Code of the check. Stable across versions.
     pub code: &'static str,
-    /// How bad it is.
+    /// Severity of the problem.
     pub severity: Severity,
-    /// The finding.
+    /// Description of the problem.
     pub what: String,
-    /// The advice.
+    /// What the operator should do.
     pub advice: &'static str,
-    /// Whether an operator does not want to hear of it for now: it does not count.
+    /// Whether an operator has muted this code. A muted finding does not affect the overall health.
     pub muted: bool,
 }
 
-/// All codes there are, in the order of the table.
+/// All finding codes, in table order.
 pub const CODES: [&str; TABLE.len()] = {
     let mut codes = [""; TABLE.len()];
     let mut i = 0;
@@ -73,12 +73,12 @@ pub const CODES: [&str; TABLE.len()] = {
     codes
 };
 
-/// The worst severity that is not muted.
+/// Returns the worst severity among the findings that are not muted.
 pub fn worst(findings: &[Finding]) -> Option<Severity> {
     findings.iter().filter(|f| !f.muted).map(|f| f.severity).max()
 }
 
-/// Everything that needs attention, the worst first and what is muted last.
+/// Runs all health checks. Returns the findings with the most severe first and the muted ones last.
 pub fn health(status: &ClusterStatus) -> Vec<Finding> {
     health_with(status, &[])
 }
@@ -86,7 +86,8 @@ pub fn health(status: &ClusterStatus) -> Vec<Finding> {
 /// The codes of the findings that mean a chain produces no blocks, the most serious first.
 pub const CHAIN_HALTS: [&str; 3] = ["CHAIN_FORKED", "CHAIN_STOPPED", "CHAIN_WAITS"];
 
-/// Replaces the advice of `DELETION_HELD` while a chain's archive may depend on data that the restore forgot.
+/// Replaces the advice of `DELETION_HELD` while a chain's archive may depend on data that the restored
+/// metadata does not list.
 pub fn keep_deletion_held(findings: &mut [Finding]) {
     for finding in findings.iter_mut().filter(|finding| finding.code == "DELETION_HELD") {
         finding.advice =
@@ -94,7 +95,7 @@ pub fn keep_deletion_held(findings: &mut [Finding]) {
     }
 }
 
-/// Likewise, with the findings about a chain among them. The cluster's mutes count for these too.
+/// Like [`health`], but also includes the chain's findings. The cluster's mutes apply to these too.
 pub fn health_with(status: &ClusterStatus, of_chain: &[Finding]) -> Vec<Finding> {
     let finding = |promise: &Promise| {
         let &Promise { code, severity, advice, broken, .. } = promise;

@@ -1,7 +1,7 @@
-//! Identity within the cluster: users' scopes, join tokens, revocations, and the record of operators' acts.
+//! Identity and authorization: user scopes, join tokens, revocations and the audit log.
 //!
-//! The certificate says who somebody is (`access.rs` has what their role may call at all); what a user may do
-//! with which bucket is kept by the metadata nodes, so that it can be changed without a new certificate.
+//! A certificate identifies a principal and its role (`access.rs` lists the calls that each role may make).
+//! Bucket permissions are stored on the metadata nodes, so they can change without a new certificate.
 
 use std::fmt;
 use std::str::FromStr;
@@ -14,19 +14,19 @@ use crate::names::{BucketName, NodeName};
 use crate::schema::text_schema;
 use crate::{ErrorCode, Role};
 
-/// Scopes that one user may have.
+/// Maximum number of scopes per user.
 pub const MAX_SCOPES: usize = 256;
-/// No certificate lives longer, in milliseconds: what was revoked is forgotten after this.
+/// Maximum validity period of a certificate, in milliseconds. Revocations may be pruned after this time.
 pub const LONGEST_LIFE_MS: u64 = 400 * 86_400_000;
 
-/// Somebody, as a certificate names them.
+/// A principal, as identified by its certificate.
 #[derive(
     Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Encode, Decode, Serialize, Deserialize, JsonSchema,
 )]
 pub struct Actor {
-    /// Their role.
+    /// Role of the principal.
     pub role: Role,
-    /// Their name.
+    /// Name of the principal.
     pub name: NodeName,
 }
 
@@ -36,7 +36,7 @@ impl fmt::Display for Actor {
     }
 }
 
-/// A user's right to a bucket; each includes those before it.
+/// Access level for a bucket. Each level includes the previous ones.
 #[derive(
     Debug,
     Clone,
@@ -54,16 +54,16 @@ impl fmt::Display for Actor {
 )]
 #[serde(rename_all = "snake_case")]
 pub enum Access {
-    /// List and read.
+    /// List and read objects.
     Read,
-    /// Put, remove, have back.
+    /// Upload, remove and restore objects.
     Write,
-    /// Change the bucket's rules, purge its trash.
+    /// Change the bucket's rules and purge its trash.
     Admin,
 }
 
 impl Access {
-    /// As scopes are written: `read`, `write` or `admin`.
+    /// Returns the level as it is written in a scope: `read`, `write` or `admin`.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Read => "read",
@@ -73,18 +73,18 @@ impl Access {
     }
 }
 
-/// A user's right and its bucket. Text form `BUCKET:read`, with `*` for every bucket, and for files put
-/// without a name.
+/// A user's access level for a bucket, written as `BUCKET:read`. The bucket `*` covers every bucket, and
+/// files that are uploaded without a name.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 pub struct Scope {
-    /// The bucket; none for all.
+    /// The bucket, or `None` for all buckets.
     pub bucket: Option<BucketName>,
-    /// The access.
+    /// Access level granted.
     pub access: Access,
 }
 
 impl Scope {
-    /// Whether this allows `access` to `bucket`; none asks for all of them.
+    /// Returns true if the scope grants `access` to `bucket`. `None` requests access to all buckets.
     pub fn allows(&self, bucket: Option<&BucketName>, access: Access) -> bool {
         self.access >= access && (self.bucket.is_none() || self.bucket.as_ref() == bucket)
     }
@@ -125,45 +125,46 @@ impl<'de> Deserialize<'de> for Scope {
     }
 }
 
-/// A user and what they may do. Users without an entry may do nothing.
+/// A user and their permissions. A user without a record has no permissions.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 pub struct User {
-    /// Their name, as in their certificate.
+    /// Name of the user, as in their certificate.
     pub name: NodeName,
-    /// At most [`MAX_SCOPES`].
+    /// Scopes granted to the user, at most [`MAX_SCOPES`].
     pub scopes: Vec<Scope>,
 }
 
-/// Certificates of this holder that were issued by an earlier map are refused everywhere. Versions of the map
-/// only rise, also over restores, so no clock has a say in this.
+/// Revokes all certificates of a principal that were issued under an earlier version of the cluster map. Map
+/// versions only increase, even across restores, so revocation does not depend on any clock.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 pub struct Revocation {
-    /// The holder.
+    /// Principal whose certificates are revoked.
     #[serde(flatten)]
     pub actor: Actor,
-    /// Version of the map that it came with; [`Revocation::FOR_GOOD`] refuses all certificates, also later
-    /// ones.
+    /// Version of the cluster map that added the revocation. [`Revocation::FOR_GOOD`] also revokes future
+    /// certificates.
     pub before: u64,
-    /// When that was, in milliseconds since the Unix epoch by the cluster's clock.
+    /// Time of the revocation by the cluster clock, in milliseconds since the Unix epoch.
     pub at_ms: u64,
 }
 
 impl Revocation {
-    /// For holders that could issue themselves another certificate.
+    /// Value of `before` that revokes permanently. Used for principals that could issue themselves a new
+    /// certificate.
     pub const FOR_GOOD: u64 = u64::MAX;
 }
 
-/// Names a token without giving away its secret: BLAKE3 of it.
+/// Public id of a join token: a BLAKE3 hash of its secret.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
 pub struct TokenId(pub [u8; 32]);
 
 impl TokenId {
-    /// The id of the token with this secret.
+    /// Returns the id of the token with this secret.
     pub fn of(secret: &[u8; 32]) -> Self {
         Self(blake3::derive_key("wmall 2026 join token id v1", secret))
     }
 
-    /// The short form that people use.
+    /// Returns the short form that is shown to users: 12 hex digits.
     pub fn short(&self) -> String {
         crate::ids::to_hex(&self.0[..6])
     }
@@ -189,50 +190,51 @@ impl Serialize for TokenId {
 
 text_schema!(TokenId, "12 hexadecimal digits.");
 
-/// The rights of a token.
+/// A join token and what it grants.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, JsonSchema)]
 pub struct TokenRecord {
-    /// The token.
+    /// Id of the token.
     pub id: TokenId,
-    /// The role of its holder.
+    /// Role of the principal that joins with the token.
     pub role: Role,
-    /// Under which name; none leaves the choice of an unused one to the holder.
+    /// Name that the principal must use. If unset, it may choose any unused name.
     pub name: Option<NodeName>,
-    /// The scopes of the new user.
+    /// Scopes granted to the new user.
     pub scopes: Vec<Scope>,
-    /// Until when it is good.
+    /// Expiry time, in milliseconds since the Unix epoch.
     pub expires_ms: u64,
-    /// The operator who made it.
+    /// Operator who created the token.
     pub created_by: Option<Actor>,
-    /// True if every disk of the data node that joins with it waits for an operator's layout.
+    /// Whether the disks of a data node that joins with this token get no data until an operator applies a
+    /// layout.
     pub wait_for_layout: bool,
-    /// The name that it was used for, and BLAKE3 of the key: the same key may ask again, since an answer may
-    /// have been lost on the way.
+    /// Once the token is used: the name it was used for, and the BLAKE3 hash of the key. The same key may
+    /// retry, in case the response was lost.
     pub used: Option<(NodeName, [u8; 32])>,
 }
 
-/// A line of the audit log: what an operator did, or tried to do.
+/// An entry of the audit log: an action that an operator performed or attempted.
 ///
-/// Each line carries the hash of the one before it, so that a line that was changed or taken out later shows.
+/// Each entry contains the hash of the previous one, so changing or removing an entry can be detected.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 pub struct AuditRecord {
-    /// Its number, from 1 on without gaps.
+    /// Sequence number, starting at 1, without gaps.
     pub number: u64,
-    /// When, by the cluster's clock.
+    /// Time of the action by the cluster clock, in milliseconds since the Unix epoch.
     pub at_ms: u64,
-    /// The actor; none for an act of a token's holder.
+    /// Principal who acted. Unset if the caller used a join token.
     pub by: Option<Actor>,
-    /// The act, as the command that asks for it.
+    /// The action, written as the command that requests it.
     pub act: String,
-    /// Why it was refused; none if it was done.
+    /// Error code if the action was rejected. Unset if it succeeded.
     pub refused: Option<ErrorCode>,
-    /// [`AuditRecord::hash`] of the line before; zeros for the first.
+    /// [`AuditRecord::hash`] of the previous entry, or zeros for the first entry.
     #[serde(with = "hex")]
     #[schemars(with = "String")]
     pub before: [u8; 32],
 }
 
-/// A hash as text.
+/// Serializes a hash as hex digits.
 mod hex {
     use serde::{Deserialize, Deserializer, Serializer};
 
@@ -248,7 +250,8 @@ mod hex {
 }
 
 impl AuditRecord {
-    /// BLAKE3 over the line; every part with its length before it. `docs/formats.md` has the layout.
+    /// Returns the BLAKE3 hash of the entry. Text fields are length-prefixed; the layout is in
+    /// `docs/formats.md`.
     pub fn hash(&self) -> [u8; 32] {
         let by = self.by.as_ref().map(Actor::to_string).unwrap_or_default();
         let refused = self.refused.map_or("", ErrorCode::as_str);

@@ -1,8 +1,7 @@
-//! The requests of operators about nodes and disks, and the jobs that follow.
+//! Operator requests that concern nodes and disks, and the jobs that they start.
 //!
-//! A job is durable: it is a record of the state machine, and what it does is done by the repair planner,
-//! which goes by the marks that the job has set on its disks. So no job is lost with a leader, and none has
-//! to be resumed.
+//! A job is a durable record in the state machine. It only sets flags on its disks, and the repair planner
+//! does the work. Jobs therefore survive a leader change and need no recovery.
 
 use bincode::{Decode, Encode};
 use schemars::JsonSchema;
@@ -12,16 +11,16 @@ use crate::ids::DiskId;
 use crate::names::NodeName;
 use crate::node_or_disk::NodeOrDisk;
 
-/// Jobs that are remembered; the oldest that have ended go.
+/// Maximum number of jobs kept. The oldest finished jobs are pruned first.
 pub const MAX_JOBS: usize = 1024;
 
-/// The kind of a job.
+/// Kind of a job.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum JobKind {
-    /// Empties disks.
+    /// Moves all data off some disks.
     Drain,
-    /// Empties a disk into another one.
+    /// Moves all data from one disk to another.
     Replace,
 }
 
@@ -30,7 +29,7 @@ pub enum JobKind {
 pub type Place = NodeOrDisk;
 
 impl JobKind {
-    /// The word, as it is printed.
+    /// Returns the kind's name as it is printed.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Drain => "drain",
@@ -39,22 +38,22 @@ impl JobKind {
     }
 }
 
-/// How a job is.
+/// State of a job.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum JobState {
-    /// Under way.
+    /// The job is in progress.
     Running,
-    /// Held by an operator: nothing more begins to move.
+    /// An operator paused the job. No new moves start.
     Paused,
-    /// Its disks are empty.
+    /// The job finished and its disks are empty.
     Done,
-    /// Given up by an operator: its disks keep what they have, and take pieces again.
+    /// An operator cancelled the job. Its disks keep their remaining data and accept new pieces again.
     Cancelled,
 }
 
 impl JobState {
-    /// The word, as it is printed.
+    /// Returns the state's name as it is printed.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Running => "running",
@@ -64,59 +63,60 @@ impl JobState {
         }
     }
 
-    /// Whether nothing changes it any more.
+    /// Returns true if the job is done or cancelled, so that its state is final.
     pub fn has_ended(self) -> bool {
         matches!(self, Self::Done | Self::Cancelled)
     }
 }
 
-/// A job.
+/// A drain or replace job.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 pub struct Job {
-    /// Its number: 1, 2, 3 and so on, for ever.
+    /// Job number, starting at 1 and never reused.
     pub number: u64,
-    /// The kind.
+    /// Kind of the job.
     pub kind: JobKind,
-    /// To what, in the words of the command line.
+    /// Target node or disk, as it is written on the command line.
     pub what: String,
-    /// The disks that it empties.
+    /// Disks that the job drains.
     pub disks: Vec<DiskId>,
-    /// Where to, if that was said.
+    /// Disk that receives the data, if one was specified.
     pub successor: Option<DiskId>,
-    /// How it is.
+    /// Current state of the job.
     pub state: JobState,
-    /// Slots of groups that the disks had when it began.
+    /// Number of placement group slots on the disks when the job started.
     pub slots: u64,
-    /// Bytes of these, about.
+    /// Estimated bytes in those slots.
     pub bytes: u64,
-    /// When it began, in milliseconds since the Unix epoch.
+    /// When the job was created, in milliseconds since the Unix epoch.
     pub created_ms: u64,
-    /// When it ended.
+    /// When the job finished or was cancelled, in milliseconds since the Unix epoch.
     pub ended_ms: Option<u64>,
-    /// For how long it had run when it was paused last, without pauses.
+    /// Total running time before the most recent pause, in milliseconds.
     pub ran_ms: u64,
-    /// Since when it runs; none while it does not.
+    /// When the job last started or resumed, in milliseconds since the Unix epoch. Unset while it is not
+    /// running.
     pub running_since_ms: Option<u64>,
 }
 
-/// A job, and how far it is.
+/// A job and its progress.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 pub struct JobView {
-    /// The job.
+    /// The job's record.
     #[serde(flatten)]
     pub job: Job,
-    /// Slots that its disks still have.
+    /// Number of slots still assigned to the job's disks.
     pub slots_left: u64,
-    /// Slots that they have given away and still hold the pieces of, until the new disks have them.
+    /// Number of slots that were reassigned, but whose pieces stay until the new disks have copied them.
     pub leaving: u64,
-    /// Slots for which there is no other disk now.
+    /// Number of slots that no other disk can currently take.
     pub stuck: u64,
-    /// In about so many milliseconds it is done, if it goes on like this.
+    /// Estimated time to completion at the current rate, in milliseconds.
     pub eta_ms: Option<u64>,
 }
 
 impl JobView {
-    /// Parts of a thousand that are done.
+    /// Returns the job's progress in thousandths.
     pub fn permille(&self) -> u64 {
         let left = self.slots_left + self.leaving;
         if self.job.state == JobState::Done || self.job.slots == 0 {
@@ -125,7 +125,8 @@ impl JobView {
         1000 - (left.min(self.job.slots) * 1000 / self.job.slots)
     }
 
-    /// The time that is left, by the time that it took so far.
+    /// Estimates the remaining milliseconds from the rate so far. Returns `None` if the job is not running or
+    /// has made no progress.
     pub fn eta(job: &Job, left: u64, now_ms: u64) -> Option<u64> {
         let running = now_ms.saturating_sub(job.running_since_ms?) + job.ran_ms;
         let done = job.slots.checked_sub(left).filter(|done| *done > 0)?;
@@ -136,16 +137,16 @@ impl JobView {
 /// An operator's change to a job.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub enum JobChange {
-    /// No further slot begins to move.
+    /// Stops starting new moves.
     Pause,
-    /// It goes on.
+    /// Continues a paused job.
     Resume,
-    /// It ends here.
+    /// Ends the job without finishing it.
     Cancel,
 }
 
 impl JobChange {
-    /// The word of the command line.
+    /// Returns the name of the corresponding CLI command.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Pause => "pause",
@@ -155,50 +156,51 @@ impl JobChange {
     }
 }
 
-/// A request of an operator about nodes and disks. Unsafe steps are refused with what makes them so.
+/// An operator request that concerns nodes or disks. An unsafe request is rejected with the reason.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub enum Operation {
-    /// Has disks emptied; they get nothing new. Answered with the job's number.
+    /// Moves all data off the disks and stops placing new data on them. The response is the job's number.
     Drain(NodeOrDisk),
-    /// Lets disks keep what they have, and take pieces again.
+    /// Cancels a drain: the disks keep their remaining data and accept new pieces again.
     Undrain(NodeOrDisk),
-    /// Has a disk emptied into another one. Answered with the job's number.
+    /// Moves all data from one disk to another. The response is the job's number.
     Replace {
-        /// The disk to be emptied.
+        /// Disk to drain.
         old: NodeOrDisk,
-        /// The disk that takes over.
+        /// Disk that receives the data.
         new: NodeOrDisk,
     },
-    /// Changes a job.
+    /// Pauses, resumes or cancels a job.
     Job {
-        /// Its number.
+        /// Number of the job.
         number: u64,
-        /// The change.
+        /// Change to make.
         change: JobChange,
     },
-    /// Has a node's silence cause no repairs for a while, but for chunks that the next loss would lose.
+    /// Puts a node into maintenance. While it is down, only chunks that one more failure would lose are
+    /// repaired.
     Maintenance {
-        /// The node.
+        /// Name of the data node.
         node: NodeName,
-        /// For how long, in milliseconds; no longer at all, if none.
+        /// Duration in milliseconds. `None` ends the maintenance.
         for_ms: Option<u64>,
-        /// Although chunks could not be read without it.
+        /// Whether to proceed even if some chunks would be unreadable without the node.
         force: bool,
     },
-    /// Changes the layout draft, or what it is a draft of.
+    /// Edits, applies or discards the layout draft.
     Layout(crate::layout::LayoutChange),
-    /// Leaves a finding out of what `wmall health` judges by.
+    /// Mutes a finding, so that it does not affect the result of `wmall health`.
     Mute {
-        /// Its code.
+        /// Code of the finding.
         code: String,
-        /// For how long, in milliseconds; no longer at all, if none.
+        /// Duration in milliseconds. `None` removes the mute.
         for_ms: Option<u64>,
     },
-    /// Forgets a disk that has nothing and will not come back.
+    /// Removes an empty disk that will not come back from the cluster map.
     Forget(NodeOrDisk),
-    /// Lets a disk out of quarantine. Its pieces count only once they have been looked through.
+    /// Releases a disk from quarantine. Its pieces count only after they have been rechecked.
     Release(NodeOrDisk),
-    /// Raises the cluster's feature level. Refused unless every process knows it.
+    /// Raises the cluster's feature level. Rejected unless every process supports the new level.
     RaiseFeatureLevel(u32),
 }
 
@@ -225,7 +227,7 @@ mod tests {
 
     #[test]
     fn the_time_left_goes_by_the_time_that_it_ran() {
-        // A quarter took a second and a half: three times that is left.
+        // The first quarter took 1.5 s, so three times that remains.
         assert_eq!(JobView::eta(&job(100), 75, 2000), Some(4500));
         assert_eq!(JobView::eta(&job(100), 100, 2000), None, "nothing is done yet");
         assert_eq!(JobView::eta(&Job { running_since_ms: None, ..job(100) }, 75, 2000), None, "paused");

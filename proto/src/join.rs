@@ -1,5 +1,7 @@
-//! How somebody without a certificate gets one: a token, given by an operator, and the one question that is
-//! answered to strangers. It has an ALPN, a port and messages of its own; nothing else is offered there.
+//! Joining the cluster: a process without a certificate exchanges an operator's join token for one.
+//!
+//! This is the only request that unauthenticated peers may make. It has its own ALPN, port and messages, and
+//! nothing else is served on that port.
 
 use std::fmt;
 use std::str::FromStr;
@@ -13,69 +15,69 @@ use crate::ids::ClusterId;
 use crate::names::NodeName;
 use crate::{Role, RpcError, codec};
 
-/// ALPN token of the port where strangers ask.
+/// ALPN token of the join port.
 pub const JOIN_ALPN: &[u8] = b"wmall-join/1";
-/// The most bytes that a question or an answer on that port may have.
+/// Maximum size in bytes of a request or response on the join port.
 pub const MAX_JOIN_MESSAGE: usize = 16 << 10;
-/// Metadata nodes that a token may name.
+/// Maximum number of metadata nodes in a token.
 const MAX_ADDRESSES: usize = 8;
 const PREFIX: &str = "wmall-join-1.";
 
-/// A metadata node as a token names it: calls go to `address`, strangers to `join`.
+/// A metadata node as it is listed in a join token.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct JoinAddress {
-    /// Its name.
+    /// Name of the metadata node.
     pub name: NodeName,
-    /// Where it answers calls.
+    /// Address for authenticated calls.
     pub address: Address,
-    /// Where it answers strangers.
+    /// Address for join requests.
     pub join: Address,
 }
 
-/// A token, as an operator hands it over. It is a secret until it has been used.
+/// A join token as an operator hands it out. Keep it secret until it has been used.
 #[derive(Clone, PartialEq, Eq, Encode, Decode)]
 pub struct JoinToken {
-    /// The cluster.
+    /// Id of the cluster to join.
     pub cluster: ClusterId,
-    /// BLAKE3 of the cluster's CA certificate: who can't show that one is not the cluster.
+    /// BLAKE3 hash of the cluster's CA certificate, by which the joining process authenticates the cluster.
     pub ca: [u8; 32],
-    /// The secret that makes it valid.
+    /// Secret that authorizes the join.
     pub secret: [u8; 32],
-    /// The role of its holder.
+    /// Role that the token grants.
     pub role: Role,
-    /// Under which name, if that is fixed.
+    /// Name that the joining process must use, if the token fixes one.
     pub name: Option<NodeName>,
-    /// Whom to ask.
+    /// Metadata nodes to contact.
     pub metadata: Vec<JoinAddress>,
 }
 
 impl JoinToken {
-    /// Its id, by which operators and metadata nodes know it.
+    /// Returns the token's public id, by which operators and metadata nodes refer to it.
     pub fn id(&self) -> TokenId {
         TokenId::of(&self.secret)
     }
 
-    /// Where the cluster's calls go, for a configuration.
+    /// Returns the addresses of the metadata nodes for authenticated calls, for use in a configuration file.
     pub fn addresses(&self) -> Vec<MetadataAddress> {
         let address = |m: &JoinAddress| MetadataAddress { name: m.name.clone(), address: m.address.clone() };
         self.metadata.iter().map(address).collect()
     }
 }
 
-// Not the secret.
+// Omits the secret.
 impl fmt::Debug for JoinToken {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "JoinToken({}, {})", self.id(), self.role)
     }
 }
 
-/// Why a text is no token.
+/// Error from parsing a [`JoinToken`].
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum TokenError {
-    /// It does not begin as one.
+    /// The text does not start with the token prefix.
     #[error("not a join token; a token starts with {PREFIX}")]
     Prefix,
-    /// Characters are missing, added or changed.
+    /// The token is truncated or altered.
     #[error("the join token is truncated or corrupt; copy the whole token again")]
     Damaged,
 }
@@ -107,14 +109,14 @@ impl FromStr for JoinToken {
     }
 }
 
-/// The one question that strangers may ask.
+/// Request to exchange a join token for a certificate.
 #[derive(Clone, PartialEq, Eq, Encode, Decode)]
 pub struct JoinRequest {
     /// The token's secret.
     pub secret: [u8; 32],
-    /// The name that the certificate should have.
+    /// Name to put in the certificate.
     pub name: NodeName,
-    /// A PKCS #10 request (RFC 2986), DER: its signature proves that the asker has the key.
+    /// DER-encoded PKCS #10 request (RFC 2986). Its signature proves that the sender has the private key.
     pub csr: Vec<u8>,
 }
 
@@ -125,7 +127,11 @@ impl fmt::Debug for JoinRequest {
 }
 
 impl JoinRequest {
-    /// Decodes what a stranger sent.
+    /// Decodes a request from an unauthenticated peer.
+    ///
+    /// # Errors
+    ///
+    /// Fails if `bytes` is longer than [`MAX_JOIN_MESSAGE`] or is malformed.
     pub fn decode(bytes: &[u8]) -> Result<Self, codec::CodecError> {
         if bytes.len() > MAX_JOIN_MESSAGE {
             return Err(codec::CodecError::TooLarge { length: bytes.len(), limit: MAX_JOIN_MESSAGE });
@@ -134,18 +140,18 @@ impl JoinRequest {
     }
 }
 
-/// A certificate with what it takes to use it; each DER.
+/// A newly issued certificate with its chain, all DER-encoded.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct IssuedCertificate {
-    /// The certificate.
+    /// The principal's certificate.
     pub certificate: Vec<u8>,
-    /// That of the issuer, which the CA has signed.
+    /// The issuer's certificate, signed by the cluster CA.
     pub issuer: Vec<u8>,
-    /// That of the CA.
+    /// The cluster CA's certificate.
     pub ca: Vec<u8>,
 }
 
-/// The answer to a [`JoinRequest`].
+/// Response to a [`JoinRequest`].
 pub type JoinReply = Result<IssuedCertificate, RpcError>;
 
 #[cfg(test)]

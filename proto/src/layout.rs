@@ -1,5 +1,5 @@
-//! The layout: which share of the placement each disk has. A draft is staged, looked at, and applied as a
-//! whole.
+//! The layout: the weights and zones that determine each disk's share of the data. Changes are staged in a
+//! draft, reviewed, and applied atomically.
 
 use bincode::{Decode, Encode};
 use schemars::JsonSchema;
@@ -9,102 +9,102 @@ use crate::ids::DiskId;
 use crate::names::{NodeName, ZoneName};
 use crate::node_or_disk::NodeOrDisk;
 
-/// The largest weight that a disk may have.
+/// Maximum weight of a disk.
 pub const MAX_WEIGHT: u32 = 1_000_000;
 
-/// Whether a disk may have this weight: 1 to [`MAX_WEIGHT`].
+/// Returns true if `weight` is a valid disk weight: 1 to [`MAX_WEIGHT`].
 pub fn is_weight(weight: u32) -> bool {
     (1..=MAX_WEIGHT).contains(&weight)
 }
 
-/// An operator's change to the draft.
+/// An operator's change to the layout draft.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub enum LayoutChange {
-    /// Gives a disk another weight, in the draft.
+    /// Stages a new weight for a disk.
     Stage {
-        /// The disk.
+        /// Disk to change.
         disk: NodeOrDisk,
-        /// Its weight: 1 to [`MAX_WEIGHT`].
+        /// New weight: 1 to [`MAX_WEIGHT`].
         weight: u32,
     },
-    /// Makes the draft the layout, if it is still the one that was looked at.
+    /// Applies the draft, unless it has changed since it was reviewed.
     Apply {
-        /// [`LayoutDraft::version`] of what was looked at.
+        /// [`LayoutDraft::version`] of the draft that was reviewed.
         version: u64,
     },
-    /// Drops the draft.
+    /// Discards the draft.
     Revert,
-    /// Takes into the draft what waits of a node: weights of its disks, and its zone.
+    /// Stages the disk weights and the zone that a node has requested and that await approval.
     Accept {
-        /// The node.
+        /// Node whose request is accepted.
         node: NodeName,
     },
 }
 
-/// Weights that are not in force yet.
+/// Weight and zone changes that are staged but not yet applied.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 pub struct LayoutDraft {
-    /// Raft index of the last change to it.
+    /// Raft index of the last change to the draft.
     pub version: u64,
-    /// The disks whose weights change, in the order of their numbers.
+    /// New disk weights, sorted by disk id.
     pub weights: Vec<(DiskId, u32)>,
-    /// The nodes whose zones change, in the order of their names.
+    /// New node zones, sorted by node name.
     pub zones: Vec<(NodeName, ZoneName)>,
 }
 
 impl LayoutDraft {
-    /// True if nothing is staged.
+    /// Returns true if nothing is staged.
     pub fn is_empty(&self) -> bool {
         self.weights.is_empty() && self.zones.is_empty()
     }
 }
 
-/// A disk in the layout, and what the draft would do to it.
+/// A disk in the layout, and the effect that the draft would have on it.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 pub struct LayoutDisk {
-    /// Its number.
+    /// Id of the disk.
     pub disk: DiskId,
-    /// Its node.
+    /// Node that the disk belongs to.
     pub node: NodeName,
-    /// Its name there.
+    /// Name of the disk on its node.
     pub name: String,
-    /// Its node's zone.
+    /// Current zone of the node.
     pub zone: ZoneName,
-    /// Its weight.
+    /// Current weight of the disk.
     pub weight: u32,
-    /// Its node's zone by the draft.
+    /// Zone of the node in the draft.
     pub draft_zone: ZoneName,
-    /// The zone that its node asks for, if that waits.
+    /// Zone that the node has requested, if it awaits approval.
     pub waiting_zone: Option<ZoneName>,
-    /// Its weight by the draft.
+    /// Weight of the disk in the draft.
     pub draft_weight: u32,
-    /// The weight that its node asks for, if that waits.
+    /// Weight that the node has requested for the disk, if it awaits approval.
     pub waiting_weight: Option<u32>,
-    /// Slots of groups that it has.
+    /// Number of placement group slots on the disk now.
     pub slots: u64,
-    /// Slots that it would have in the end.
+    /// Number of slots on the disk once the draft is applied and all moves finish.
     pub draft_slots: u64,
-    /// Bytes that would come to it, about.
+    /// Estimated bytes that would move to the disk.
     pub bytes_in: u64,
-    /// Bytes that would leave it, about.
+    /// Estimated bytes that would move off the disk.
     pub bytes_out: u64,
-    /// Why it would get nothing, if so.
+    /// Why the disk would receive no data, if that is the case.
     pub why_nothing: Option<String>,
 }
 
-/// The layout and the draft.
+/// The current layout and a preview of the draft.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 pub struct LayoutView {
-    /// The draft's version, for `apply`; none if nothing is staged.
+    /// Version of the draft, to pass to `apply`. Unset if nothing is staged.
     pub version: Option<u64>,
-    /// All disks.
+    /// Current and draft placement of every disk.
     pub disks: Vec<LayoutDisk>,
-    /// Slots that would move, if the draft is applied.
+    /// Number of slots that would move if the draft were applied.
     pub slots: u64,
-    /// Bytes that would move, about.
+    /// Estimated bytes that would move.
     pub bytes: u64,
-    /// Bytes that would come to each zone and leave it, about.
+    /// For each zone: its name, and the estimated bytes that would move in and out.
     pub zones: Vec<(ZoneName, u64, u64)>,
-    /// Slots that should move and would have no place.
+    /// Number of slots that would need to move but that no disk could take.
     pub stuck: u64,
 }

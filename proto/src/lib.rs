@@ -1,8 +1,8 @@
-//! The words every part of the cluster shares: ids, schemes, pools, placement-group rows,
-//! receipts, grades, RPC messages, error codes, and the one codec that carries them.
+//! Types shared by every part of the cluster: ids, redundancy schemes, pools, placement groups, receipts,
+//! redundancy grades, RPC messages, error codes, and the codec that encodes them.
 //!
-//! Everything here is a value. This crate opens no file, reads no clock, draws no random number and talks to
-//! no socket; clippy's `disallowed-methods` and the table in `tests/` hold it to that.
+//! The crate is pure: it opens no files or sockets, reads no clock and generates no random numbers. Clippy's
+//! `disallowed-methods` and the dependency table in `tests/` enforce this.
 
 #![warn(missing_docs)]
 
@@ -56,12 +56,12 @@ pub use release::Release;
 pub use scheme::Scheme;
 pub use topology::Topology;
 
-/// Newest version of the wire protocol; the one before it is spoken as well. A peer that speaks neither is
-/// refused by name (ALPN) before a byte of a message is read.
+/// Newest version of the wire protocol. The previous version is also supported. A peer that supports neither
+/// is rejected during ALPN negotiation, before any message is read.
 pub const PROTOCOL_VERSION: u16 = 2;
 
-/// ALPN token of version 1.
+/// ALPN token of protocol version 1.
 pub const ALPN: &[u8] = b"wmall/1";
-/// ALPN token of version 2, which has traces: a call may begin with the one that it belongs to
-/// ([`codec::TRACED`]). A process of an earlier release does not offer it, and is told of no trace.
+/// ALPN token of protocol version 2, which adds tracing: a call may begin with its trace context
+/// ([`codec::TRACED`]). Earlier releases do not offer this token and are sent no trace context.
 pub const TRACED_ALPN: &[u8] = b"wmall/2";

@@ -1,4 +1,4 @@
-//! Names that people give. Each is checked once, where it enters, and is plain text from then on.
+//! User-assigned names. Each type validates its text on construction, so a value is always valid.
 
 use std::fmt;
 use std::str::FromStr;
@@ -7,33 +7,33 @@ use bincode::{Decode, Encode};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// Why a name was refused.
+/// Error from validating a name.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum NameError {
     /// The name is empty.
     #[error("the {kind} name must not be empty")]
     Empty {
-        /// The kind of name.
+        /// Kind of name, such as `bucket`.
         kind: &'static str,
     },
-    /// Longer than the limit.
+    /// The name is too long.
     #[error("the {kind} name is too long: {length} bytes, limit {limit}")]
     TooLong {
-        /// The kind of name.
+        /// Kind of name, such as `bucket`.
         kind: &'static str,
-        /// The most bytes it may have.
+        /// Maximum length in bytes.
         limit: usize,
-        /// How many this one has.
+        /// Actual length in bytes.
         length: usize,
     },
-    /// A character that the kind of name does not allow.
+    /// The name contains a character that is not allowed.
     #[error("the {kind} name has an invalid character {found:?}; use {allowed}")]
     Character {
-        /// The kind of name.
+        /// Kind of name, such as `bucket`.
         kind: &'static str,
-        /// The rule, in words.
+        /// Description of the allowed characters.
         allowed: &'static str,
-        /// The first character that breaks it.
+        /// First character that breaks the rule.
         found: char,
     },
 }
@@ -61,8 +61,8 @@ fn check_object(kind: &'static str, text: &str) -> Result<(), NameError> {
     }
 }
 
-/// RFC 1123 names, and the underscores that service names have in practice. Resolvers read a last part of
-/// digits as an IP address, whole or not.
+/// RFC 1123 names, plus underscores, which service names use in practice. The last label must not be all
+/// digits, because resolvers would read the name as a full or partial IP address.
 const HOST_RULE: &str =
     "dot-separated labels of letters, digits, '-' and '_', with a last label that is not a number";
 
@@ -73,7 +73,7 @@ fn check_host(kind: &'static str, text: &str) -> Result<(), NameError> {
     if let Some(found) = text.chars().find(|&c| !allowed(c)) {
         return refused(found);
     }
-    // One dot may stand at the end: the name is absolute then.
+    // A single trailing dot is allowed and makes the name absolute.
     let parts = || text.strip_suffix('.').unwrap_or(text).split('.');
     if parts().any(str::is_empty) {
         return refused('.');
@@ -103,20 +103,25 @@ macro_rules! name {
         pub struct $name(String);
 
         impl $name {
-            /// Checks the text and takes it.
+            /// Validates `text` and wraps it.
+            ///
+            /// # Errors
+            ///
+            /// Fails if the text is empty, is too long, or contains a character that this kind of name does
+            /// not allow.
             pub fn new(text: impl Into<String>) -> Result<Self, NameError> {
                 let text = text.into();
                 $check($kind, &text)?;
                 Ok(Self(text))
             }
 
-            /// The text.
+            /// Returns the name as a string.
             pub fn as_str(&self) -> &str {
                 &self.0
             }
         }
 
-        // Names off the wire pass the same check as names from a keyboard.
+        // Names from the wire get the same validation as names that a user types.
         impl<C> Decode<C> for $name {
             fn decode<D: bincode::de::Decoder<Context = C>>(
                 d: &mut D,
@@ -155,27 +160,27 @@ macro_rules! name {
 }
 
 name!(
-    /// A node of the cluster: `metadata-1`, `data-2`; also the DNS name in its certificate.
+    /// Name of a node, such as `metadata-1` or `data-2`. It is also the DNS name in the node's certificate.
     NodeName, "node", check_label
 );
 name!(
-    /// A pool: `3x`, `rs-4-2`.
+    /// Name of a pool, such as `3x` or `rs-4-2`.
     PoolName, "pool", check_label
 );
 name!(
-    /// A bucket: a flat namespace of objects that belongs to one pool.
+    /// Name of a bucket. A bucket is a flat namespace of objects that belongs to one pool.
     BucketName, "bucket", check_label
 );
 name!(
-    /// A zone: a failure domain, as the operator draws it.
+    /// Name of a zone. A zone is a failure domain defined by the operator.
     ZoneName, "zone", check_label
 );
 name!(
-    /// A host: what DNS or `/etc/hosts` lead to an IP address.
+    /// A host name, resolved to an IP address by DNS or `/etc/hosts`.
     HostName, "host", check_host
 );
 name!(
-    /// An object's name within its bucket: any UTF-8 without control characters, up to 1024 bytes.
+    /// Name of an object within its bucket: up to 1024 bytes of UTF-8 without control characters.
     ObjectName, "object", check_object
 );
 

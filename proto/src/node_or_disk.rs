@@ -1,4 +1,4 @@
-//! A node or a disk, as operators name it: `data-1`, `data-1/disk-2`.
+//! Selects a node or a disk in operator commands: `data-1`, `data-1/disk-2`.
 
 use std::fmt;
 use std::str::FromStr;
@@ -10,14 +10,14 @@ use crate::names::{NameError, NodeName};
 /// A data node, or one of its disks: `NODE` or `NODE/DISK`.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct NodeOrDisk {
-    /// The node.
+    /// Name of the data node.
     pub node: NodeName,
-    /// The disk's name on it; all of its disks, if none.
+    /// Name of the disk on that node. `None` selects all of its disks.
     pub disk: Option<NodeName>,
 }
 
 impl NodeOrDisk {
-    /// A whole node.
+    /// Selects a whole node.
     pub fn node(node: NodeName) -> Self {
         Self { node, disk: None }
     }

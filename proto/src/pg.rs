@@ -1,4 +1,4 @@
-//! Placement groups: the slice of a pool's chunk-id space that shares one row of disks.
+//! Placement groups. Each is a slice of a pool's chunk id space whose chunks share one replica set.
 
 use bincode::{Decode, Encode};
 use schemars::JsonSchema;
@@ -6,12 +6,12 @@ use serde::{Deserialize, Serialize};
 
 use crate::ids::{ChunkId, DiskId, PoolId};
 
-/// The most bits of the id that choose the group: 65,536 groups a pool.
+/// Maximum number of chunk id bits that select the placement group: 65,536 groups per pool.
 pub const MAX_PG_BITS: u8 = 16;
-/// 1,024 groups.
+/// Default number of chunk id bits that select the placement group: 1,024 groups per pool.
 pub const DEFAULT_PG_BITS: u8 = 10;
 
-/// A group's number within its pool.
+/// Number of a placement group within its pool.
 #[derive(
     Debug,
     Clone,
@@ -31,14 +31,14 @@ pub const DEFAULT_PG_BITS: u8 = 10;
 pub struct PgId(pub u32);
 
 impl PgId {
-    /// The group of a chunk: the first `bits` bits of its id, big-endian.
+    /// Returns the placement group of a chunk: the first `bits` bits of its id, big-endian.
     pub fn of(chunk: &ChunkId, bits: u8) -> Self {
         let head = u32::from_be_bytes([chunk.0[0], chunk.0[1], chunk.0[2], chunk.0[3]]);
         let bits = u32::from(bits.min(MAX_PG_BITS));
         Self(if bits == 0 { 0 } else { head >> (32 - bits) })
     }
 
-    /// The smallest and the largest chunk id of the group, both inclusive.
+    /// Returns the smallest and largest chunk id in the placement group, both inclusive.
     pub fn range(self, bits: u8) -> (ChunkId, ChunkId) {
         let bits = u32::from(bits.min(MAX_PG_BITS));
         let (mut low, mut high) = ([0u8; 32], [0xffu8; 32]);
@@ -51,85 +51,88 @@ impl PgId {
     }
 }
 
-/// Where a group's pieces are: slot `i` of every chunk is on `slots[i]`.
+/// Replica set of a placement group: piece `i` of every chunk in the group is stored on disk `slots[i]`.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 pub struct PgRow {
-    /// Rises with every change; a write that names an older one is refused.
+    /// Increases with every change. A write that uses an older version is rejected.
     pub version: u64,
-    /// One disk a slot.
+    /// Disk assigned to each slot.
     pub slots: Vec<DiskId>,
-    /// Per slot, the last Raft index at which something that it should hold went missing without a
-    /// ticket (the disk was wiped, or there were too many tickets); none if all of it is vouched for.
+    /// Dirty mark of each slot: the last Raft index at which the slot may have lost pieces without a repair
+    /// ticket, because the disk was wiped or there were too many tickets. Unset if the slot is clean.
     pub dirty_at: Vec<Option<u64>>,
-    /// Per slot that is on its way to its disk, where it comes from: the disk that had it last first. At most
-    /// [`MAX_SOURCES`]; nothing for a slot that has arrived.
+    /// For each slot that is moving, the disks that previously held it, most recent first. At most
+    /// [`MAX_SOURCES`] per slot; empty once the move has finished.
     pub sources: Vec<Vec<Source>>,
 }
 
-/// In [`PgRow::dirty_at`]: dirty since the metadata came out of a snapshot file. The disk's pieces have not
-/// been looked at, and may be all there.
+/// Value of [`PgRow::dirty_at`] for a slot that has not been checked since the metadata was restored from a
+/// snapshot. The disk may well have all its pieces.
 pub const UNVERIFIED: u64 = 0;
 
-/// Disks that a slot may come from at once: it may be moved so often before it has arrived.
+/// Maximum number of source disks per slot, and thus of times a slot can be reassigned before a move
+/// finishes.
 pub const MAX_SOURCES: usize = 4;
 
-/// A disk that a moving slot comes from. It keeps its pieces until the slot's disk has all of them.
+/// A disk that a slot is moving away from. It keeps its pieces until the new disk has all of them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 pub struct Source {
-    /// The disk.
+    /// Id of the source disk.
     pub disk: DiskId,
-    /// Raft index at which the slot was given away.
+    /// Raft index at which the slot was reassigned.
     pub since: u64,
-    /// Whether everything that was committed by then is vouched for on it, but for its tickets.
+    /// Whether the disk is known to hold every piece committed up to `since`, except those with repair
+    /// tickets.
     pub vouched: bool,
 }
 
 impl PgRow {
-    /// A first row.
+    /// Creates a replica set at version 1, with all slots clean.
     pub fn new(slots: Vec<DiskId>) -> Self {
         let (dirty_at, sources) = (vec![None; slots.len()], vec![Vec::new(); slots.len()]);
         Self { version: 1, slots, dirty_at, sources }
     }
 
-    /// Disks that may have pieces by this row, with their slots: first those that have the slots.
+    /// Returns every disk that may hold pieces of this group, with its slot: the assigned disks first, then
+    /// the sources of moving slots.
     pub fn holders(&self) -> impl Iterator<Item = (u8, DiskId)> + '_ {
         let slots = self.slots.iter().enumerate().map(|(i, &disk)| (i as u8, disk));
         let sources = self.sources.iter().enumerate();
         slots.chain(sources.flat_map(|(i, sources)| sources.iter().map(move |s| (i as u8, s.disk))))
     }
 
-    /// Whether this disk has a slot or is the source of one.
+    /// Returns true if the disk is assigned to a slot or is the source of one.
     pub fn involves(&self, disk: DiskId) -> bool {
         self.holders().any(|(_, holder)| holder == disk)
     }
 
-    /// The slot of which this disk is the source, if any.
+    /// Returns the slot for which the disk is a source, if any.
     pub fn source_slot_of(&self, disk: DiskId) -> Option<u8> {
         self.sources.iter().position(|s| s.iter().any(|s| s.disk == disk)).map(|i| i as u8)
     }
 
-    /// The source that counts for a slot that has not arrived, if there is one.
+    /// Returns the source whose pieces count while `slot` is moving, if there is one.
     pub fn vouching_source(&self, slot: usize) -> Option<Source> {
         self.sources.get(slot)?.iter().find(|s| s.vouched).copied()
     }
 
-    /// The slot that this disk has, if any.
+    /// Returns the slot assigned to the disk, if any.
     pub fn slot_of(&self, disk: DiskId) -> Option<u8> {
         self.slots.iter().position(|&d| d == disk).map(|i| i as u8)
     }
 
-    /// The dirty mark of this disk's slot, if it has one here that is dirty.
+    /// Returns the dirty mark of the disk's slot, or `None` if the disk has no slot or the slot is clean.
     pub fn dirty_mark(&self, disk: DiskId) -> Option<u64> {
         self.dirty_at[usize::from(self.slot_of(disk)?)]
     }
 
-    /// The slot that this disk has and is vouched for, if any.
+    /// Returns the slot assigned to the disk, unless that slot is dirty.
     pub fn clean_slot_of(&self, disk: DiskId) -> Option<u8> {
         self.slot_of(disk).filter(|slot| self.dirty_at[usize::from(*slot)].is_none())
     }
 }
 
-/// A group in full.
+/// Cluster-wide id of a placement group: its pool and its number.
 pub type PgKey = (PoolId, PgId);
 
 #[cfg(test)]

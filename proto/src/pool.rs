@@ -1,4 +1,4 @@
-//! Pools and buckets: what an operator creates before the first file goes in.
+//! Pools and buckets, which an operator creates before files are uploaded.
 
 use bincode::{Decode, Encode};
 use schemars::JsonSchema;
@@ -8,74 +8,76 @@ use crate::ids::PoolId;
 use crate::names::{BucketName, PoolName};
 use crate::scheme::Scheme;
 
-/// A scheme, a zone rule and a table of placement groups of its own.
+/// A pool: a set of placement groups that share a redundancy scheme and a zone rule.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 pub struct Pool {
-    /// Its number.
+    /// Id of the pool.
     pub id: PoolId,
-    /// Its name.
+    /// Name of the pool.
     pub name: PoolName,
-    /// How it keeps chunks.
+    /// Redundancy scheme of the pool's chunks.
     pub scheme: Scheme,
-    /// Its table has `1 << pg_bits` rows.
+    /// The pool has `1 << pg_bits` placement groups.
     pub pg_bits: u8,
 }
 
 /// A flat namespace of objects.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 pub struct Bucket {
-    /// Its name.
+    /// Name of the bucket.
     pub name: BucketName,
-    /// Where its objects' chunks live.
+    /// Pool that stores the chunks of the bucket's objects.
     pub pool: PoolId,
-    /// Objects in it now.
+    /// Number of current objects.
     pub objects: u64,
-    /// The sizes of those objects, added up.
+    /// Total size of the current objects, in bytes.
     pub bytes: u64,
-    /// When it was made, in milliseconds since the Unix epoch, by the leader's clock.
+    /// When the bucket was created by the leader's clock, in milliseconds since the Unix epoch.
     pub created_ms: u64,
-    /// The rules that its owner set.
+    /// Retention, undelete and quota rules.
     pub rules: BucketRules,
-    /// Former versions of its names that can still be had back.
+    /// Number of noncurrent versions that can still be restored.
     pub trash: u64,
-    /// Their sizes, added up.
+    /// Total size of the noncurrent versions, in bytes.
     pub trash_bytes: u64,
-    /// Bytes of parts of long files that wait for the rest of them.
+    /// Bytes in the committed parts of unfinished uploads.
     pub staged_bytes: u64,
-    /// The command that made it: Raft index of its entry, shifted by 16 bits, and its place in that. It tells
-    /// buckets of one name apart, whatever the clock says.
+    /// Position of the command that created the bucket: its entry's Raft index shifted left by 16 bits, plus
+    /// its index within the entry. Distinguishes buckets of the same name without relying on a clock.
     #[serde(skip)]
     pub made_at: u64,
-    /// It was removed, and its former versions go step by step. Such a bucket is hidden.
+    /// Whether the bucket was removed and its noncurrent versions are still being purged. Such a bucket is
+    /// hidden.
     #[serde(skip)]
     pub removing: bool,
 }
 
 impl Bucket {
-    /// Bytes that count for its quota: of its objects, of former versions, and of parts that wait.
+    /// Returns the bytes that count towards the quota: objects, noncurrent versions and parts of unfinished
+    /// uploads.
     pub fn all_bytes(&self) -> u64 {
         self.bytes.saturating_add(self.trash_bytes).saturating_add(self.staged_bytes)
     }
 }
 
-/// How long removed objects can be had back, unless the bucket says otherwise: a day.
+/// Default time during which a removed object can be restored, in milliseconds: one day.
 pub const DEFAULT_UNDELETE_MS: u64 = 86_400_000;
 
 /// The value of [`BucketRules::retention_ms`] that never expires.
 pub const RETAIN_FOREVER_MS: u64 = u64::MAX;
 
-/// The rules that a bucket's owner may set.
+/// Retention, undelete and quota rules of a bucket.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 pub struct BucketRules {
-    /// For so long after it was written no object may be removed or pointed elsewhere. Once set, it may be
-    /// lengthened and never shortened. 0 for none.
+    /// Milliseconds after an object is written during which it cannot be removed or overwritten. Can be
+    /// increased but never decreased. 0 disables retention.
     pub retention_ms: u64,
-    /// For so long a removed object can be had back.
+    /// Milliseconds during which a removed object can be restored.
     pub undelete_ms: u64,
-    /// The most objects it may hold, former versions included; none for no bound.
+    /// Maximum number of objects, including noncurrent versions. Unset for no limit.
     pub max_objects: Option<u64>,
-    /// The most bytes that its objects may add up to, with former versions and parts that wait; none for no
-    /// bound.
+    /// Maximum total size in bytes, including noncurrent versions and parts of unfinished uploads. Unset for
+    /// no limit.
     pub max_bytes: Option<u64>,
 }
 
@@ -85,15 +87,15 @@ impl Default for BucketRules {
     }
 }
 
-/// A change of a bucket's rules; what is none stays as it is.
+/// A change to a bucket's rules. Fields that are `None` stay unchanged.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode)]
 pub struct BucketChange {
     /// See [`BucketRules::retention_ms`].
     pub retention_ms: Option<u64>,
     /// See [`BucketRules::undelete_ms`].
     pub undelete_ms: Option<u64>,
-    /// See [`BucketRules::max_objects`]; the inner none lifts the bound.
+    /// See [`BucketRules::max_objects`]. `Some(None)` removes the limit.
     pub max_objects: Option<Option<u64>>,
-    /// See [`BucketRules::max_bytes`]; the inner none lifts the bound.
+    /// See [`BucketRules::max_bytes`]. `Some(None)` removes the limit.
     pub max_bytes: Option<Option<u64>>,
 }

@@ -1,21 +1,22 @@
-//! Fingerprints over ranges of chunk ids, by which a data node finds out cheaply whether it has what it
-//! should have: the same sum is taken over what the metadata say and over what the disk's index says, and
-//! only where they differ is the range cut and looked at again. A fingerprint proves presence, never content;
-//! scrub and challenges do that.
+//! Fingerprints of chunk id ranges, which let a data node check cheaply that it has every piece it should.
+//!
+//! The same fingerprint is computed from the metadata and from the disk's index. Only ranges that differ are
+//! split and compared again. A fingerprint shows that pieces are present, not that they are intact: scrubs
+//! and challenges check the content.
 
 use bincode::{Decode, Encode};
 
 use crate::ids::{ChunkId, DiskId, PoolId};
 
-/// A range as long as this is listed id by id instead of being cut again.
+/// A range with at most this many chunks is listed id by id instead of being split further.
 pub const LISTED: u64 = 256;
-/// Parts that a range is cut into where it differs.
+/// Number of parts into which a differing range is split.
 pub const PARTS: u16 = 16;
 
 /// A range of a pool's chunk ids, both ends inclusive.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct Range {
-    /// The pool.
+    /// Pool of the chunks.
     pub pool: PoolId,
     /// The first id.
     pub low: ChunkId,
@@ -24,11 +25,12 @@ pub struct Range {
 }
 
 impl Range {
-    /// The range in equal parts, by the 16 bits behind those that both ends share. A range of one id is one
-    /// part.
+    /// Splits the range into [`PARTS`] equal parts by the first 64 bits of the ids. A range that is too
+    /// narrow to split is returned whole.
     pub fn cut(&self) -> Vec<Self> {
         let (low, high) = (head(&self.low), head(&self.high));
-        // Ids are hashes: 64 bits are enough to cut by, and a range that is equal in them is not worth it.
+        // Ids are hashes, so 64 bits are enough to split by. A range that is equal in them is not worth
+        // splitting.
         let width = (high - low) / u64::from(PARTS);
         if width == 0 {
             return vec![self.clone()];
@@ -58,17 +60,18 @@ fn with_head(head: u64, rest: u8) -> [u8; 32] {
     id
 }
 
-/// How many chunks, and the sum of a hash of each, so that neither order nor grouping matters.
+/// Fingerprint of a set of chunks: their count and the sum of their hashes. It does not depend on order or
+/// grouping.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode)]
 pub struct RangeSum {
-    /// How many.
+    /// Number of chunks.
     pub count: u64,
     /// The sum, modulo 2^128, of the first 16 bytes, little-endian, of BLAKE3("wmall.range.v1" ‖ id).
     pub sum: u128,
 }
 
 impl RangeSum {
-    /// Adds a chunk.
+    /// Adds a chunk to the fingerprint.
     pub fn add(&mut self, chunk: &ChunkId) {
         let mut hasher = blake3::Hasher::new();
         hasher.update(b"wmall.range.v1");
@@ -80,29 +83,29 @@ impl RangeSum {
     }
 }
 
-/// A disk's claim of what it has of a range.
+/// A disk's fingerprint of the pieces that it holds in a range.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct RangeClaim {
-    /// The disk.
+    /// Disk that makes the claim.
     pub disk: DiskId,
-    /// The range.
+    /// Range of chunk ids covered.
     pub range: Range,
-    /// Place in the feed up to which the disk has followed.
+    /// Position in the commit feed that the disk has reached.
     pub feed: u64,
-    /// The claimed pieces.
+    /// Fingerprint of the disk's pieces in the range.
     pub sum: RangeSum,
 }
 
-/// The metadata's answer to that.
+/// Result of comparing a [`RangeClaim`] with the metadata.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub enum RangeVerdict {
-    /// It is what should be there.
+    /// The fingerprints match.
     Same,
-    /// It is not, in one of these parts.
+    /// The fingerprints differ. Split the range and compare its parts.
     Differs,
-    /// It is not, and these are the chunks that should be there: at most [`LISTED`].
+    /// The fingerprints differ, and these are the chunks that the disk should hold: at most [`LISTED`].
     Chunks(Vec<ChunkId>),
-    /// It can't be told now: something of the range has just changed, or is on its way to the disk.
+    /// The range cannot be compared now, because part of it has just changed or is being copied to the disk.
     NotNow,
 }
 

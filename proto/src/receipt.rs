@@ -1,8 +1,9 @@
-//! Receipts: a disk's signed promise that it holds a piece.
+//! Receipts: a disk's signed commitment to store a piece.
 //!
-//! The piece is held until the fence passes the start of the upload that the receipt is for, whatever becomes
-//! of the chunk meanwhile, and the receipt is good exactly as long. It names the disk's incarnation, so a
-//! wiped disk's receipts prove nothing. A disk signs several at once ([`crate::batch_signature`]).
+//! The disk keeps the piece until the upload fence passes the start of the receipt's upload, even if the
+//! chunk is deleted meanwhile. The receipt is valid for exactly that long. It includes the disk's
+//! incarnation, so wiping a disk invalidates its receipts. A disk signs several receipts together
+//! ([`crate::batch_signature`]).
 
 use bincode::{Decode, Encode};
 use ed25519_zebra::{SigningKey, VerificationKey};
@@ -12,58 +13,59 @@ pub use crate::batch_signature::MAX_BATCH;
 use crate::batch_signature::{BatchSignature, SignedRoot, Signer};
 use crate::ids::{ChunkId, ClusterId, DiskId, Incarnation, PoolId, UploadId};
 
-/// Everything a receipt promises, before the signature.
+/// Contents of a receipt, without the signature.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub struct Receipt {
-    /// The disk that promises.
+    /// Disk that issues the receipt.
     pub disk: DiskId,
-    /// Its present life.
+    /// Current incarnation of the disk.
     pub incarnation: Incarnation,
-    /// The upload the piece came with.
+    /// Upload that the piece belongs to.
     pub upload: UploadId,
-    /// The chunk's pool.
+    /// Pool of the chunk.
     pub pool: PoolId,
-    /// The row version the piece was taken under.
+    /// Version of the replica set under which the piece was accepted.
     pub row_version: u64,
-    /// The chunk.
+    /// Chunk that the piece belongs to.
     pub chunk: ChunkId,
-    /// The slot of the row.
+    /// Slot in the replica set.
     pub slot: u8,
-    /// BLAKE3 of the piece: the chunk id itself for a copy.
+    /// BLAKE3 digest of the piece. For a replica, this is the chunk id.
     pub digest: [u8; 32],
-    /// Bytes of the chunk; of a copy they are the piece's.
+    /// Length of the whole chunk in bytes. For a replica, this is also the length of the piece.
     pub length: u32,
 }
 
-/// The part of a receipt that a commit carries; the rest is in the commit itself.
+/// Compact form of a receipt in a commit. The other fields come from the commit itself.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct ReceiptProof {
-    /// The disk that promises.
+    /// Disk that issued the receipt.
     pub disk: DiskId,
-    /// Its present life.
+    /// Incarnation of the disk.
     pub incarnation: Incarnation,
-    /// The slot of the row.
+    /// Slot in the replica set.
     pub slot: u8,
-    /// The disk's signature over it, and over others with it.
+    /// The disk's signature over the batch that contains the receipt.
     pub signature: BatchSignature,
 }
 
-/// A receipt with its signature, as a data node hands it out.
+/// A receipt with its signature, as a data node returns it.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct SignedReceipt {
-    /// The promised piece.
+    /// Contents of the receipt.
     pub receipt: Receipt,
-    /// The disk's signature over it, and over others with it.
+    /// The disk's signature over the batch that contains the receipt.
     pub signature: BatchSignature,
 }
 
-/// The signature is not this disk's over these bytes.
+/// Error returned when a receipt's signature does not verify against the disk's key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("the receipt's signature is invalid")]
 pub struct BadReceipt;
 
 impl Receipt {
-    /// The canonical bytes of it: a leaf of the tree that is signed. The layout is in `docs/formats.md`.
+    /// Returns the receipt's canonical bytes, which form a leaf of the signed tree. The layout is in
+    /// `docs/formats.md`.
     fn leaf_bytes(&self) -> Vec<u8> {
         let mut out = Vec::with_capacity(95);
         out.extend_from_slice(&self.upload.0);
@@ -80,14 +82,14 @@ impl Receipt {
         Signer { cluster: *cluster, disk: self.disk, incarnation: self.incarnation }
     }
 
-    /// Signs it alone with the disk's key.
+    /// Signs this receipt alone with the disk's key.
     pub fn sign(self, cluster: &ClusterId, key: &SigningKey) -> SignedReceipt {
         let signature = self.signer(cluster).sign_one(&self.leaf_bytes(), key);
         SignedReceipt { receipt: self, signature }
     }
 }
 
-/// Signs receipts of one disk in one incarnation, [`MAX_BATCH`] at most, with one signature.
+/// Signs up to [`MAX_BATCH`] receipts with one signature. All must be from the same disk and incarnation.
 pub fn sign_together(receipts: &[Receipt], cluster: &ClusterId, key: &SigningKey) -> Vec<SignedReceipt> {
     let Some(first) = receipts.first() else { return Vec::new() };
     let leaves: Vec<Vec<u8>> = receipts.iter().map(Receipt::leaf_bytes).collect();
@@ -97,18 +99,22 @@ pub fn sign_together(receipts: &[Receipt], cluster: &ClusterId, key: &SigningKey
 }
 
 impl SignedReceipt {
-    /// Checks the signature against the disk's public key.
+    /// Verifies the signature against the disk's public key.
+    ///
+    /// # Errors
+    ///
+    /// Fails with [`BadReceipt`] if the signature does not match.
     pub fn verify(&self, cluster: &ClusterId, key: &VerificationKey) -> Result<(), BadReceipt> {
         if self.signed_root(cluster).verify(key) { Ok(()) } else { Err(BadReceipt) }
     }
 
-    /// The value that must be signed. It is one for all receipts that were signed together, so a verifier may
-    /// remember it.
+    /// Returns the batch's root and signature. These are equal for all receipts of a batch, so a verifier can
+    /// cache the result.
     pub fn signed_root(&self, cluster: &ClusterId) -> SignedRoot {
         self.signature.signed_root(&self.receipt.signer(cluster), &self.receipt.leaf_bytes())
     }
 
-    /// The part that a commit carries.
+    /// Converts the receipt to the compact form that a commit carries.
     pub fn into_proof(self) -> ReceiptProof {
         let Receipt { disk, incarnation, slot, .. } = self.receipt;
         ReceiptProof { disk, incarnation, slot, signature: self.signature }
@@ -141,7 +147,7 @@ mod tests {
         SigningKey::from([7u8; 32])
     }
 
-    /// Made by `tests/vectors/receipts.py`, which follows `docs/formats.md`.
+    /// The expected values come from `tests/vectors/receipts.py`, which follows `docs/formats.md`.
     #[test]
     fn bytes_and_signatures_are_pinned() {
         let (cluster, receipt) = sample();
@@ -220,14 +226,14 @@ mod tests {
         }
     }
 
-    /// A node of the tree is no leaf: its bytes can't be passed off as a receipt of their own.
+    /// A signature is bound to the disk's id and incarnation.
     #[test]
     fn what_one_disk_signed_is_no_promise_of_another() {
         let (cluster, receipt) = sample();
         let public = VerificationKey::from(&key());
         let batch: Vec<Receipt> = (0..2).map(|slot| Receipt { slot, ..receipt }).collect();
         let own = sign_together(&batch, &cluster, &key());
-        // The key is the same, as that of a disk whose identity was copied.
+        // The key is the same, as it would be if a disk's identity were copied.
         for other in [
             Receipt { disk: DiskId(4), ..batch[0] },
             Receipt { incarnation: Incarnation([2; 16]), ..batch[0] },
@@ -237,7 +243,7 @@ mod tests {
         }
     }
 
-    /// As many chunks as a commit may have, each with all pieces that its pool may have.
+    /// Uses the maximum number of chunks per commit, each with the maximum number of pieces.
     #[test]
     fn the_largest_commit_fits_in_a_message() {
         let (cluster, receipt) = sample();

@@ -1,9 +1,9 @@
-//! Releases, and the feature levels by which a cluster is upgraded one process at a time.
+//! Releases and feature levels, which allow rolling upgrades.
 //!
-//! The level of a cluster is a number in its replicated state. Commands, roles and formats that a release
-//! brings are used from the level on that names them, and not before: so processes of two releases run side
-//! by side, and the older one can be put back. An operator raises the level once every process knows the next
-//! one. It never goes down.
+//! The cluster's feature level is a number in its replicated state. New commands, roles and formats stay
+//! disabled until the cluster reaches the level that introduces them. Two releases can therefore run side by
+//! side, and a process can be rolled back. An operator raises the level once every process supports the next
+//! one. The level never decreases.
 
 use std::fmt;
 
@@ -13,18 +13,18 @@ use serde::{Deserialize, Serialize};
 
 use crate::{ErrorCode, RpcError};
 
-/// Each level, with the features that it brings. A new one is a line here.
+/// Each feature level with a description of what it enables. Add new levels here.
 pub const LEVELS: &[(u32, &str)] = &[
     (1, "all features that predate feature levels"),
     (2, "the `viewer` role: read-only operators who can see the cluster but not its files or users"),
     (3, "importing objects with their original times (`wmall migrate`), and purging removed objects"),
 ];
 
-/// What to do with data of the first release, for error messages.
+/// Error hint for data that was written by the first release.
 pub const MIGRATE_HINT: &str = "run that cluster with its old binary, and copy its content into a new cluster with \
                                 `wmall migrate` (docs/guides/migrate.md)";
 
-/// The level from which on there are viewers.
+/// First feature level with the `viewer` role.
 pub const VIEWERS: u32 = 2;
 
 /// The first level with [`NameCommand::Import`] and [`NameCommand::Purge`].
@@ -32,32 +32,33 @@ pub const VIEWERS: u32 = 2;
 /// [`NameCommand::Import`]: crate::rpc::NameCommand::Import
 /// [`NameCommand::Purge`]: crate::rpc::NameCommand::Purge
 pub const IMPORTS: u32 = 3;
-/// The oldest level at which this release runs.
+/// Oldest feature level that this release supports.
 const OLDEST: u32 = 1;
 const NEWEST: u32 = LEVELS[LEVELS.len() - 1].0;
 
-/// The release of a process.
+/// The release that a process runs, and the feature levels that it supports.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 pub struct Release {
-    /// Its version, such as `0.1.0`; at most 32 bytes.
+    /// Version, such as `0.1.0`. At most 32 bytes.
     pub version: String,
-    /// The oldest feature level at which it runs.
+    /// Oldest feature level that the release supports.
     pub oldest_level: u32,
-    /// The newest one that it knows.
+    /// Newest feature level that the release supports.
     pub newest_level: u32,
 }
 
 impl Release {
-    /// The most bytes of a version.
+    /// Maximum length of a version string, in bytes.
     pub const MAX_VERSION: usize = 32;
 
-    /// That of this process.
+    /// Returns the release of this process.
     pub fn own() -> Self {
         let version = env!("CARGO_PKG_VERSION").to_string();
         Self { version, oldest_level: OLDEST, newest_level: newest() }
     }
 
-    /// Says that a process does not know a level; none if it does. `what` names it.
+    /// Returns an explanation if `level` is too new for this release, or `None` otherwise. `what` names the
+    /// process in the message.
     pub fn lacks(&self, what: &dyn fmt::Display, level: u32) -> Option<String> {
         let known = self.newest_level;
         let reason =
@@ -65,7 +66,12 @@ impl Release {
         (known < level).then(reason)
     }
 
-    /// Refuses a process that does not run at the level of its cluster. `what` names it.
+    /// Checks that this release supports the cluster's feature `level`. `what` names the process in the
+    /// message.
+    ///
+    /// # Errors
+    ///
+    /// Fails with [`ErrorCode::OtherRelease`] if the level is too old or too new.
     pub fn check(&self, what: &dyn fmt::Display, level: u32) -> Result<(), RpcError> {
         if (self.oldest_level..=self.newest_level).contains(&level) {
             return Ok(());
@@ -98,7 +104,7 @@ fn newest() -> u32 {
 #[cfg(feature = "testing")]
 use pretended::newest;
 
-/// A process of the tests that passes for one of an earlier release.
+/// Lets a test process pretend to be an earlier release.
 #[cfg(feature = "testing")]
 pub mod pretended {
     use std::sync::atomic::{AtomicU32, Ordering};
@@ -109,7 +115,7 @@ pub mod pretended {
         NEWEST.load(Ordering::Relaxed)
     }
 
-    /// From now on this process knows no level above this one.
+    /// Makes this process report `level` as the newest feature level that it supports.
     pub fn know_up_to(level: u32) {
         NEWEST.store(level, Ordering::Relaxed);
     }

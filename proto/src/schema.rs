@@ -1,6 +1,6 @@
-//! JSON Schemas of values that are text in JSON, such as ids and addresses.
+//! JSON Schemas for types that serialize as strings, such as ids and addresses.
 
-/// Gives a type the schema of a text, for which `Serialize` writes it as one.
+/// Implements `JsonSchema` for a type that serializes as a string.
 macro_rules! text_schema {
     ($name:ident, $what:literal) => {
         impl schemars::JsonSchema for $name {

@@ -1,4 +1,4 @@
-//! Redundancy schemes: how many pieces a chunk has and how many of them bring it back.
+//! Redundancy schemes: how many pieces a chunk has, and how many are needed to recover it.
 
 use std::fmt;
 use std::str::FromStr;
@@ -9,37 +9,37 @@ use serde::{Deserialize, Serialize};
 use crate::ChunkId;
 use crate::schema::text_schema;
 
-/// The most pieces a chunk may have. A commit of [`crate::chunk::MAX_PIECES_PER_COMMIT`] chunks with a
-/// receipt and a digest for each piece must fit in one message.
+/// Maximum number of pieces per chunk. A commit of [`crate::chunk::MAX_PIECES_PER_COMMIT`] chunks, with a
+/// receipt and a digest for each piece, must fit in one message.
 pub const MAX_WIDTH: u8 = 16;
-/// The most copies of a chunk. Their receipts are signed together, and so take more room than those of
-/// shards.
+/// Maximum number of replicas per chunk. Receipts for replicas are signed in batches, which makes them larger
+/// than receipts for shards.
 pub const MAX_COPIES: u8 = 8;
 
-/// How a pool keeps its chunks.
+/// Redundancy scheme of a pool.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Encode, Decode)]
 pub enum Scheme {
-    /// Whole copies.
+    /// Each piece is a full replica of the chunk.
     Replicated {
-        /// How many.
+        /// Number of replicas.
         copies: u8,
     },
-    /// Reed-Solomon shards; any `data` of them bring the chunk back.
+    /// Reed-Solomon erasure coding. Any `data` shards are enough to recover the chunk.
     ReedSolomon {
-        /// Shards that hold the bytes themselves.
+        /// Number of data shards.
         data: u8,
-        /// Shards that are computed from them.
+        /// Number of parity shards.
         parity: u8,
     },
 }
 
-/// Why a text or a pair of numbers is no scheme.
+/// Error from parsing or validating a [`Scheme`].
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum SchemeError {
-    /// Not of the form `3x` or `rs:4+2`.
+    /// The text is not of the form `3x` or `rs:4+2`.
     #[error("invalid scheme {0:?}; use 3x for three copies or rs:4+2 for Reed-Solomon")]
     Malformed(String),
-    /// Outside what is supported.
+    /// The number of replicas or shards is not supported.
     #[error(
         "{0} is out of bounds: use 1 to {MAX_COPIES} copies, or up to {MAX_WIDTH} shards with at least one \
          data and one parity shard"
@@ -48,7 +48,12 @@ pub enum SchemeError {
 }
 
 impl Scheme {
-    /// Checks the numbers.
+    /// Returns the scheme if its piece counts are supported.
+    ///
+    /// # Errors
+    ///
+    /// Fails with [`SchemeError::OutOfBounds`] unless the scheme has 1 to [`MAX_COPIES`] replicas, or at most
+    /// [`MAX_WIDTH`] shards with at least one data and one parity shard.
     pub fn validate(self) -> Result<Self, SchemeError> {
         let fine = match self {
             Self::Replicated { copies } => (1..=MAX_COPIES).contains(&copies),
@@ -59,7 +64,7 @@ impl Scheme {
         if fine { Ok(self) } else { Err(SchemeError::OutOfBounds(self)) }
     }
 
-    /// Pieces per chunk.
+    /// Returns the number of pieces per chunk.
     pub fn width(self) -> usize {
         match self {
             Self::Replicated { copies } => usize::from(copies),
@@ -67,7 +72,7 @@ impl Scheme {
         }
     }
 
-    /// Pieces that bring a chunk back.
+    /// Returns the number of pieces needed to recover a chunk.
     pub fn needed(self) -> usize {
         match self {
             Self::Replicated { .. } => 1,
@@ -75,8 +80,10 @@ impl Scheme {
         }
     }
 
-    /// The slot that readers of a chunk ask first. All ask the same one, so that a chunk is in the memory of
-    /// one node and not of several. Of shards, the first ones bring the chunk back without being decoded.
+    /// Returns the slot that readers of a chunk try first.
+    ///
+    /// All readers pick the same replica, so that only one node caches the chunk. With erasure coding they
+    /// start at slot 0, because the data shards need no decoding.
     pub fn first_slot(self, chunk: &ChunkId) -> usize {
         match self {
             Self::Replicated { copies } => usize::from(chunk.0[31]) % usize::from(copies).max(1),
@@ -84,19 +91,19 @@ impl Scheme {
         }
     }
 
-    /// Whether a slot is asked while all answer. The other slots' pieces are seldom read.
+    /// Returns true if readers use this slot while all nodes respond. The other slots are rarely read.
     pub fn is_asked_first(self, chunk: &ChunkId, slot: u8) -> bool {
         let first = self.first_slot(chunk);
         (first..first + self.needed()).contains(&usize::from(slot))
     }
 
-    /// Pieces on distinct nodes that `--ack quorum` asks for: enough to read plus one to lose,
-    /// or all there are.
+    /// Returns the number of pieces on distinct nodes that `--ack quorum` requires: one more than is needed
+    /// to read, capped at the total.
     pub fn quorum(self) -> usize {
         (self.needed() + 1).min(self.width())
     }
 
-    /// Bytes of one piece of a chunk of `length` bytes.
+    /// Returns the length in bytes of one piece of a chunk of `length` bytes.
     pub fn piece_length(self, length: u32) -> u32 {
         match self {
             Self::Replicated { .. } => length,
@@ -104,12 +111,12 @@ impl Scheme {
         }
     }
 
-    /// Whether pieces are shards of a chunk rather than copies of it.
+    /// Returns true if the scheme uses erasure coding rather than replication.
     pub fn is_striped(self) -> bool {
         matches!(self, Self::ReedSolomon { .. })
     }
 
-    /// Bytes that the pieces of a chunk of `length` bytes take together.
+    /// Returns the total size in bytes of all pieces of a chunk of `length` bytes.
     pub fn stored_bytes(self, length: u64) -> u64 {
         match self {
             Self::Replicated { copies } => length * u64::from(copies),

@@ -1,59 +1,64 @@
-//! Admission by holder: how much of a bounded thing one holder may have, whatever it asks for.
+//! Admission control: limits how much of a shared resource each principal may use.
 //!
-//! [`Bounds`] and [`Ledger`] are functions of values; `transport/src/room.rs` shares a ledger among tasks.
+//! [`Bounds`] and [`Ledger`] are pure. `transport/src/room.rs` shares a ledger between tasks.
 
 use std::collections::BTreeMap;
 
 use crate::exact::lower;
 
-/// The bounds of a thing that holders share: connections, calls, bytes.
+/// Limits on a resource that principals share, such as connections, calls or bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Bounds {
-    /// All that may be taken by everybody together, but for the reserve.
+    /// Shared capacity for all principals together, excluding the reserve.
     pub room: u64,
-    /// Upper bound for one holder.
+    /// Maximum that one principal may use.
     pub most: u64,
-    /// Part of `room` that a holder may use only up to `first`: those who have much leave it to those who
-    /// begin.
+    /// Part of `room` that is set aside for principals that use at most `first`, so that heavy users cannot
+    /// starve new ones.
     pub kept: u64,
-    /// Upper end of the part that a holder may take from what is kept.
+    /// Usage up to which a principal may draw on `kept`.
     pub first: u64,
-    /// On top of `room`, for the cluster's own nodes and for operators.
+    /// Extra capacity on top of `room`, for the cluster's own nodes and for operators.
     pub reserve: u64,
 }
 
-/// Amounts that are taken at a moment.
+/// Current usage of a shared resource.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Standing {
-    /// By this holder, of room and reserve together.
+    /// Usage by this principal, from the shared capacity and the reserve together.
     pub own: u64,
-    /// Of the room, by everybody.
+    /// Usage of the shared capacity by all principals.
     pub room: u64,
-    /// Of the reserve, by everybody.
+    /// Usage of the reserve by all principals.
     pub reserve: u64,
 }
 
-/// The part that is taken from.
+/// Which capacity an allocation comes from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ShareKind {
-    /// The part that everybody shares.
+    /// The capacity that all principals share.
     Room,
-    /// The part for nodes and operators.
+    /// The reserve for nodes and operators.
     Reserve,
 }
 
-/// Why nothing is given.
+/// Why an allocation was rejected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Refusal {
-    /// The holder has as much as one may have.
+    /// The principal would exceed its own limit.
     Own,
-    /// All is taken, or all but what is kept for others.
+    /// The shared capacity is exhausted, apart from any that is set aside for other principals.
     All,
 }
 
 impl Bounds {
-    /// Judges if a holder may have so much more, and of which part. A node or an operator draws from the
-    /// reserve once the room is full.
+    /// Decides whether a principal may allocate `amount` more, and from which capacity. A privileged
+    /// principal (a node or an operator) uses the reserve once the shared capacity is full.
+    ///
+    /// # Errors
+    ///
+    /// Fails with [`Refusal::Own`] if the principal would exceed its limit, and with [`Refusal::All`] if too
+    /// little capacity is left.
     pub fn admit(&self, standing: Standing, privileged: bool, amount: u64) -> Result<ShareKind, Refusal> {
         let own = standing.own.saturating_add(amount);
         if own > self.most {
@@ -70,49 +75,54 @@ impl Bounds {
     }
 }
 
-/// Amounts that somebody took, by part.
+/// An allocation, split by the capacity that it came from.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Taken {
-    /// Of the room.
+    /// Amount from the shared capacity.
     pub room: u64,
-    /// Of the reserve.
+    /// Amount from the reserve.
     pub reserve: u64,
 }
 
 impl Taken {
-    /// Of both parts.
+    /// Returns the sum of both amounts.
     pub fn total(self) -> u64 {
         self.room.saturating_add(self.reserve)
     }
 }
 
-/// Amounts by holder.
+/// Tracks each principal's usage of a shared resource. Unrelated to the blockchain ledger.
 #[derive(Debug)]
 pub struct Ledger<K> {
     bounds: Bounds,
     all: Taken,
-    /// Bounded by `room` and `reserve`: a holder that has nothing is not in it.
+    /// Usage per principal. Principals with no usage are removed, so `room` and `reserve` bound the map's
+    /// size.
     holders: BTreeMap<K, u64>,
 }
 
 impl<K: Ord + Clone> Ledger<K> {
-    /// An empty ledger.
+    /// Creates an empty ledger with these limits.
     pub fn new(bounds: Bounds) -> Self {
         Self { bounds, all: Taken::default(), holders: BTreeMap::new() }
     }
 
-    /// Counts what is taken now.
+    /// Returns the current usage of `who` and of all principals.
     pub fn standing(&self, who: &K) -> Standing {
         let own = self.holders.get(who).copied().unwrap_or(0);
         Standing { own, room: self.all.room, reserve: self.all.reserve }
     }
 
-    /// How much is taken by everybody, and how much there is, the reserve included.
+    /// Returns the total usage and the total capacity, both including the reserve.
     pub fn filled(&self) -> (u64, u64) {
         (self.all.total(), self.bounds.room.saturating_add(self.bounds.reserve))
     }
 
-    /// Takes so much for a holder, or nothing.
+    /// Allocates `amount` to a principal.
+    ///
+    /// # Errors
+    ///
+    /// Fails, and allocates nothing, if [`Bounds::admit`] rejects the request.
     pub fn take(&mut self, who: &K, privileged: bool, amount: u64) -> Result<Taken, Refusal> {
         let taken = match self.bounds.admit(self.standing(who), privileged, amount)? {
             ShareKind::Room => Taken { room: amount, reserve: 0 },
@@ -122,7 +132,8 @@ impl<K: Ord + Clone> Ledger<K> {
         Ok(taken)
     }
 
-    /// Takes so much of the room whatever the bounds say: for what must end so that others can go on.
+    /// Allocates `amount` from the shared capacity regardless of the limits. Use it for work that must finish
+    /// before others can proceed.
     pub fn force(&mut self, who: &K, amount: u64) -> Taken {
         let taken = Taken { room: amount, reserve: 0 };
         self.record(who, taken);
@@ -137,7 +148,7 @@ impl<K: Ord + Clone> Ledger<K> {
         }
     }
 
-    /// Gives back what was taken.
+    /// Releases an allocation.
     pub fn give(&mut self, who: &K, taken: Taken) {
         lower(&mut self.all.room, taken.room);
         lower(&mut self.all.reserve, taken.reserve);
@@ -178,8 +189,8 @@ mod tests {
     }
 
     proptest! {
-        /// Others may do anything: the first of a holder who has nothing and the reserve stay free, as long
-        /// as fewer of the others are in the kept part than it has places for.
+        /// Whatever other principals do, a new principal can allocate `first` and the reserve stays free,
+        /// provided that there are fewer than `kept / first` other principals.
         #[test]
         fn nobody_takes_another_ones_first_or_the_reserve(
             acts in proptest::collection::vec((0u8..2, 1u64..70, any::<bool>()), 1..200),

@@ -1,4 +1,5 @@
-//! The status of the cluster. CLI, dashboard and metrics print these values and compute none of their own.
+//! The cluster status. The CLI, the dashboard and the metrics show these values and compute none of their
+//! own.
 
 use bincode::{Decode, Encode};
 use schemars::JsonSchema;
@@ -12,20 +13,20 @@ use crate::names::{NodeName, PoolName, ZoneName};
 use crate::pool::Pool;
 use crate::release::Release;
 
-/// Whether a node answers.
+/// Liveness of a data node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum NodeState {
-    /// Heartbeats arrive.
+    /// Heartbeats are arriving.
     Up,
-    /// They stopped a moment ago.
+    /// Heartbeats stopped recently.
     Suspect,
-    /// They stopped longer ago than the grace.
+    /// Heartbeats have been missing for longer than the grace period.
     Down,
 }
 
 impl NodeState {
-    /// The word, as it is printed.
+    /// Returns the state's name as it is printed.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Up => "up",
@@ -35,224 +36,229 @@ impl NodeState {
     }
 }
 
-/// A process's certificate and socket buffers, as it reports them.
+/// State of a process's certificate, socket buffers and settings, as the process reports it.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 pub struct ProcessFacts {
-    /// Milliseconds until its certificate ends.
+    /// Milliseconds until the certificate expires.
     pub certificate_ms: u64,
-    /// The whole life of that certificate, in milliseconds: it is renewed after two thirds of it.
+    /// Validity period of the certificate, in milliseconds. It is renewed after two thirds of this time.
     pub certificate_life_ms: u64,
-    /// Whether the system grants its UDP sockets less than they need under load.
+    /// Whether the operating system grants smaller UDP buffers than the process needs under load.
     pub small_buffers: bool,
-    /// Settings that count otherwise than its file has them, since an operator changed them.
+    /// Number of settings that an operator changed at run time and that differ from the configuration file.
     pub changed_settings: u32,
 }
 
 /// Diagnostics of a process, for `wmall support bundle`.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 pub struct ProcessReport {
-    /// Its settings as they count, a line each.
+    /// Effective settings, one per line.
     pub settings: String,
-    /// Its metrics, as Prometheus reads them.
+    /// Metrics in the Prometheus text format.
     pub metrics: String,
-    /// The last lines of its log.
+    /// Most recent lines of the log.
     pub log: String,
 }
 
-/// A disk as seen now.
+/// Current status of a disk.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 pub struct DiskStatus {
-    /// Its number.
+    /// Id of the disk.
     pub id: DiskId,
-    /// Its name on its node.
+    /// Name of the disk on its node.
     pub name: String,
-    /// Its present life.
+    /// Current incarnation of the disk. It changes when the disk is wiped.
     pub incarnation: Incarnation,
-    /// Its share of the placement.
+    /// Weight, which determines the disk's share of the data.
     pub weight: u32,
-    /// The most bytes it may use.
+    /// Maximum number of bytes that the disk may use.
     pub max_bytes: u64,
-    /// Bytes that it can have in all, as of its last heartbeat: what it has and what its file system has for
-    /// it.
+    /// Capacity in bytes as of the last heartbeat: the space in use plus the space that the file system has
+    /// left for the disk.
     pub capacity_bytes: u64,
-    /// The weight that its node's configuration names, if that waits for an operator.
+    /// Weight in the node's configuration, if it awaits an operator's approval.
     pub waiting_weight: Option<u32>,
-    /// Bytes of the pieces it holds, as of its last heartbeat.
+    /// Total size of the disk's pieces in bytes, as of the last heartbeat.
     pub used_bytes: u64,
-    /// Bytes of its segments, dead records and free room in them included.
+    /// Total size of the disk's segment files in bytes, including dead records and unused space.
     pub segment_bytes: u64,
-    /// Pieces it holds, as of its last heartbeat.
+    /// Number of pieces on the disk, as of the last heartbeat.
     pub pieces: u64,
-    /// Pieces it should hold and does not.
+    /// Number of repair tickets: pieces that the disk should hold but lacks.
     pub tickets: u64,
-    /// Groups of which its content is not vouched for.
+    /// Number of placement groups in which the disk may lack pieces and has to be rechecked.
     pub dirty_groups: u64,
-    /// Slots of groups that it has.
+    /// Number of placement group slots assigned to the disk.
     pub slots: u64,
-    /// Whether it is to be emptied.
+    /// Whether the disk is being drained.
     pub draining: bool,
-    /// Whether it is in quarantine: it failed challenges.
+    /// Whether the disk is quarantined for failing storage challenges.
     pub quarantined: bool,
-    /// Whether it takes writes.
+    /// Whether the disk accepts writes.
     pub writable: bool,
-    /// Whether it failed, or its node is up without it: what it holds does not count.
+    /// Whether the disk has failed, or its node is running without it. Its pieces then do not count.
     pub failed: bool,
-    /// How slow it is, in milliseconds, as its last heartbeat said: from two seconds on the second longest
-    /// read, or write and sync, of the last minute; below that the least that this was in any of the last ten
-    /// minutes, and 0 if it was idle in one of them.
+    /// I/O latency in milliseconds as of the last heartbeat, measured as the second slowest read or synced
+    /// write of a minute. A value of two seconds or more is from the last minute. A lower value is the
+    /// minimum of the last ten minutes, or 0 if the disk was idle in any of them.
     pub delay_ms: u64,
-    /// It refuses uploads that began before this time, in milliseconds since the Unix epoch.
+    /// The disk's upload fence: it rejects uploads that started before this time, in milliseconds since the
+    /// Unix epoch.
     pub fenced_before_ms: u64,
-    /// Milliseconds by which its scrub is overdue.
+    /// Milliseconds by which the disk's scrub is overdue.
     pub scrub_late_ms: u64,
 }
 
-/// A data node, or a disk, that is or may be emptied.
+/// Progress or preview of draining a data node or a disk.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 pub struct DrainView {
     /// The node, or the disk as `NODE/DISK`.
     pub what: String,
-    /// The job that does it, if any is under way.
+    /// Number of the drain job, if one is in progress.
     pub job: Option<u64>,
-    /// The disks.
+    /// Disks to drain.
     pub disks: Vec<DiskId>,
-    /// Whether they are being emptied.
+    /// Whether the disks are being drained.
     pub draining: bool,
-    /// Slots of groups that they have.
+    /// Number of placement group slots still assigned to the disks.
     pub slots: u64,
-    /// Slots that they have given away and still hold the pieces of, until the new disks have them.
+    /// Number of slots that were reassigned, but whose pieces stay until the new disks have copied them.
     pub leaving: u64,
-    /// Bytes of the slots that they have, about.
+    /// Estimated bytes in the slots that are still assigned.
     pub bytes: u64,
-    /// Of these slots, those for which there is no other disk under the zone rule, with room.
+    /// Number of slots that no other disk can take, because of the zone rule or a lack of space.
     pub stuck: u64,
 }
 
-/// A finding that an operator does not want to hear of for a while.
+/// A health finding that an operator has temporarily muted.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 pub struct Mute {
-    /// Its code.
+    /// Code of the finding.
     pub code: String,
-    /// Until when, in milliseconds since the Unix epoch.
+    /// When the mute expires, in milliseconds since the Unix epoch.
     pub until_ms: u64,
 }
 
-/// The pieces on their way between disks.
+/// Progress of moving placement group slots between disks.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 pub struct RepairStatus {
-    /// Slots on their way to another disk.
+    /// Number of slots that are being copied to another disk.
     pub moving: u64,
-    /// Slots that should move and wait for others to arrive.
+    /// Number of slots that are queued until other moves finish.
     pub waiting: u64,
-    /// Slots that should move and for which there is no disk.
+    /// Number of slots that need to move but that no disk can take.
     pub stuck: u64,
-    /// Why nothing is substituted, if so.
+    /// Why repairs are halted, if they are.
     pub halted: Option<String>,
 }
 
-/// A data node as seen now.
+/// Current status of a data node.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 pub struct NodeStatus {
-    /// Its name.
+    /// Name of the node.
     pub name: NodeName,
-    /// Its failure domain.
+    /// Zone (failure domain) of the node.
     pub zone: ZoneName,
-    /// The zone that its configuration names by now, which waits for an operator.
+    /// New zone in the node's configuration, if it awaits an operator's approval.
     pub waiting_zone: Option<ZoneName>,
-    /// Where it listens.
+    /// Address at which the node is reached.
     pub address: Address,
-    /// Its release, as it registered last.
+    /// Release that the node reported when it last registered.
     pub release: Option<Release>,
-    /// Whether it answers.
+    /// Whether the node is sending heartbeats.
     pub state: NodeState,
-    /// Until when its silence is expected, in milliseconds since the Unix epoch.
+    /// End of the node's maintenance window, in milliseconds since the Unix epoch.
     pub maintenance_until_ms: Option<u64>,
-    /// Milliseconds since its last heartbeat to this leader; none yet when absent.
+    /// Milliseconds since the node's last heartbeat. Unset if this leader has not received one yet.
     pub silent_ms: Option<u64>,
-    /// Calls of the leader to its address that failed in a row although its heartbeats came.
+    /// Number of consecutive calls from the leader to the node that failed while its heartbeats kept
+    /// arriving.
     pub failed_calls: u64,
-    /// How often it was heard of again in the last hour after it had been silent.
+    /// Number of times in the last hour that the node came back after being unresponsive.
     pub returns: u64,
-    /// As its last heartbeat says.
+    /// State of the node's certificate, socket buffers and settings, as of its last heartbeat.
     pub facts: Option<ProcessFacts>,
-    /// Its disks.
+    /// Disks of the node.
     pub disks: Vec<DiskStatus>,
 }
 
 impl NodeStatus {
-    /// The sum of a value over its disks.
+    /// Returns the sum of a value over the node's disks.
     pub fn sum(&self, of: impl Fn(&DiskStatus) -> u64) -> u64 {
         self.disks.iter().map(of).fold(0, u64::saturating_add)
     }
 }
 
-/// A metadata node as the leader sees it.
+/// Status of a metadata node, as seen by the leader.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 pub struct MemberStatus {
-    /// Its Raft id.
+    /// Raft id of the node.
     pub id: u64,
-    /// Its name.
+    /// Name of the node.
     pub name: String,
-    /// Where it listens.
+    /// Address at which the node is reached.
     pub address: String,
-    /// Whether it leads.
+    /// Whether the node is the leader.
     pub leader: bool,
-    /// The last log index it is known to hold, if the leader knows. It stays as it is when the member ends.
+    /// Last log index that the node is known to have, if the leader knows. It keeps its value when the node
+    /// stops.
     pub matched: Option<u64>,
-    /// Entries of the leader's log that it is not known to hold, if the leader knows.
+    /// Number of the leader's log entries that the node has not acknowledged, if the leader knows.
     pub behind: Option<u64>,
-    /// Milliseconds since it last answered this leader, or since this leader was elected; 0 for the leader.
+    /// Milliseconds since the node last responded to this leader, or since this leader was elected. 0 for the
+    /// leader.
     pub silent_ms: u64,
-    /// How its backups are, as it said last; none without a `[backup]` of its own.
+    /// Last reported status of the node's backups. Unset if it has no `[backup]` section.
     pub backup: Option<BackupStatus>,
-    /// Its release, as it said last; none if it has not answered this leader.
+    /// Last reported release. Unset if the node has not responded to this leader.
     pub release: Option<Release>,
-    /// As it said last.
+    /// Last reported state of the node's certificate, socket buffers and settings.
     pub facts: Option<ProcessFacts>,
 }
 
-/// How the scheduled backups of a metadata node are.
+/// Status of a metadata node's scheduled backups.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 pub struct BackupStatus {
-    /// Milliseconds between backups, as configured.
+    /// Configured interval between backups, in milliseconds.
     pub every_ms: u64,
-    /// Milliseconds since the last one that was written and read back; since the start of the process where
-    /// there is none.
+    /// Milliseconds since the last backup was written and verified, or since the process started if there is
+    /// none.
     pub age_ms: u64,
-    /// Why the last try, or the last look at the folder, failed; at most 200 bytes.
+    /// Why the last backup attempt or the last check of the backup directory failed. At most 200 bytes.
     pub failed: Option<String>,
-    /// The file that could not be read back when all were gone through, with the reason; at most 200 bytes.
+    /// Backup file that failed the periodic verification, with the reason. At most 200 bytes.
     pub damaged: Option<String>,
 }
 
-/// Tells if new chunks are taken, as far as that is known without writing one.
+/// Whether the cluster accepts new chunks, as far as is known without a test write.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 pub struct WriteStatus {
-    /// Pools with groups that have too few disks for a quorum of receipts.
+    /// Pools in which some placement groups have too few writable disks for a write quorum.
     pub refusing: Vec<RefusingPool>,
-    /// No upload that began before this time may commit, in milliseconds since the Unix epoch.
+    /// The upload fence: uploads that started before this time cannot commit. In milliseconds since the Unix
+    /// epoch.
     pub fenced_before_ms: u64,
-    /// For how long, in milliseconds, this leader has told commits to wait since the metadata come out of a
-    /// restore; none if it does not.
+    /// Milliseconds for which this leader has been delaying commits after a metadata restore. Unset if it is
+    /// not delaying them.
     pub waiting_ms: Option<u64>,
 }
 
-/// The effect of a stop of some data nodes, together with those that are silent or in maintenance already.
+/// Effect of stopping some data nodes, in addition to those that are already unresponsive or in maintenance.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 pub struct StopView {
-    /// Chunks by grade now.
+    /// Current number of chunks per redundancy grade.
     pub now: GradeCounts,
-    /// Chunks by grade during the stop.
+    /// Number of chunks per redundancy grade while the nodes are stopped.
     pub without: GradeCounts,
-    /// Groups that take no new chunks now.
+    /// Number of placement groups that currently reject writes.
     pub refusing_now: u64,
-    /// Groups that take none during the stop.
+    /// Number of placement groups that would reject writes while the nodes are stopped.
     pub refusing: u64,
 }
 
 impl StopView {
-    /// Says what the stop would take away; none if everything can be read and written meanwhile as it can
-    /// now.
+    /// Describes what the stop would make unreadable or unwritable. Returns `None` if it would have no such
+    /// effect.
     pub fn harm(&self) -> Option<String> {
         let unreadable = |counts: &GradeCounts| counts.unavailable + counts.lost;
         let chunks = unreadable(&self.without).saturating_sub(unreadable(&self.now));
@@ -269,102 +275,104 @@ impl StopView {
     }
 }
 
-/// A pool of which some groups take no new chunks.
+/// A pool in which some placement groups reject writes.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 pub struct RefusingPool {
-    /// The pool.
+    /// Name of the pool.
     pub pool: PoolName,
-    /// Groups with too few disks that take writes.
+    /// Number of placement groups with too few writable disks.
     pub refusing: u64,
-    /// All its groups.
+    /// Total number of placement groups in the pool.
     pub groups: u64,
 }
 
-/// The clock of a node.
+/// Clock skew of a node.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 pub struct ClockStatus {
-    /// The node.
+    /// Name of the node.
     pub name: NodeName,
-    /// Milliseconds that it is ahead of the median of all, or behind it.
+    /// Offset from the median of all nodes' clocks, in milliseconds. Positive if the node is ahead.
     pub off_ms: i64,
 }
 
-/// A process that goes by the name of another.
+/// A duplicate process that uses the name of another data node.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 pub struct CloneStatus {
-    /// The name.
+    /// Node name that both processes use.
     pub name: NodeName,
-    /// Where the one ran then that the cluster knows.
+    /// Address of the process that the cluster recognised at the time.
     pub address: Address,
-    /// Where the one is that was refused; none if it was the node's process until another one took its place.
+    /// Address of the rejected process. Unset if the duplicate was the node's own process until another one
+    /// replaced it.
     pub refused: Option<Address>,
-    /// When it was seen, in milliseconds since the Unix epoch.
+    /// When the duplicate was seen, in milliseconds since the Unix epoch.
     pub seen_ms: u64,
 }
 
-/// The cluster in one value.
+/// Status of the whole cluster.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 pub struct ClusterStatus {
-    /// The cluster's id.
+    /// Id of the cluster.
     pub cluster: String,
-    /// Its feature level ([`crate::release`]).
+    /// Feature level of the cluster ([`crate::release`]).
     pub feature_level: u32,
-    /// One sentence: safe or not, and why.
+    /// One sentence that says whether the data is safe, and why.
     pub summary: String,
-    /// Chunks per grade.
+    /// Number of chunks per redundancy grade.
     pub chunks: GradeCounts,
-    /// Files, objects, and bytes as written by users.
+    /// Number of committed files.
     pub files: u64,
-    /// Objects in all buckets.
+    /// Number of objects in all buckets.
     pub objects: u64,
-    /// Bytes of all committed chunks, once each.
+    /// Total size of all committed chunks in bytes, without redundancy.
     pub chunk_bytes: u64,
-    /// Bytes of all committed chunks at full redundancy.
+    /// Total size of all committed chunks in bytes, at full redundancy.
     pub redundant_bytes: u64,
-    /// Notes of pieces that are missing.
+    /// Number of open repair tickets, one per missing piece.
     pub tickets: u64,
-    /// Slots on their way.
+    /// Progress of moving slots between disks.
     pub repair: RepairStatus,
     /// How full the cluster is.
     pub capacity: CapacityReport,
-    /// When it will be full, if it goes on like this; none as long as too little is known.
+    /// Forecast of when the cluster will be full. Unset until there are enough samples.
     pub forecast: Option<Forecast>,
-    /// Jobs that are running.
+    /// Number of running jobs.
     pub jobs: u64,
-    /// Jobs that are paused.
+    /// Number of paused jobs.
     pub jobs_paused: u64,
-    /// Findings that are left out of what health is judged by.
+    /// Muted findings, which do not affect the overall health.
     pub mutes: Vec<Mute>,
-    /// Names that were removed and can still be had back.
+    /// Number of noncurrent object versions that can still be restored.
     pub trash: u64,
-    /// Chunks that nothing refers to and that wait for their deletion.
+    /// Number of unreferenced chunks that await deletion.
     pub condemned_chunks: u64,
-    /// Bytes of those, once each; they are part of `chunk_bytes`.
+    /// Total size of the unreferenced chunks in bytes, without redundancy. Included in `chunk_bytes`.
     pub condemned_bytes: u64,
-    /// Whether all deletion is held back, after a restore.
+    /// Whether deletion is suspended after a metadata restore.
     pub deletion_held: bool,
-    /// Pools.
+    /// All pools.
     pub pools: Vec<Pool>,
-    /// Metadata nodes.
+    /// Status of each metadata node.
     pub members: Vec<MemberStatus>,
-    /// Data nodes.
+    /// Status of each data node.
     pub nodes: Vec<NodeStatus>,
-    /// The cluster's clock, in milliseconds since the Unix epoch.
+    /// The cluster clock, in milliseconds since the Unix epoch.
     pub now_ms: u64,
-    /// How far it is behind what most nodes say, in milliseconds, after a time without a quorum.
+    /// Milliseconds by which the cluster clock lags most nodes' clocks, as happens after a period without a
+    /// quorum.
     pub clock_behind_ms: u64,
-    /// How far it is ahead of what most nodes say, in milliseconds: it stands still for so long.
+    /// Milliseconds by which the cluster clock is ahead of most nodes' clocks. It is paused for that long.
     pub clock_ahead_ms: u64,
-    /// The clocks that the leader has heard of lately.
+    /// Clock skew of each node that recently reported to the leader.
     pub clocks: Vec<ClockStatus>,
-    /// Processes that were refused, since another goes by their name.
+    /// Processes that were rejected because another process uses their name.
     pub clones: Vec<CloneStatus>,
-    /// Volumes of metadata nodes, as far as they have said lately how much room there is.
+    /// Free space on the metadata nodes' volumes, for those that reported it recently.
     pub volumes: Vec<crate::volume::VolumeStatus>,
-    /// Why commands that make the metadata grow are refused, if they are.
+    /// Why commands that grow the metadata are being rejected, if they are.
     pub metadata_full: Option<String>,
-    /// Groups, fences and restores that keep new chunks out.
+    /// Conditions that block writes: unwritable placement groups, the upload fence, or a restore.
     pub writes: WriteStatus,
-    /// Raft index that this was computed at.
+    /// Raft index at which this status was computed.
     pub index: u64,
 }

@@ -1,4 +1,4 @@
-//! Decodes text as editors and shells save it.
+//! Decodes text in the encodings that editors and shells save.
 
 /// Decodes UTF-8, or UTF-16 with a byte order mark, and drops the mark. Returns `None` for other bytes.
 pub fn decode(bytes: &[u8]) -> Option<String> {

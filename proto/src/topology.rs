@@ -1,5 +1,7 @@
-//! The map of the cluster: pools, their rows, disks and nodes. Small (a few thousand rows for any
-//! number of chunks), versioned by the Raft index of its last change, and cached by everyone.
+//! The cluster map: pools, replica sets, disks and nodes.
+//!
+//! The map is small (a few thousand replica sets, whatever the number of chunks) and every process caches it.
+//! Its version is the Raft index of its last change.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,7 +11,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::address::Address;
-// The first release defined these two here.
+// Re-exported for compatibility with the first release.
 use crate::codec::{self, CodecError};
 use crate::identity::Revocation;
 use crate::ids::{ChunkId, DiskId, Incarnation, PoolId};
@@ -18,122 +20,134 @@ use crate::pg::{PgId, PgKey, PgRow};
 use crate::pool::Pool;
 pub use crate::{address::MetadataAddress, ids::ClusterId};
 
-/// Disks that a node may have, by all names that it ever registered and that were not forgotten.
+/// Maximum number of disks per node, counting every disk name that it has registered and that was not
+/// removed.
 pub const MAX_DISKS_PER_NODE: usize = 64;
-/// Disks that a cluster may have. Nodes have one at least, so there are no more of those.
+/// Maximum number of disks in a cluster. This also limits the data nodes, since each has at least one disk.
 pub const MAX_DISKS: usize = 1024;
-/// Holders whose certificates may be refused at once.
+/// Maximum number of principals with an active revocation.
 pub const MAX_REVOKED: usize = 8192;
-/// Slots that may be on their way at once.
+/// Maximum number of slots that may be moving at the same time.
 pub const MAX_MOVING: usize = 16_384;
-/// Bytes that the rows of all pools may take: 65,536 groups of three copies, and some more. With the most
-/// disks, nodes, revocations and moving slots beside them, the map fits in one message.
+/// Maximum total size of all pools' replica sets, in bytes: enough for a little over 65,536 placement groups
+/// with three replicas. Even with the maximum number of disks, nodes, revocations and moving slots, the map
+/// then fits in one message.
 pub const MAX_ROWS_BYTES: usize = 6_500_000;
 
-/// Bytes that a row of so many slots takes of [`MAX_ROWS_BYTES`]: its size in memory, which counts while it
-/// is decoded, or its encoding when all slots are dirty, as after a restore. Moving slots count apart.
+/// Returns the bytes that a replica set of `width` slots counts towards [`MAX_ROWS_BYTES`].
+///
+/// This is the larger of its size in memory, which counts during decoding, and its encoded size with all
+/// slots dirty, as after a restore. Moving slots are limited separately.
 pub fn row_bytes(width: usize) -> usize {
     size_of::<PgRow>().max(32 + 21 * width)
 }
 
-/// A disk, as it registered.
+/// A registered disk in the cluster map.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 pub struct DiskInfo {
-    /// Its number.
+    /// Id of the disk.
     pub id: DiskId,
-    /// The node it is in.
+    /// Node that the disk belongs to.
     pub node: NodeName,
-    /// Its name on that node.
+    /// Name of the disk on its node.
     pub name: String,
-    /// Its share of the placement, relative to the others; 0 takes nothing new.
+    /// Weight: the disk's share of the data relative to other disks. A disk with weight 0 receives no new
+    /// data.
     pub weight: u32,
-    /// The most bytes it may use.
+    /// Maximum number of bytes that the disk may use.
     pub max_bytes: u64,
-    /// Its present life.
+    /// Current incarnation of the disk. It changes when the disk is wiped.
     pub incarnation: Incarnation,
-    /// ed25519 key that its receipts verify under.
+    /// Ed25519 public key that verifies the disk's receipts.
     pub public_key: [u8; 32],
-    /// Its share as the node's configuration had it last: an operator's layout holds until that changes.
+    /// Weight last seen in the node's configuration. A weight set by an operator's layout applies until this
+    /// value changes.
     pub configured_weight: u32,
-    /// True if that share is more than a node may take by itself, and waits for an operator.
+    /// Whether the configured weight is higher than a node may set by itself, and awaits an operator's
+    /// approval.
     pub weight_waits: bool,
-    /// An operator wants it empty: its slots move elsewhere, and it gets none.
+    /// Whether the disk is being drained: its slots move to other disks and it gets no new ones.
     pub draining: bool,
-    /// For now nothing of that begins.
+    /// Whether the drain is paused, so that no new moves start.
     pub drain_paused: bool,
-    /// Where its slots should go, if an operator said so.
+    /// Disk that should receive this disk's slots, if an operator specified one.
     pub successor: Option<DiskId>,
-    /// Since when it is in quarantine, in milliseconds since the Unix epoch: it failed challenges, and what
-    /// it says it holds does not count.
+    /// When the disk was quarantined for failing storage challenges, in milliseconds since the Unix epoch.
+    /// Its pieces do not count while this is set.
     pub quarantined_ms: Option<u64>,
-    /// When it was found to be down, in milliseconds since the Unix epoch; none while it answers.
+    /// When the disk was marked down, in milliseconds since the Unix epoch. Unset while it responds.
     pub down_since_ms: Option<u64>,
 }
 
 impl DiskInfo {
-    /// Whether its word counts: it is not in quarantine.
+    /// Returns true unless the disk is quarantined.
     pub fn is_trusted(&self) -> bool {
         self.quarantined_ms.is_none()
     }
 }
 
-/// A data node, as it registered.
+/// A registered data node in the cluster map.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 pub struct NodeInfo {
-    /// Its name.
+    /// Name of the node.
     pub name: NodeName,
-    /// Its failure domain.
+    /// Zone (failure domain) of the node.
     pub zone: ZoneName,
-    /// Where the others reach it.
+    /// Address at which other processes reach the node.
     pub address: Address,
-    /// The zone that its configuration names by now, which waits for an operator.
+    /// New zone in the node's configuration, if it awaits an operator's approval.
     pub waiting_zone: Option<ZoneName>,
-    /// Until when its silence is expected, in milliseconds since the Unix epoch.
+    /// End of the node's maintenance window, in milliseconds since the Unix epoch.
     pub maintenance_until_ms: Option<u64>,
 }
 
-/// The rows of one pool.
+/// A pool and the replica sets of its placement groups.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct PoolTable {
-    /// The pool.
+    /// Definition of the pool.
     pub pool: Pool,
-    /// One row a group, by number.
+    /// Replica sets, indexed by placement group number.
     pub rows: Vec<PgRow>,
 }
 
-/// The whole map.
+/// The cluster map.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct Topology {
-    /// Raft index of the last change to it.
+    /// Raft index of the last change to the map.
     pub version: u64,
-    /// Pools with their rows.
+    /// Pools with their replica sets.
     pub pools: BTreeMap<PoolId, PoolTable>,
-    /// Disks.
+    /// Registered disks, by id.
     pub disks: BTreeMap<DiskId, DiskInfo>,
-    /// Data nodes.
+    /// Registered data nodes, by name.
     pub nodes: BTreeMap<NodeName, NodeInfo>,
-    /// Metadata nodes, as they have agreed on themselves.
+    /// Metadata nodes, according to the Raft membership.
     pub members: Vec<MetadataAddress>,
-    /// Certificates that are refused, in the order of their holders.
+    /// Certificate revocations, sorted by principal.
     pub revoked: Vec<Revocation>,
 }
 
-/// A map as it travels: encoded once by who has it, however many ask, and decoded by who wants it.
+/// An encoded cluster map. The sender encodes it once for all callers, and a receiver decodes it only if
+/// needed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct EncodedMap(Arc<[u8]>);
 
 impl EncodedMap {
-    /// Encodes a map.
+    /// Encodes a cluster map.
     pub fn of(map: &Topology) -> Self {
         Self(codec::encode(map).into())
     }
 
-    /// The map.
+    /// Decodes the cluster map.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the bytes are malformed or exceed the message size limit.
     pub fn decode(&self) -> Result<Topology, CodecError> {
         codec::decode(&self.0)
     }
 
-    /// Its encoded length.
+    /// Returns the encoded length in bytes.
     pub fn length(&self) -> usize {
         self.0.len()
     }
@@ -157,17 +171,17 @@ impl<C> Decode<C> for EncodedMap {
 
 bincode::impl_borrow_decode!(EncodedMap);
 
-/// The changes of a map since a version of it: rows one by one, for these change often, and the rest as it is
-/// now if any of it did.
+/// Changes to the cluster map since a base version. Replica sets change often and are listed individually.
+/// The rest of the map is sent in full if any of it changed.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct TopologyDelta {
-    /// The version that it has to be made to.
+    /// Map version that the changes apply to.
     pub base: u64,
-    /// The version that comes of it.
+    /// Map version after the changes are applied.
     pub version: u64,
-    /// The rows that changed, as they are now, in the order of their groups.
+    /// New contents of the replica sets that changed, sorted by placement group.
     pub rows: Vec<(PgKey, PgRow)>,
-    /// Disks, nodes, members and revocations.
+    /// Disks, nodes, members and revocations, if any of them changed.
     pub rest: Option<MapRest>,
 }
 
@@ -175,22 +189,22 @@ pub struct TopologyDelta {
 #[deprecated(note = "use `TopologyDelta`")]
 pub type MapChanges = TopologyDelta;
 
-/// The map without its pools.
+/// The cluster map without its pools.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct MapRest {
-    /// Disks.
+    /// Registered disks, by id.
     pub disks: BTreeMap<DiskId, DiskInfo>,
-    /// Data nodes.
+    /// Registered data nodes, by name.
     pub nodes: BTreeMap<NodeName, NodeInfo>,
-    /// Metadata nodes.
+    /// Metadata nodes, according to the Raft membership.
     pub members: Vec<MetadataAddress>,
-    /// Certificates that are refused, in the order of their holders.
+    /// Certificate revocations, sorted by principal.
     pub revoked: Vec<Revocation>,
 }
 
 impl Topology {
-    /// Makes changes to the version that they are for. False, and nothing changed, if they are for another
-    /// one or for rows that this map does not have.
+    /// Applies a delta. Returns false and leaves the map unchanged if the delta is for another version or
+    /// refers to unknown placement groups.
     pub fn change(&mut self, changes: TopologyDelta) -> bool {
         let has = |(pool, pg): &PgKey| self.pools.get(pool).is_some_and(|t| t.rows.len() > pg.0 as usize);
         if changes.base != self.version || !changes.rows.iter().all(|(group, _)| has(group)) {
@@ -210,7 +224,7 @@ impl Topology {
         true
     }
 
-    /// An empty map.
+    /// Creates an empty map at version 0.
     pub fn empty() -> Self {
         Self {
             version: 0,
@@ -222,45 +236,46 @@ impl Topology {
         }
     }
 
-    /// A pool by name.
+    /// Looks up a pool by name.
     pub fn pool_named(&self, name: &PoolName) -> Option<&Pool> {
         self.pools.values().map(|t| &t.pool).find(|p| &p.name == name)
     }
 
-    /// The row of a placement group.
+    /// Returns the replica set of a placement group.
     pub fn row(&self, (pool, pg): PgKey) -> Option<&PgRow> {
         self.pools.get(&pool)?.rows.get(pg.0 as usize)
     }
 
-    /// The mark of a disk's slot in a group, if it has one there that is dirty.
+    /// Returns the dirty mark of the disk's slot in a placement group, or `None` if the disk has no slot
+    /// there or the slot is clean.
     pub fn dirty_at(&self, group: PgKey, disk: DiskId) -> Option<u64> {
         self.row(group)?.dirty_mark(disk)
     }
 
-    /// Whether the word of a disk counts: it is registered, and not in quarantine.
+    /// Returns true if the disk is registered and not quarantined.
     pub fn trusts(&self, disk: DiskId) -> bool {
         self.disks.get(&disk).is_some_and(DiskInfo::is_trusted)
     }
 
-    /// The group and row of a chunk.
+    /// Returns the placement group and replica set of a chunk.
     pub fn row_of(&self, pool: PoolId, chunk: &ChunkId) -> Option<(PgKey, &PgRow)> {
         let table = self.pools.get(&pool)?;
         let pg = PgId::of(chunk, table.pool.pg_bits);
         Some(((pool, pg), table.rows.get(pg.0 as usize)?))
     }
 
-    /// The disks of a place.
+    /// Returns the disks that `place` selects: one disk, or all disks of a node.
     pub fn disks_at(&self, place: &crate::node_or_disk::NodeOrDisk) -> Vec<&DiskInfo> {
         let of_node = self.disks.values().filter(|d| d.node == place.node);
         of_node.filter(|d| place.disk.as_ref().is_none_or(|name| d.name == name.as_str())).collect()
     }
 
-    /// The node of a disk.
+    /// Returns the node that a disk belongs to.
     pub fn node_of(&self, disk: DiskId) -> Option<&NodeInfo> {
         self.nodes.get(&self.disks.get(&disk)?.node)
     }
 
-    /// Distinct zones that have a disk with weight.
+    /// Returns the number of zones that have a disk with a non-zero weight.
     pub fn zone_count(&self) -> usize {
         let mut zones: Vec<&ZoneName> = self
             .disks
@@ -287,8 +302,8 @@ mod tests {
         NodeName::new(format!("{i:063}")).unwrap()
     }
 
-    /// As large as a map may be, in rows of so many slots: longest names, all optional values, all slots
-    /// dirty.
+    /// Builds the largest possible map with replica sets of `width` slots: longest names, all optional values
+    /// set, all slots dirty.
     fn largest(width: usize) -> Topology {
         let mut map = Topology::empty();
         map.version = u64::MAX;

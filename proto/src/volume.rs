@@ -1,56 +1,58 @@
-//! The room on the volumes of metadata members. Each member says its own; the leader judges by all of them.
+//! Free space on the volumes of metadata nodes. Each node reports its own, and the leader evaluates all
+//! reports.
 
 use bincode::{Decode, Encode};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// The room on a volume.
+/// Free space on a volume.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 pub struct VolumeRoom {
-    /// Bytes that are free.
+    /// Free space in bytes.
     pub free_bytes: u64,
-    /// Bytes that are to stay free.
+    /// Minimum free space in bytes. Below this, the volume counts as low.
     pub bound_bytes: u64,
 }
 
 impl VolumeRoom {
-    /// True if less is free than is to stay so.
+    /// Returns true if the free space is below the minimum.
     pub fn is_low(&self) -> bool {
         self.free_bytes < self.bound_bytes
     }
 }
 
-/// The room on the volumes of a member; none where it could not be told, or there is no such folder.
+/// Free space on a metadata node's volumes. A field is `None` if the directory does not exist or could not be
+/// measured.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode)]
 pub struct MemberVolumes {
-    /// Of its data.
+    /// Volume of the data directory.
     pub data: Option<VolumeRoom>,
-    /// Of its backups.
+    /// Volume of the backup directory.
     pub backup: Option<VolumeRoom>,
 }
 
-/// For which of a member's folders a volume is.
+/// What a metadata node stores on a volume.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum VolumeUse {
-    /// Its log, its view and its snapshots.
+    /// The Raft log, the state database and snapshots.
     Metadata,
-    /// Its backups.
+    /// Scheduled backups.
     Backup,
 }
 
-/// A volume of a member, as the leader heard of it last.
+/// A metadata node's volume, as last reported to the leader.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 pub struct VolumeStatus {
-    /// The member's name.
+    /// Name of the metadata node.
     pub member: String,
-    /// Use of the volume.
+    /// What the volume stores.
     pub holds: VolumeUse,
-    /// Its room.
+    /// Free space on the volume.
     pub room: VolumeRoom,
 }
 
-/// Bytes as people write them, rounded down.
+/// Formats a byte count in MiB, or in GiB from 10 GiB on, rounded down.
 pub fn mebibytes(bytes: u64) -> String {
     match bytes >> 20 {
         mib @ 0..10_240 => format!("{mib} MiB"),

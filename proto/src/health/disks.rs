@@ -1,4 +1,4 @@
-//! Findings about disks, as their nodes' heartbeats tell of them.
+//! Health checks on disks, based on the heartbeats of their nodes.
 
 use super::{SLOW_DISK_FLOOR_MS, SLOW_DISK_MS, SLOW_DISK_TIMES};
 use crate::status::{ClusterStatus, DiskStatus, NodeState, NodeStatus};
@@ -7,7 +7,7 @@ pub(super) fn is_heard(node: &NodeStatus) -> bool {
     node.state == NodeState::Up && node.silent_ms.is_some()
 }
 
-/// A sentence that names the disks of which something is to be said.
+/// Returns `what` followed by the disks for which `of` returns a detail, or `None` if there are none.
 pub(super) fn disks(
     status: &ClusterStatus,
     what: &str,
@@ -19,8 +19,8 @@ pub(super) fn disks(
     (!named.is_empty()).then(|| format!("{what}: {}", named.join(", ")))
 }
 
-/// Disks that are slow by themselves, or beside the others: two of these at least. Disks that have not been
-/// busy for ten minutes say nothing.
+/// Lists the disks that are slow in absolute terms, or compared with at least two other disks. Disks that
+/// have not been busy for ten minutes are left out of the comparison.
 pub(super) fn slow_disks(status: &ClusterStatus) -> Option<String> {
     let heard = status.nodes.iter().filter(|node| is_heard(node)).flat_map(|node| &node.disks);
     let mut delays: Vec<u64> = heard.map(|disk| disk.delay_ms).filter(|delay| *delay > 0).collect();

@@ -1,10 +1,11 @@
-//! Promises about room, and about what waits for an operator: volumes of metadata nodes, weights, zones.
+//! Health checks on free space, and on weight and zone changes that await an operator's approval.
 
 use crate::capacity::{CapacityLevel, CapacityReport, Loss};
 use crate::status::ClusterStatus;
 use crate::volume::{VolumeUse, mebibytes};
 
-/// Says that the largest node can't be lost. Too few nodes for a scheme are no matter of room.
+/// Reports if losing the largest node would stop writes. Having too few nodes left for a scheme is not a
+/// capacity problem and is ignored.
 pub(super) fn capacity_after_loss(status: &ClusterStatus) -> Option<String> {
     const FULL: std::ops::Range<u64> = CapacityLevel::WRITES_STOP_PPM..CapacityReport::NO_ROOM_PPM;
     let loss = status.capacity.without_largest_node.as_ref().filter(|loss| FULL.contains(&loss.ratio_ppm));
@@ -32,7 +33,7 @@ pub(super) fn backup_low(status: &ClusterStatus) -> Option<String> {
     low(status, VolumeUse::Backup)
 }
 
-/// Names the volumes with less room than they are to keep; none if there are none.
+/// Lists the volumes with less free space than their minimum, or returns `None` if there are none.
 fn low(status: &ClusterStatus, holds: VolumeUse) -> Option<String> {
     let low = status.volumes.iter().filter(|v| v.holds == holds && v.room.is_low());
     let each = low.map(|v| {
@@ -43,7 +44,8 @@ fn low(status: &ClusterStatus, holds: VolumeUse) -> Option<String> {
     (!each.is_empty()).then(|| format!("low disk space: {}", each.join(", ")))
 }
 
-/// Lists what nodes ask for by their configurations and do not take by themselves; none if that is nothing.
+/// Lists the configured weights and zones that await an operator's approval, or returns `None` if there are
+/// none.
 pub(super) fn layout_waiting(status: &ClusterStatus) -> Option<String> {
     let mut waiting = Vec::new();
     for node in &status.nodes {

@@ -1,6 +1,6 @@
-//! Lengths of time in the sentences of findings.
+//! Formats durations for findings.
 
-/// A length of time as people write it.
+/// Formats a duration given in milliseconds with a single unit, such as `90 s` or `3 h`.
 pub fn span(ms: u64) -> String {
     match ms / 1000 {
         s @ 0..120 => format!("{s} s"),
@@ -10,7 +10,7 @@ pub fn span(ms: u64) -> String {
     }
 }
 
-/// A number of milliseconds as people write it, with its sign.
+/// Like [`span`], with a leading `+` or `-`.
 pub(super) fn signed(ms: i64) -> String {
     let sign = if ms < 0 { '-' } else { '+' };
     format!("{sign}{}", span(ms.unsigned_abs()))

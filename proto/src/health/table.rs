@@ -1,6 +1,6 @@
-//! The table of promises: one row for each code, in the order in which findings of equal severity are shown.
+//! The table of health checks, one entry per code. Findings of equal severity are shown in table order.
 //!
-//! A new finding is a new row here, a line in docs/health.md (a test prints it), and a case in `tests.rs`.
+//! To add a check, add an entry here, a line in docs/health.md (a test prints it), and a case in `tests.rs`.
 
 use super::disks::{disks, is_heard, slow_disks};
 use super::room::{backup_low, capacity_after_loss, layout_waiting, metadata_full, metadata_low};
@@ -16,7 +16,7 @@ use crate::status::{
     CloneStatus, ClusterStatus, DiskStatus, MemberStatus, NodeState, NodeStatus, RefusingPool,
 };
 
-/// Every promise that health looks after.
+/// All health checks of the store.
 pub const TABLE: &[Promise] = &[
     Promise {
         code: "CHUNKS_LOST",
@@ -429,7 +429,8 @@ fn names<'a>(nodes: impl Iterator<Item = &'a NodeStatus>) -> String {
     nodes.map(|n| n.name.as_str()).collect::<Vec<_>>().join(", ")
 }
 
-/// A sentence that names the metadata nodes of which something is to be said.
+/// Returns `what` followed by the metadata nodes for which `of` returns a detail, or `None` if there are
+/// none.
 fn members(
     status: &ClusterStatus,
     what: &str,

@@ -113,7 +113,7 @@ fn backup(status: &mut ClusterStatus) -> &mut BackupStatus {
     status.members[1].backup.as_mut().unwrap()
 }
 
-/// 40 MiB are free of 256 that are to be.
+/// Returns a volume with 40 MiB free and a minimum of 256 MiB.
 fn low(holds: VolumeUse) -> VolumeStatus {
     let room = VolumeRoom { free_bytes: 40 << 20, bound_bytes: 256 << 20 };
     VolumeStatus { member: "metadata-2".into(), holds, room }
@@ -121,7 +121,7 @@ fn low(holds: VolumeUse) -> VolumeStatus {
 
 type Break = fn(&mut ClusterStatus);
 
-/// A way to break each promise, and what is said then.
+/// For each check: its code, a change that makes it fail, and the expected finding text.
 const BROKEN: &[(&str, Break, &str)] = &[
     ("CHUNKS_LOST", |s| s.chunks.lost = 1, "1 chunks have too few pieces left"),
     ("CHUNKS_UNAVAILABLE", |s| s.chunks.unavailable = 2, "2 chunks can't be read until disks come back"),
@@ -331,7 +331,7 @@ fn a_disk_is_slow_beside_the_others() {
 #[test]
 fn nothing_is_said_of_what_the_leader_cannot_know() {
     let mut status = fine();
-    // A node that this leader has yet to hear, and a disk of one that is down.
+    // A full, slow disk on a node that this leader has not seen yet, and then on a node that is down.
     status.nodes[0].silent_ms = None;
     status.nodes[0].disks[0].writable = false;
     status.nodes[0].disks[0].delay_ms = 90_000;
@@ -351,7 +351,7 @@ fn nothing_is_said_of_what_the_leader_cannot_know() {
 fn the_worst_comes_first_and_what_is_muted_last() {
     let mut all = fine();
     for (code, breaks, _) in BROKEN {
-        // The capacity has one level at a time, and a near forecast counts at the lowest only.
+        // The capacity levels exclude each other, and the forecast is reported only at the lowest level.
         if !code.starts_with("CAPACITY") {
             breaks(&mut all);
         }
@@ -374,7 +374,7 @@ fn lengths_of_time_are_written_in_one_unit() {
     assert_eq!([-11_000, 300_000, -10_800_000].map(signed), ["-11 s", "+5 min", "-3 h"]);
 }
 
-/// The table as docs/health.md has it.
+/// Renders the table as it appears in docs/health.md.
 fn markdown() -> String {
     let severity = |row: &Promise| match row.severity {
         Severity::Warning => "warning",

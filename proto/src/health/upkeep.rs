@@ -1,4 +1,4 @@
-//! Findings about processes: their releases, certificates, sockets, and how they come and go.
+//! Health checks on processes: releases, certificates, socket buffers, changed settings and flapping.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,7 @@ use crate::address::{Address, Host};
 use crate::release::Release;
 use crate::status::{ClusterStatus, NodeState, NodeStatus, ProcessFacts};
 
-/// The processes that the leader hears: name, release, facts.
+/// Returns the name, release and reported facts of every process that is responding to the leader.
 pub fn heard(status: &ClusterStatus) -> impl Iterator<Item = (&str, Option<&Release>, &ProcessFacts)> {
     let members = status.members.iter().filter(|m| m.silent_ms <= MEMBER_SILENT_MS);
     let members = members.filter_map(|m| Some((m.name.as_str(), m.release.as_ref(), m.facts.as_ref()?)));
@@ -49,7 +49,7 @@ pub(super) fn certificates_end(status: &ClusterStatus) -> Option<String> {
     (!named.is_empty()).then(|| format!("certificates were not renewed: {}", named.join(", ")))
 }
 
-/// On loopback nothing is lost for want of a buffer.
+/// Lists the nodes with small UDP buffers, except those on loopback, where small buffers lose no packets.
 pub(super) fn buffers_small(status: &ClusterStatus) -> Option<String> {
     let is_local = |address: &Address| matches!(address.host(), Host::Ip(ip) if ip.is_loopback());
     let small = |facts: &Option<ProcessFacts>| facts.is_some_and(|facts| facts.small_buffers);

@@ -1,4 +1,4 @@
-//! Changes that users and operators make.
+//! Commands by which users and operators change the metadata.
 
 use bincode::{Decode, Encode};
 use schemars::JsonSchema;
@@ -15,157 +15,160 @@ use crate::names::{BucketName, NodeName, ObjectName, PoolName};
 use crate::pool::{BucketChange, BucketRules};
 use crate::scheme::Scheme;
 
-/// A change that an operator makes.
+/// An administrative command.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub enum UserCommand {
-    /// A pool with a table of its own.
+    /// Creates a pool and its placement groups.
     CreatePool {
-        /// Its name.
+        /// Name of the pool.
         name: PoolName,
-        /// How it keeps chunks.
+        /// Redundancy scheme of the pool's chunks.
         scheme: Scheme,
-        /// Its table has `1 << pg_bits` rows.
+        /// The pool gets `1 << pg_bits` placement groups.
         pg_bits: u8,
     },
-    /// A bucket.
+    /// Creates a bucket.
     CreateBucket {
-        /// Its name.
+        /// Name of the bucket.
         name: BucketName,
-        /// Its pool.
+        /// Pool that will store the bucket's chunks.
         pool: PoolName,
-        /// The rules that its owner sets.
+        /// Retention, undelete and quota rules.
         rules: BucketRules,
     },
-    /// Removes a bucket without objects.
+    /// Removes a bucket that has no objects.
     RemoveBucket {
-        /// Its name.
+        /// Name of the bucket.
         name: BucketName,
-        /// Together with all that was removed from it and could still be had back; such a bucket stays
-        /// otherwise.
+        /// Whether to also delete its noncurrent versions permanently. If false, a bucket that has any is not
+        /// removed.
         purge: bool,
     },
     /// Changes a bucket's rules.
     ChangeBucket {
-        /// Its name.
+        /// Name of the bucket.
         name: BucketName,
-        /// The changes.
+        /// Rules to change.
         change: BucketChange,
     },
-    /// Lets data be deleted again after a restore.
+    /// Allows data to be deleted again after a metadata restore.
     AllowDeletion {
-        /// Although chunks can't be read: what they are made of may be on disks that would drop it.
+        /// Whether to proceed even though some chunks are unreadable. Disks may then delete pieces that those
+        /// chunks need.
         force: bool,
     },
-    /// Makes a token. The holder of its secret may join once.
+    /// Creates a single-use join token.
     CreateToken {
-        /// Its id; the secret stays with the operator.
+        /// Id of the token. The secret stays with the operator.
         id: TokenId,
-        /// The role of its holder.
+        /// Role that the token grants.
         role: Role,
-        /// Under which name; users and operators must have one.
+        /// Name that the joining process must use. Required for users and operators.
         name: Option<NodeName>,
-        /// The scopes of the new user.
+        /// Scopes granted to the new user.
         scopes: Vec<Scope>,
-        /// How long it is good.
+        /// Validity period of the token, in milliseconds.
         ttl_ms: u64,
-        /// True if every disk of the data node that joins with it waits for an operator's layout.
+        /// Whether the disks of a data node that joins with this token get no data until an operator applies
+        /// a layout.
         wait_for_layout: bool,
     },
-    /// Makes a token void that has not been used.
+    /// Invalidates an unused join token.
     DropToken(TokenId),
-    /// Has everybody refuse a holder's certificates of before now. The answer is [`Response::Revoked`].
+    /// Revokes all certificates issued to a principal so far. The response is [`Response::Revoked`].
     ///
     /// [`Response::Revoked`]: crate::rpc::Response::Revoked
     Revoke {
-        /// The holder's name.
+        /// Name of the principal.
         name: NodeName,
-        /// Their role. If none, the one in which that name is known; it may be any that is said.
+        /// Role of the principal. If `None`, the one role under which the name is known. An explicit role
+        /// need not be known to the cluster.
         role: Option<Role>,
     },
-    /// Says what a user may do from now on; with no scopes, nothing.
+    /// Replaces a user's scopes. An empty list removes all permissions.
     SetScopes(User),
-    /// Changes that concern nodes and disks.
+    /// Performs an operation on nodes or disks.
     Operate(Operation),
 }
 
-/// A change of the metadata nodes themselves.
+/// A change to the Raft membership of the metadata nodes.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub enum MemberCommand {
-    /// Takes a running, empty member in, once it has caught up.
+    /// Adds a running metadata node with empty state, once it has caught up.
     Add {
-        /// A Raft id that no member ever had.
+        /// Raft id of the new member. It must never have been used.
         id: u64,
-        /// Its name, as in its certificate.
+        /// Name of the node, as in its certificate.
         name: NodeName,
-        /// Where it listens.
+        /// Address of the node.
         address: Address,
     },
-    /// Lets a member go. Its id is never used again.
+    /// Removes a member. Its id is never reused.
     Remove {
-        /// Its Raft id.
+        /// Raft id of the member.
         id: u64,
     },
-    /// Says where the others reach a member from now on.
+    /// Changes the address at which a member is reached.
     SetAddress(MetadataAddress),
 }
 
-/// A snapshot or a backup that a member keeps.
+/// A snapshot or backup file on a metadata node.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 pub struct SnapshotInfo {
-    /// The member.
+    /// Name of the metadata node.
     pub member: String,
-    /// The file's name.
+    /// Name of the file.
     pub name: String,
-    /// Whether it is a scheduled backup; else it is Raft's own.
+    /// True for a scheduled backup, false for a Raft snapshot.
     pub backup: bool,
-    /// Its bytes.
+    /// Size of the file in bytes.
     pub bytes: u64,
-    /// When it was written, in milliseconds since the Unix epoch.
+    /// When the file was written, in milliseconds since the Unix epoch.
     pub written_ms: u64,
 }
 
-/// A change of the namespace that a user makes.
+/// A user's change to object names or pins.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub enum NameCommand {
-    /// Removes a name. Its former target can be restored for the bucket's grace.
+    /// Removes an object. It can be restored during the bucket's undelete period.
     Remove {
-        /// Its bucket.
+        /// Bucket of the object.
         bucket: BucketName,
-        /// The name.
+        /// Name of the object.
         name: ObjectName,
-        /// The condition on it.
+        /// Precondition that the object must meet.
         condition: Condition,
-        /// Whether to do without the grace.
+        /// Whether to delete permanently, without an undelete period.
         purge: bool,
     },
-    /// Points a name, which points to nothing now, to what it pointed to before.
+    /// Restores a noncurrent version of an object. The name must not be in use.
     Restore {
-        /// Its bucket.
+        /// Bucket of the object.
         bucket: BucketName,
-        /// The name.
+        /// Name of the object.
         name: ObjectName,
-        /// One of its former versions; the newest, if none is named.
+        /// Version to restore, or `None` for the newest.
         version: Option<u64>,
     },
-    /// Lets go of a file that was put without a name.
+    /// Unpins a file that was uploaded without a name, so that it can be deleted.
     Unpin {
-        /// The file.
+        /// Id of the file.
         file: FileId,
-        /// Whether to do without the grace.
+        /// Whether to delete permanently, without an undelete period.
         purge: bool,
     },
-    /// Holds a file again that was let go and whose grace is not over.
+    /// Pins an unpinned file again, if its undelete period has not expired.
     Repin(FileId),
     /// Permanently deletes up to 1,000 removed versions. Versions that no longer exist are skipped.
     Purge {
-        /// The bucket.
+        /// Bucket of the versions.
         bucket: BucketName,
-        /// The names and version numbers.
+        /// Object name and version number of each version to delete.
         versions: Vec<(ObjectName, u64)>,
     },
     /// Adds a reference to a stored file, with the times that it had in another cluster. Operators only.
     Import {
-        /// The file. An object needs it in the pool of its bucket.
+        /// Id of the file. For an object, the file must be stored in the bucket's pool.
         file: FileId,
         /// The reference to add.
         reference: Reference,
@@ -178,24 +181,24 @@ pub enum Reference {
     /// An object. The name must be free or point to the same file. A bucket with retention rejects new
     /// objects, because an early `modified_ms` would shorten their protection.
     Object {
-        /// The bucket.
+        /// Bucket of the object.
         bucket: BucketName,
-        /// The name.
+        /// Name of the object.
         name: ObjectName,
-        /// When it was written.
+        /// When the object was written.
         modified_ms: u64,
     },
     /// A removed object, which becomes the newest removed version of its name.
     Removed {
-        /// The bucket.
+        /// Bucket of the object.
         bucket: BucketName,
-        /// The name.
+        /// Name of the object.
         name: ObjectName,
-        /// When it was written.
+        /// When the object was written.
         modified_ms: u64,
-        /// When it was removed.
+        /// When the object was removed.
         removed_ms: u64,
-        /// When it can no longer be restored.
+        /// When its undelete period expires.
         due_ms: u64,
     },
     /// A pin. It never shortens a pin that the file has already.
@@ -203,8 +206,8 @@ pub enum Reference {
 }
 
 impl NameCommand {
-    /// Whether nothing brings back what it removes: an act that takes more than writing does, and that the
-    /// audit log notes.
+    /// Returns true if the command deletes permanently. Such a command needs more than write access and is
+    /// recorded in the audit log.
     pub fn is_for_good(&self) -> bool {
         match self {
             Self::Remove { purge, .. } | Self::Unpin { purge, .. } => *purge,

@@ -1,4 +1,4 @@
-//! Commits, which make files and their parts visible.
+//! Commit requests, which make uploaded files visible.
 
 use bincode::{Decode, Encode};
 
@@ -7,58 +7,58 @@ use crate::ids::{FileId, PoolId, UploadId};
 use crate::names::{BucketName, ObjectName};
 use crate::rpc::Ack;
 
-/// The condition on a name for a change of it to take effect, judged when it is applied.
+/// Precondition for changing an object, checked when the command is applied.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode)]
 pub enum Condition {
-    /// Anything.
+    /// No precondition.
     #[default]
     None,
-    /// It points to nothing.
+    /// The object must not exist.
     Absent,
-    /// It points to this file.
+    /// The object must point to this file.
     Match(FileId),
 }
 
-/// A file, or a part of one with more than [`crate::chunk::MAX_CHUNKS_PER_COMMIT`] chunks.
+/// Commits a file, or one part of a file with more than [`crate::chunk::MAX_CHUNKS_PER_COMMIT`] chunks.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub enum CommitRequest {
-    /// A part, kept with the upload until the last one comes.
+    /// A part of a large file. It is kept with the upload until the last part is committed.
     Part {
-        /// The upload.
+        /// Upload that the part belongs to.
         upload: UploadId,
-        /// Where its chunks live.
+        /// Pool that stores the chunks.
         pool: PoolId,
-        /// The number of the part, from 0 on. Each has exactly the most chunks that a part may have.
+        /// Zero-based index of the part. Every part has exactly `MAX_CHUNKS_PER_COMMIT` of the file's chunks.
         part: u32,
-        /// The bucket of the object that the file is to be, if it is to have a name: the part counts for its
+        /// Bucket of the future object, if the file will have a name. The part counts towards that bucket's
         /// quota.
         bucket: Option<BucketName>,
-        /// Its chunks, and behind them the block with their ids.
+        /// The part's chunks, followed by the manifest block that lists their ids.
         chunks: Vec<ChunkCommit>,
-        /// When each counts as durable.
+        /// Durability that each chunk must have.
         ack: Ack,
     },
-    /// The last or only part: makes the file visible.
+    /// The last or only part, which makes the file visible.
     File {
-        /// The upload.
+        /// Upload that the file belongs to.
         upload: UploadId,
-        /// Where its chunks live.
+        /// Pool that stores the chunks.
         pool: PoolId,
-        /// The file's id, size and chunk size.
+        /// Id of the file.
         id: FileId,
-        /// Bytes.
+        /// Size of the file in bytes.
         size: u64,
-        /// Bytes of every chunk but the last.
+        /// Size in bytes of every chunk except the last.
         chunk_size: u32,
-        /// The name to point to it, if any.
+        /// Object name to point at the file, if any.
         object: Option<(BucketName, ObjectName)>,
-        /// The condition on that name.
+        /// Precondition that the object must meet.
         condition: Condition,
-        /// Parts that went before.
+        /// Number of parts committed earlier.
         parts: u32,
-        /// The remaining chunks, and behind them the root of the manifest's blocks, if the file has any.
+        /// The remaining chunks, followed by the manifest's root block if the file has one.
         chunks: Vec<ChunkCommit>,
-        /// When each counts as durable.
+        /// Durability that each chunk must have.
         ack: Ack,
     },
 }
@@ -66,10 +66,10 @@ pub enum CommitRequest {
 /// The result of a commit.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct CommitOutcome {
-    /// Raft index of the entry.
+    /// Raft index of the commit.
     pub index: u64,
-    /// Whether the file was not there before; false for a part.
+    /// Whether the file did not exist before. Always false for a part.
     pub new_file: bool,
-    /// Slots without a receipt, noted as tickets for later.
+    /// Number of repair tickets created for slots that had no receipt.
     pub tickets: u32,
 }

@@ -1,4 +1,4 @@
-//! Calls that data nodes answer.
+//! Requests and responses of data nodes.
 
 use bincode::{Decode, Encode};
 use schemars::JsonSchema;
@@ -10,165 +10,165 @@ use crate::feed::PoolChunk;
 use crate::ids::{ChunkId, DiskId, Incarnation, PoolId, UploadId};
 use crate::receipt::SignedReceipt;
 
-/// When a write counts as done.
+/// Acknowledgement mode: how many pieces must be durable before a write succeeds.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Ack {
-    /// Two copies, or `data + 1` pieces, on distinct nodes, spanning two zones where the row does.
+    /// Two replicas, or `data + 1` shards, on distinct nodes, and in two zones if the replica set spans two.
     #[default]
     Quorum,
-    /// Every slot.
+    /// Every piece of the chunk.
     All,
 }
 
-/// Stores a piece in a slot and, if asked, has the receiver relay it to other slots while it writes.
-/// The bytes of the chunk follow.
+/// Request to store a piece in a slot, and optionally to relay it to other slots while writing. The data
+/// follows the header.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct PutRequest {
-    /// The upload it belongs to.
+    /// Upload that the chunk belongs to.
     pub upload: UploadId,
-    /// The chunk's pool.
+    /// Pool of the chunk.
     pub pool: PoolId,
-    /// The chunk.
+    /// Id of the chunk.
     pub chunk: ChunkId,
-    /// Bytes that follow: the chunk's, or the shard's.
+    /// Number of bytes that follow: the length of the chunk or of the shard.
     pub length: u32,
-    /// The row version that the caller placed it by.
+    /// Version of the replica set that the caller used.
     pub row_version: u64,
-    /// The receiver's slot.
+    /// The receiver's slot in the replica set.
     pub slot: u8,
-    /// Slots to relay to; empty when a primary relays.
+    /// Slots to relay to. Empty in a request that was itself relayed.
     pub relay: Vec<u8>,
-    /// How long the receiver waits for the slots it relays to.
+    /// How many slots the receiver waits for before it responds.
     pub ack: Ack,
-    /// The bytes that follow are a shard of the chunk, as only data nodes send it; otherwise they are the
-    /// chunk.
+    /// Set if the data is a shard rather than the whole chunk. Only data nodes send shards.
     pub shard: Option<Shard>,
 }
 
-/// The result of a put: a receipt for each slot that holds its piece on disk.
+/// Result of a put: a receipt for each slot that stored its piece durably.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct PutOutcome {
-    /// The receiver's own first.
+    /// Receipts, with the receiver's own first.
     pub receipts: Vec<SignedReceipt>,
-    /// Slots that did not make it.
+    /// Slots that returned no receipt.
     pub failures: Vec<SlotFailure>,
 }
 
 /// Why a slot has no receipt.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct SlotFailure {
-    /// The slot.
+    /// Slot that failed.
     pub slot: u8,
-    /// The error.
+    /// Cause of the failure.
     pub error: RpcError,
 }
 
-/// Reads a piece.
+/// Request to read a piece or a range of it.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct ReadRequest {
-    /// The chunk's pool.
+    /// Pool of the chunk.
     pub pool: PoolId,
-    /// The chunk.
+    /// Id of the chunk.
     pub chunk: ChunkId,
-    /// The piece on this disk of the node and no other; on whichever has one, if none.
+    /// Disk to read from. If `None`, any disk of the node that has a piece.
     pub disk: Option<DiskId>,
-    /// The piece of this slot and no other; whatever is there, if none.
+    /// Slot whose piece to read. If `None`, any piece of the chunk.
     pub slot: Option<u8>,
-    /// First byte wanted.
+    /// Offset of the first byte to read.
     pub offset: u32,
-    /// Bytes wanted; `u32::MAX` for all that is left.
+    /// Number of bytes to read, or `u32::MAX` to read to the end.
     pub length: u32,
 }
 
-/// Asks for a page of the pieces of one of a data node's disks.
+/// Request for one page of the pieces on a disk.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct ListRequest {
-    /// Number of the disk, from 0 on, in the order of the node's configuration.
+    /// Zero-based index of the disk in the node's configuration.
     pub disk: u32,
-    /// Go on after this one.
+    /// Cursor: the listing continues after this chunk.
     pub after: Option<PoolChunk>,
 }
 
-/// Has a disk sign that it has a piece.
+/// Request for a disk's signed statement that it holds a piece.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct AttestRequest {
-    /// The disk.
+    /// Disk that should attest.
     pub disk: DiskId,
-    /// The slot that it has the piece for: a copy is as good in any.
+    /// Slot of the piece. A replica is valid for any slot.
     pub slot: u8,
-    /// The chunk's pool.
+    /// Pool of the chunk.
     pub pool: PoolId,
-    /// The chunk.
+    /// Id of the chunk.
     pub chunk: ChunkId,
-    /// The nonce that the answer must carry.
+    /// Nonce that the attestation must include.
     pub nonce: [u8; 16],
 }
 
-/// Has a data node hash its piece.
+/// Request that a data node read a piece and verify its hash.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct CheckRequest {
-    /// The chunk's pool.
+    /// Pool of the chunk.
     pub pool: PoolId,
-    /// The chunk.
+    /// Id of the chunk.
     pub chunk: ChunkId,
-    /// The piece on this disk of the node and no other; on whichever has one, if none.
+    /// Disk to check. If `None`, any disk of the node that has a piece.
     pub disk: Option<DiskId>,
-    /// The piece of this slot and no other; whatever is there, if none.
+    /// Slot whose piece to check. If `None`, any piece of the chunk.
     pub slot: Option<u8>,
-    /// The piece's digest by the metadata, where the asker knows it: a shard tells its own only.
+    /// Expected digest from the metadata, if the caller knows it. Without it, a shard can only be checked
+    /// against the digest stored with it.
     pub digest: Option<PieceDigest>,
 }
 
-/// The result of a data node's look at its piece.
+/// Result of verifying a piece on a data node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum PieceCheck {
-    /// Its bytes hash to what they should.
+    /// The piece matches its hash.
     Good,
-    /// They do not, or could not be read.
+    /// The piece does not match its hash, or could not be read.
     Bad,
-    /// It is not there.
+    /// The node does not have the piece.
     Absent,
 }
 
-/// A shard that is what its disk wrote, and of which somebody says that another one was committed.
+/// A shard that is intact on disk, although a caller claims that a different digest was committed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub struct DoubtedPiece {
-    /// Of which chunk.
+    /// Chunk that the shard belongs to.
     pub key: PoolChunk,
-    /// The slot it was put under.
+    /// Slot that the shard was stored for.
     pub slot: u8,
-    /// BLAKE3 of its bytes.
+    /// BLAKE3 digest of the stored shard.
     pub digest: PieceDigest,
 }
 
-/// A piece that a disk holds, as far as its index says.
+/// A piece on a disk, according to the disk's index.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub struct HeldPiece {
-    /// Of which chunk.
+    /// Chunk that the piece belongs to.
     pub key: PoolChunk,
-    /// Its bytes.
+    /// Length of the piece in bytes.
     pub length: u32,
-    /// The slot it was put under.
+    /// Slot that the piece was stored for.
     pub slot: u8,
-    /// The shard's own statement, if it is a shard.
+    /// Digest and chunk length stored with the piece, if it is a shard.
     pub shard: Option<Shard>,
-    /// Whether the disk knows that its chunk is committed. One whose index was built anew does not.
+    /// Whether the disk knows that the chunk is committed. A disk whose index was rebuilt does not.
     pub committed: bool,
-    /// Whether it begins as a block of a manifest does; of the shards only the first of a chunk may.
+    /// Whether the piece starts like a manifest block. Of a chunk's shards, only the first can.
     pub block: bool,
 }
 
 /// A page of a disk's pieces.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct PiecePage {
-    /// The disk's present life, by which the map names it.
+    /// Current incarnation of the disk, which identifies it in the cluster map.
     pub incarnation: Incarnation,
-    /// Pieces, in the order of pool and chunk.
+    /// Pieces, sorted by pool and chunk id.
     pub pieces: Vec<HeldPiece>,
-    /// Where to go on; none at the end.
+    /// Cursor for the next page, or `None` on the last page.
     pub next: Option<PoolChunk>,
-    /// Disks of the node.
+    /// Number of disks on the node.
     pub disks: u32,
 }

@@ -1,9 +1,9 @@
-//! The kinds of calls, by which roles are allowed them and metrics count them.
+//! Call kinds, used for access control and as metric labels.
 
-/// The kind of a call, for the access table and the metrics. Its number is the call's tag on the wire, which
-/// never changes: a new call is the last of its group.
+/// Kind of a call, for access control and metrics. The discriminant is the call's tag on the wire and must
+/// never change, so add new calls at the end of their group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-#[allow(missing_docs)] // Each is the request of the same name.
+#[allow(missing_docs)] // Each variant corresponds to the request of the same name.
 pub enum CallKind {
     Raft,
     GetTopology,
@@ -39,7 +39,7 @@ pub enum CallKind {
 }
 
 impl CallKind {
-    /// All of them.
+    /// All call kinds.
     pub const ALL: [Self; 30] = [
         Self::Raft,
         Self::GetTopology,
@@ -73,7 +73,7 @@ impl CallKind {
         Self::CheckPiece,
     ];
 
-    /// The name, as metrics label it.
+    /// Returns the name that is used as a metric label.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Raft => "raft",

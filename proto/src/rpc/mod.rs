@@ -1,5 +1,5 @@
-//! Messages between the processes of a cluster. One request, one answer, on a stream of its own;
-//! bulk bytes follow the header on the same stream.
+//! RPC messages between the processes of a cluster. Each request and its response use their own stream. Bulk
+//! data follows the header on the same stream.
 
 mod admin;
 mod commit;
@@ -30,89 +30,91 @@ use crate::chunk::MissingPiece;
 use crate::feed::PiecesKnown;
 use crate::ids::IdPage;
 
-/// Every answer that says yes; a no is an [`crate::RpcError`].
+/// A successful response. A failure is an [`crate::RpcError`].
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub enum Response {
-    /// To [`MetadataRequest::Raft`].
+    /// Response to [`MetadataRequest::Raft`].
     Raft(RaftAnswer),
-    /// To [`MetadataRequest::GetTopology`].
+    /// Response to [`MetadataRequest::GetTopology`].
     Topology(TopologyReply),
-    /// To [`MetadataRequest::Read`].
+    /// Response to [`MetadataRequest::Read`].
     Read(QueryReply),
-    /// To [`MetadataRequest::Status`].
+    /// Response to [`MetadataRequest::Status`].
     Status(Box<crate::status::ClusterStatus>),
-    /// To [`MetadataRequest::Commit`].
+    /// Response to [`MetadataRequest::Commit`].
     Committed(CommitOutcome),
-    /// To [`MetadataRequest::Commit`]: chunks were claimed to be there already and are not, or not safely;
-    /// these are a few of them. The state is unchanged; send all and commit again under a new request id.
+    /// Response to a [`MetadataRequest::Commit`] that relied on chunks which are not stored, or not safely.
+    /// Lists some of them. Nothing was committed: upload all chunks and commit again with a new request id.
     NeedChunks(Vec<crate::ChunkId>),
-    /// To a request whose success has nothing to add.
+    /// Response to a request that succeeded and returns no value.
     Done,
-    /// To [`MetadataRequest::Snapshot`]; that many bytes follow, a file as `docs/formats.md` has it.
+    /// Response to [`MetadataRequest::Snapshot`]. The snapshot file follows, in the format of
+    /// `docs/formats.md`.
     Snapshot {
-        /// Bytes that follow.
+        /// Number of bytes that follow.
         length: u64,
     },
-    /// To [`MetadataRequest::Renew`].
+    /// Response to [`MetadataRequest::Renew`].
     Renewed(crate::join::IssuedCertificate),
-    /// To [`MetadataRequest::Issuer`]: certificate and key, both PEM.
+    /// Response to [`MetadataRequest::Issuer`].
     Issuer {
-        /// The certificate.
+        /// The issuer's certificate, PEM-encoded.
         certificate: String,
-        /// The key.
+        /// The issuer's private key, PEM-encoded.
         key: String,
     },
-    /// To [`MetadataRequest::JoinAddress`]; none if it answers no strangers.
+    /// Response to [`MetadataRequest::JoinAddress`]. `None` if the node does not accept join requests.
     JoinAddress(Option<crate::join::JoinAddress>),
-    /// To [`MetadataRequest::ListSnapshots`].
+    /// Response to [`MetadataRequest::ListSnapshots`].
     Snapshots(Vec<SnapshotInfo>),
-    /// To [`MetadataRequest::Register`]: the disks, in the order of the registration.
+    /// Response to [`MetadataRequest::Register`]: one entry per disk, in request order.
     Registered(Vec<RegisteredDisk>),
-    /// To [`MetadataRequest::Heartbeat`].
+    /// Response to [`MetadataRequest::Heartbeat`].
     Heartbeat(HeartbeatReply),
-    /// To [`MetadataRequest::ListMissing`].
+    /// Response to [`MetadataRequest::ListMissing`].
     Missing {
-        /// The page.
+        /// Missing pieces in this page.
         pieces: Vec<MissingPiece>,
-        /// Where to go on; none at the end.
+        /// Cursor for the next page, or `None` on the last page.
         next: Option<IdPage>,
-        /// The groups that this listing covers from its first page to its last; none if the disk lacks
-        /// nothing.
+        /// Placement groups that the whole listing covers. Empty if the disk lacks nothing.
         groups: Vec<(crate::PoolId, crate::PgId)>,
-        /// Those of them that are dirty: of these all chunks are listed, and only these may be vouched for.
+        /// The dirty groups among `groups`. All their chunks are listed, and only they may be reported clean
+        /// afterwards.
         dirty: Vec<(crate::PoolId, crate::PgId)>,
-        /// The life of the metadata that indices belong to.
+        /// Incarnation of the metadata in which the Raft indices are valid.
         epoch: u64,
-        /// Raft index that the page is of.
+        /// Raft index at which the page was read.
         as_of: u64,
     },
-    /// To an [`UserCommand::Operate`] that began a job: its number.
+    /// Response to a [`UserCommand::Operate`] that started a job: the job's number.
     Job(u64),
-    /// To [`MetadataRequest::CheckRange`].
+    /// Response to [`MetadataRequest::CheckRange`].
     Range(crate::range::RangeVerdict),
-    /// To [`DataRequest::Challenge`].
+    /// Response to [`DataRequest::Challenge`].
     Challenged(crate::challenge::ChallengeAnswer),
-    /// To [`MetadataRequest::CheckCommitted`].
+    /// Response to [`MetadataRequest::CheckCommitted`].
     PiecesKnown(PiecesKnown),
-    /// To [`DataRequest::Put`].
+    /// Response to [`DataRequest::Put`].
     Put(PutOutcome),
-    /// To [`DataRequest::ReadPiece`]; that many bytes follow.
+    /// Response to [`DataRequest::ReadPiece`]. The data follows.
     Piece {
-        /// Bytes that follow.
+        /// Number of bytes that follow.
         length: u32,
-        /// Bytes of the whole piece.
+        /// Length of the whole piece in bytes.
         piece_length: u32,
     },
-    /// To [`DataRequest::CheckPiece`].
+    /// Response to [`DataRequest::CheckPiece`].
     Checked(PieceCheck),
-    /// To [`DataRequest::ListPieces`].
+    /// Response to [`DataRequest::ListPieces`].
     Pieces(PiecePage),
-    /// To [`DataRequest::Attest`].
+    /// Response to [`DataRequest::Attest`].
     Attested(crate::attestation::SignedAttestation),
-    /// To [`MetadataRequest::OpenDashboard`]; none if that member has no dashboard.
+    /// Response to [`MetadataRequest::OpenDashboard`]: the sign-in link, or `None` if the node serves no
+    /// dashboard.
     Dashboard(Option<String>),
-    /// To [`MetadataRequest::Report`].
+    /// Response to [`MetadataRequest::Report`].
     Report(Box<crate::status::ProcessReport>),
-    /// To an [`UserCommand::Revoke`]: whose certificates are refused now.
+    /// Response to [`UserCommand::Revoke`]: the principal whose certificates were revoked.
     Revoked(crate::identity::Actor),
 }

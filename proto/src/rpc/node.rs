@@ -1,4 +1,4 @@
-//! The reports of data nodes, and the answers to them.
+//! Registrations and heartbeats of data nodes, and the responses to them.
 
 use bincode::{Decode, Encode};
 
@@ -11,140 +11,142 @@ use crate::release::Release;
 use crate::status::ProcessFacts;
 use crate::topology::{EncodedMap, TopologyDelta};
 
-/// A data node's description.
+/// Request by which a data node registers itself and its disks.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct Registration {
-    /// Its name, which must be the one in its certificate.
+    /// Name of the node. It must match the node's certificate.
     pub node: NodeName,
-    /// Its failure domain.
+    /// Zone (failure domain) of the node.
     pub zone: ZoneName,
-    /// Where it listens.
+    /// Address at which the node is reached.
     pub address: Address,
-    /// Drawn by each process anew, so that two processes of one name are told apart.
+    /// Random id generated at each start, which distinguishes two processes that use the same name.
     pub process: [u8; 16],
-    /// Its release.
+    /// Release that the node runs.
     pub release: Release,
-    /// Its disks.
+    /// Disks of the node.
     pub disks: Vec<DiskRegistration>,
 }
 
-/// A disk's description.
+/// A disk in a [`Registration`].
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct DiskRegistration {
-    /// Its name on the node.
+    /// Name of the disk on its node.
     pub name: NodeName,
-    /// Its share of the placement.
+    /// Configured weight, which determines the disk's share of the data.
     pub weight: u32,
-    /// The most bytes it may use.
+    /// Maximum number of bytes that the disk may use.
     pub max_bytes: u64,
-    /// Its present life.
+    /// Current incarnation of the disk.
     pub incarnation: Incarnation,
-    /// The key that its receipts verify under.
+    /// Public key that verifies the disk's receipts.
     pub public_key: [u8; 32],
-    /// How often it has been opened: a number that is durable on the disk before the disk is in use. A lower
-    /// one than the metadata nodes know is that of an older copy.
+    /// Number of times the disk has been opened, persisted before each use. A lower value than the metadata
+    /// nodes have recorded indicates an outdated copy.
     pub starts: u64,
-    /// Segment and offset of the last record of its journal.
+    /// Segment and offset of the last record in the disk's journal.
     pub end: (u64, u64),
 }
 
-/// The answer to a disk's registration.
+/// Response to the registration of one disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub struct RegisteredDisk {
-    /// Its number.
+    /// Id assigned to the disk.
     pub id: DiskId,
-    /// The least number of starts that it goes on with: above all that any copy of it has had.
+    /// Minimum start count that the disk must continue from. It is above the count of any copy of the disk.
     pub starts: u64,
 }
 
-/// A sign of life.
+/// Periodic status report from a data node to the leader.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct Heartbeat {
     /// Name of the node.
     pub node: NodeName,
-    /// The process, as it registered.
+    /// Process id from the node's [`Registration`].
     pub process: [u8; 16],
-    /// Its clock, in milliseconds since the Unix epoch.
+    /// The node's clock, in milliseconds since the Unix epoch.
     pub now_ms: u64,
-    /// Its certificate and socket buffers.
+    /// State of the node's certificate, socket buffers and settings.
     pub facts: ProcessFacts,
-    /// Its disks.
+    /// Status of each disk.
     pub disks: Vec<DiskHeartbeat>,
-    /// Version of the map that it has.
+    /// Version of the node's cluster map.
     pub topology: u64,
-    /// The life of the metadata that this map is of.
+    /// Incarnation of the metadata that the node's cluster map comes from.
     pub topology_epoch: u64,
-    /// Raft index up to which it has read the feed.
+    /// Raft index up to which the node has read the commit feed.
     pub feed: u64,
-    /// The life of the metadata in which that index counts.
+    /// Incarnation of the metadata in which `feed` is valid.
     pub feed_epoch: u64,
 }
 
-/// How a disk is.
+/// Status of one disk in a [`Heartbeat`].
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct DiskHeartbeat {
-    /// Its number.
+    /// Id of the disk.
     pub disk: DiskId,
-    /// Its present life.
+    /// Current incarnation of the disk.
     pub incarnation: Incarnation,
-    /// Bytes of the pieces it holds.
+    /// Total size of the disk's pieces, in bytes.
     pub used_bytes: u64,
-    /// Bytes of its segments.
+    /// Total size of the disk's segment files, in bytes.
     pub segment_bytes: u64,
-    /// Bytes of dead records in full segments.
+    /// Bytes of dead records in full segments, which compaction can reclaim.
     pub dead_bytes: u64,
-    /// Bytes that it keeps for compaction.
+    /// Bytes reserved for compaction.
     pub reserved_bytes: u64,
-    /// Bytes that it can have in all: what it has, and what its file system still has for it, if that is less
-    /// than the most that it may have.
+    /// Capacity in bytes: the space in use plus the file system's free space, capped at the configured
+    /// maximum.
     pub capacity_bytes: u64,
-    /// Pieces it holds.
+    /// Number of pieces on the disk.
     pub pieces: u64,
-    /// Segment and offset of the last record of its journal that is durable. It only rises in the life of a
-    /// disk.
+    /// Segment and offset of the last durable record in the journal. Never decreases within an incarnation.
     pub end: (u64, u64),
-    /// Whether it takes writes.
+    /// Whether the disk accepts writes.
     pub writable: bool,
-    /// Whether it failed: what it holds does not count until the node has been restarted and has looked.
+    /// Whether the disk has failed. Its pieces do not count until the node has restarted and rechecked them.
     pub failed: bool,
-    /// It refuses uploads that began before this time, in milliseconds since the Unix epoch.
+    /// The disk's upload fence: it rejects uploads that started before this time, in milliseconds since the
+    /// Unix epoch.
     pub fenced_before_ms: u64,
-    /// How slow it is, in milliseconds. From [`crate::health::SLOW_DISK_MS`] on: the second longest read, or
-    /// write and sync, of the last minute, or the write under way. Below that: the least that this was in any
-    /// of the last ten minutes, so that a busy minute is not told; 0 if it was idle in one of them.
+    /// I/O latency in milliseconds, measured as the second slowest read or synced write of a minute.
+    ///
+    /// If the last minute's value or the write in progress reaches [`crate::health::SLOW_DISK_MS`], that is
+    /// reported. Otherwise this is the lowest value of the last ten minutes, so that one busy minute is
+    /// ignored, or 0 if the disk was idle in any of them.
     pub delay_ms: u64,
-    /// Milliseconds by which its scrub is overdue.
+    /// Milliseconds by which the disk's scrub is overdue.
     pub scrub_late_ms: u64,
 }
 
-/// The map, when it is news, and who is silent.
+/// The cluster map if it has changed, the unresponsive nodes, and the cluster clock.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct TopologyReply {
-    /// The map, unless the caller has this version.
+    /// The cluster map, or `None` if the caller already has this version.
     pub topology: Option<EncodedMap>,
-    /// Nodes that do not answer now; none from a member that does not lead and so does not know.
+    /// Nodes that are not responding. `None` unless the responder is the leader, since only the leader knows.
     pub suspects: Option<Vec<NodeName>>,
-    /// The cluster's clock, in milliseconds since the Unix epoch.
+    /// The cluster clock, in milliseconds since the Unix epoch.
     pub now_ms: u64,
 }
 
-/// The answer to a heartbeat.
+/// Response to a [`Heartbeat`].
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct HeartbeatReply {
-    /// The map, when it is news and `changes` does not say so, and who is silent.
+    /// The unresponsive nodes, and the full cluster map if it has changed and `changes` is not used.
     pub topology: TopologyReply,
-    /// The changes of the map since the version that the node has, if they are less than all of it.
+    /// Changes to the cluster map since the node's version, if they are smaller than the full map.
     pub changes: Option<TopologyDelta>,
-    /// The items since.
+    /// Commit feed items after the node's position.
     pub feed: FeedPage,
-    /// The life of the metadata that the feed is of: another one after a restore, in which indices of before
-    /// mean nothing.
+    /// Incarnation of the metadata that the feed belongs to. It changes with a restore, which invalidates
+    /// earlier positions.
     pub feed_epoch: u64,
-    /// The node's disks that have tickets or dirty groups.
+    /// The node's disks that have repair tickets or dirty placement groups.
     pub work: Vec<DiskId>,
-    /// How full the cluster is: whose writes are taken.
+    /// How full the cluster is, which determines whose writes are accepted.
     pub level: CapacityLevel,
-    /// Between an upload's begin and its fence, in milliseconds. A fence is not later than the cluster's
-    /// clock less this.
+    /// Time that an upload has to commit, in milliseconds. The upload fence is never later than the cluster
+    /// clock minus this value.
     pub upload_grace_ms: u64,
 }

@@ -1,4 +1,4 @@
-//! Reads of the namespace, which metadata nodes answer.
+//! Read-only queries that metadata nodes serve.
 
 use bincode::{Decode, Encode};
 
@@ -15,187 +15,187 @@ use crate::node_or_disk::NodeOrDisk;
 use crate::pool::Bucket;
 use crate::status::StopView;
 
-/// A read of the namespace.
+/// A read-only query of the metadata.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub enum Query {
-    /// A file by id, with a page of its chunks.
+    /// Looks up a file by id, with one page of its chunk ids.
     File {
-        /// The file.
+        /// Id of the file.
         id: FileId,
-        /// Number of the first chunk wanted.
+        /// Index of the first chunk to return.
         first: u64,
     },
-    /// An object by name, and with it the first page of its file.
+    /// Looks up an object by name, with the first page of its file's chunk ids.
     Object {
-        /// Its bucket.
+        /// Bucket of the object.
         bucket: BucketName,
-        /// Its name.
+        /// Name of the object.
         name: ObjectName,
     },
-    /// Objects of a bucket in order of their names.
+    /// Lists the objects of a bucket, sorted by name.
     Objects {
-        /// The bucket.
+        /// Bucket to list.
         bucket: BucketName,
-        /// Only names that start so.
+        /// Only names that start with this prefix are listed.
         prefix: String,
-        /// Only names behind this one.
+        /// Cursor: the listing continues after this name.
         after: Option<ObjectName>,
-        /// At most so many; the server gives at most 1,000.
+        /// Maximum number of entries. The server returns at most 1,000.
         limit: u32,
     },
-    /// Buckets in order of their names.
+    /// Lists buckets, sorted by name.
     Buckets {
-        /// Only those behind this one.
+        /// Cursor: the listing continues after this name.
         after: Option<BucketName>,
-        /// At most so many; the server gives at most 1,000.
+        /// Maximum number of entries. The server returns at most 1,000.
         limit: u32,
     },
-    /// A bucket.
+    /// Looks up a bucket by name.
     Bucket(BucketName),
-    /// A chunk in every pool that has it.
+    /// Looks up a chunk in every pool that stores it.
     Chunk(ChunkId),
-    /// The former targets of a bucket's names, as long as they can be restored.
+    /// Lists the noncurrent versions in a bucket that can still be restored.
     Trash {
-        /// The bucket.
+        /// Bucket to list.
         bucket: BucketName,
-        /// Only names that start so.
+        /// Only names that start with this prefix are listed.
         prefix: String,
-        /// Only entries behind this name and version.
+        /// Cursor: the listing continues after this name and version.
         after: Option<(ObjectName, u64)>,
-        /// At most so many; the server gives at most 1,000.
+        /// Maximum number of entries. The server returns at most 1,000.
         limit: u32,
     },
-    /// Tokens that have not expired, used ones among them.
+    /// Lists the join tokens that have not expired, including used ones.
     Tokens,
-    /// Users and what they may do, in order of their names.
+    /// Lists users and their scopes, sorted by name.
     Users {
-        /// Only those behind this one.
+        /// Cursor: the listing continues after this name.
         after: Option<NodeName>,
-        /// At most so many; the server gives at most 1,000.
+        /// Maximum number of entries. The server returns at most 1,000.
         limit: u32,
     },
-    /// Lines of the audit log, in order.
+    /// Lists audit log entries, oldest first.
     Audit {
-        /// Number of the first line wanted.
+        /// Sequence number of the first entry to return.
         first: u64,
-        /// At most so many; the server gives at most 1,000.
+        /// Maximum number of entries. The server returns at most 1,000.
         limit: u32,
     },
-    /// The moves that emptying a data node or a disk takes, and how far it is.
+    /// Returns the moves needed to drain a node or disk, and the progress so far.
     Drain(NodeOrDisk),
-    /// Jobs, the newest first.
+    /// Lists jobs, newest first.
     Jobs,
-    /// The layout, and what its draft would do.
+    /// Returns the layout and a preview of its draft.
     Layout,
-    /// Grades of a part of what there is.
+    /// Returns the redundancy grades of a set of chunks.
     Grades(GradesOf),
-    /// Grades of the placement groups of a pool, each by itself, from this one on: at most 1,000.
+    /// Returns the redundancy grades of each placement group in a pool, for up to 1,000 groups.
     Groups {
-        /// The pool.
+        /// Pool to list.
         pool: PoolId,
-        /// Number of the first.
+        /// Number of the first placement group to return.
         first: u32,
     },
-    /// Lines of the event log, in order.
+    /// Lists events, oldest first.
     Events {
-        /// Number of the first line wanted; what is not kept any more is passed over.
+        /// Sequence number of the first event to return. Pruned events are skipped.
         first: u64,
-        /// At most so many; the server gives at most 1,000.
+        /// Maximum number of entries. The server returns at most 1,000.
         limit: u32,
     },
-    /// Whether a chunk is committed in a pool, so that it need not be sent.
+    /// Checks whether a chunk is already committed in a pool, so that it need not be uploaded.
     Known {
-        /// The pool.
+        /// Pool to check.
         pool: PoolId,
-        /// The chunk.
+        /// Id of the chunk.
         chunk: ChunkId,
     },
-    /// Whether an operation would be done now; if not, its error is the answer. The cluster stays as it is.
+    /// Validates an operation without performing it. Fails with the error that the operation would return.
     DryRun(Operation),
-    /// The effect of a stop of these data nodes.
+    /// Previews the effect of stopping these data nodes.
     Stop(Vec<NodeName>),
-    /// How full the cluster would be with other hardware.
+    /// Previews how full the cluster would be after adding or removing nodes.
     CapacityPlan(CapacityPlan),
 }
 
-/// The answer to a [`Query`].
+/// Response to a [`Query`].
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub enum QueryReply {
-    /// To [`Query::File`].
+    /// Response to [`Query::File`].
     File(FilePage),
-    /// To [`Query::Object`].
+    /// Response to [`Query::Object`].
     Object {
-        /// The target of the name.
+        /// Metadata record of the object.
         record: ObjectRecord,
-        /// The bucket's pool, where the object's chunks are.
+        /// The bucket's pool, which stores the object's chunks.
         pool: PoolId,
-        /// The file.
+        /// The object's file, with the first page of its chunk ids.
         file: FilePage,
     },
-    /// To [`Query::Objects`].
+    /// Response to [`Query::Objects`].
     Objects {
-        /// The page.
+        /// Objects in this page.
         entries: Vec<ObjectEntry>,
-        /// Whether there are more.
+        /// Whether more pages follow.
         more: bool,
     },
-    /// To [`Query::Buckets`].
+    /// Response to [`Query::Buckets`].
     Buckets {
-        /// The page.
+        /// Buckets in this page.
         buckets: Vec<Bucket>,
-        /// Whether there are more.
+        /// Whether more pages follow.
         more: bool,
     },
-    /// To [`Query::Bucket`].
+    /// Response to [`Query::Bucket`].
     Bucket(Bucket),
-    /// To [`Query::Chunk`].
+    /// Response to [`Query::Chunk`].
     Chunk(Vec<ChunkView>),
-    /// To [`Query::Trash`].
+    /// Response to [`Query::Trash`].
     Trash {
-        /// The page, by name and then by version.
+        /// Noncurrent versions in this page, sorted by name and then by version.
         entries: Vec<TrashEntry>,
-        /// Whether there are more.
+        /// Whether more pages follow.
         more: bool,
     },
-    /// To [`Query::Drain`].
+    /// Response to [`Query::Drain`].
     Drain(crate::status::DrainView),
-    /// To [`Query::Jobs`].
+    /// Response to [`Query::Jobs`].
     Jobs(Vec<JobView>),
-    /// To [`Query::Layout`].
+    /// Response to [`Query::Layout`].
     Layout(LayoutView),
-    /// To [`Query::Grades`].
+    /// Response to [`Query::Grades`].
     Grades(GradesView),
-    /// To [`Query::Groups`]; empty at the end.
+    /// Response to [`Query::Groups`]. Empty after the last group.
     Groups(Vec<GradesView>),
-    /// To [`Query::Events`].
+    /// Response to [`Query::Events`].
     Events {
-        /// The page.
+        /// Events in this page.
         events: Vec<crate::event::Event>,
-        /// Whether there are more.
+        /// Whether more pages follow.
         more: bool,
     },
-    /// To [`Query::Tokens`].
+    /// Response to [`Query::Tokens`].
     Tokens(Vec<TokenRecord>),
-    /// To [`Query::Users`].
+    /// Response to [`Query::Users`].
     Users {
-        /// The page.
+        /// Users in this page.
         users: Vec<User>,
-        /// Whether there are more.
+        /// Whether more pages follow.
         more: bool,
     },
-    /// To [`Query::Audit`].
+    /// Response to [`Query::Audit`].
     Audit {
-        /// The page.
+        /// Audit log entries in this page.
         lines: Vec<AuditRecord>,
-        /// Whether there are more.
+        /// Whether more pages follow.
         more: bool,
     },
-    /// To [`Query::Known`].
+    /// Response to [`Query::Known`].
     Known(bool),
-    /// Answers [`Query::DryRun`]: the operation would be accepted.
+    /// Response to [`Query::DryRun`]: the operation would be accepted.
     WouldSucceed,
-    /// To [`Query::Stop`].
+    /// Response to [`Query::Stop`].
     Stop(StopView),
-    /// To [`Query::CapacityPlan`].
+    /// Response to [`Query::CapacityPlan`].
     CapacityPlan(PlannedCapacity),
 }

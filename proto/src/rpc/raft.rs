@@ -1,6 +1,8 @@
-//! Messages between metadata nodes: openraft's, as bytes that the metadata nodes encode and decode among
-//! themselves, and the question of a member that starts. Each names the incarnations of both ends, so that a
-//! member that lost its memory is not taken for the one that it was.
+//! Messages between metadata nodes: openraft's messages as opaque bytes, and the handshake of a starting
+//! member.
+//!
+//! Each call carries the incarnations of sender and receiver, so that a member that lost its state is not
+//! mistaken for its previous incarnation.
 
 use bincode::{Decode, Encode};
 
@@ -16,85 +18,86 @@ pub struct RaftCall {
     pub from: u64,
     /// Incarnation of the sender.
     pub incarnation: Incarnation,
-    /// Incarnation that the receiver has in the sender's membership; none where the sender asks for it.
+    /// Incarnation of the receiver according to the sender's membership. `None` if the sender is asking for
+    /// it.
     pub to: Option<Incarnation>,
-    /// For each member, the last entry that it has acknowledged to the sender, by Raft id; empty unless the
-    /// sender leads.
+    /// Raft id of each member with the last log index that it acknowledged to the sender. Empty unless the
+    /// sender is the leader.
     pub acknowledged: Vec<(u64, u64)>,
-    /// The message itself.
+    /// The Raft message.
     pub message: RaftRequest,
 }
 
-/// A Raft message; each payload is laid out in `metadata-node/src/raft/wire.rs`.
+/// A Raft message. The payload formats are defined in `metadata-node/src/raft/wire.rs`.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub enum RaftRequest {
-    /// AppendEntries.
+    /// An AppendEntries request.
     Append(Vec<u8>),
-    /// RequestVote.
+    /// A RequestVote request.
     Vote(Vec<u8>),
-    /// InstallSnapshot, a piece of it.
+    /// One chunk of an InstallSnapshot.
     Snapshot(Vec<u8>),
-    /// Asks for the receiver's incarnation, and for the cluster that it knows.
+    /// Requests the receiver's incarnation and its knowledge of the cluster's membership.
     Hello,
 }
 
-/// The report of a metadata node on itself.
+/// Status that a metadata node reports about itself.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct MemberReport {
-    /// How its scheduled backups are; none if it has no `[backup]`.
+    /// Status of the node's scheduled backups. `None` if it has no `[backup]` section.
     pub backup: Option<BackupStatus>,
-    /// Its release.
+    /// Release that the node runs.
     pub release: Release,
-    /// Its certificate and socket buffers.
+    /// State of the node's certificate, socket buffers and settings.
     pub facts: ProcessFacts,
 }
 
-/// The answer to a [`RaftCall`].
+/// Response to a [`RaftCall`].
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct RaftAnswer {
-    /// Incarnation of the answering member.
+    /// Incarnation of the responding member.
     pub incarnation: Incarnation,
-    /// Its clock, in milliseconds since the Unix epoch.
+    /// The member's clock, in milliseconds since the Unix epoch.
     pub now_ms: u64,
-    /// The room on its volumes.
+    /// Free space on the member's volumes.
     pub volumes: MemberVolumes,
-    /// Its report on itself.
+    /// Status that the member reports about itself.
     pub report: MemberReport,
-    /// The answer itself.
+    /// The Raft response.
     pub message: RaftResponse,
 }
 
-/// The answer to the message of the same kind.
+/// Response to the [`RaftRequest`] of the same name.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub enum RaftResponse {
-    /// To AppendEntries.
+    /// Response to AppendEntries.
     Append(Vec<u8>),
-    /// To RequestVote.
+    /// Response to RequestVote.
     Vote(Vec<u8>),
-    /// To InstallSnapshot.
+    /// Response to InstallSnapshot.
     Snapshot(Vec<u8>),
-    /// To [`RaftRequest::Hello`]: the cluster that the member knows; none if it has never taken part in one.
+    /// Response to [`RaftRequest::Hello`]: the cluster that the member knows, or `None` if it has never been
+    /// part of one.
     Hello(Option<KnownCluster>),
 }
 
-/// An entry that a member has acknowledged. A member that has voted for a later leader may have had it taken
-/// back.
+/// A log entry that a member has acknowledged. The entry may have been truncated since, if the member voted
+/// for a later leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub struct Acknowledged {
-    /// Term and Raft id of the leader that it was acknowledged to.
+    /// Term and Raft id of the leader that received the acknowledgement.
     pub leader: (u64, u64),
     /// Index of the entry.
     pub index: u64,
 }
 
-/// A cluster as one of its members knows it.
+/// What a member knows about its cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct KnownCluster {
     /// Raft id and incarnation of each member.
     pub members: Vec<(u64, Incarnation)>,
-    /// The last entry that the asking member has acknowledged to a leader, as far as the answering one has
-    /// heard.
+    /// Last entry that the requesting member acknowledged to a leader, as far as the responding member knows.
     pub acknowledged: Option<Acknowledged>,
-    /// Whether the answering member has a leader now.
+    /// Whether the responding member currently has a leader.
     pub led: bool,
 }

@@ -1,4 +1,4 @@
-//! The requests, by who answers them.
+//! Requests, grouped by the kind of node that serves them.
 
 use bincode::de::Decoder;
 use bincode::de::read::Reader;
@@ -14,163 +14,166 @@ use crate::feed::PoolChunk;
 use crate::ids::{DiskId, IdPage, RequestId};
 use crate::receipt::SignedReceipt;
 
-/// The tags of calls to data nodes.
+/// Range of wire tags for calls to data nodes.
 static DATA_TAGS: AllowedEnumVariants =
     AllowedEnumVariants::Range { min: CallKind::Challenge as u32, max: CallKind::CheckPiece as u32 };
 
-/// Every call there is.
+/// Any request.
 ///
-/// The tags of both enums are one numbering on the wire, that of [`CallKind`]. So a node never takes a call
-/// for the other kind of node as one of its own: it knows which call it is, counts it and refuses it.
+/// Both enums share one numbering of wire tags, defined by [`CallKind`]. A node therefore never mistakes a
+/// call meant for the other kind of node: it recognises the call, counts it and rejects it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Request {
-    /// To a metadata node.
+    /// A request to a metadata node.
     Metadata(MetadataRequest),
-    /// To a data node.
+    /// A request to a data node.
     Data(DataRequest),
 }
 
 /// Requests to metadata nodes.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub enum MetadataRequest {
-    /// Metadata node to metadata node.
+    /// A Raft message from another metadata node.
     Raft(RaftCall),
-    /// The map of the cluster, unless the caller's version is the present one. Answered by any member
-    /// from its applied state, and by a data node with the map that it has.
+    /// Returns the cluster map, unless the caller's version is current. Any member serves it from its applied
+    /// state, and a data node from its cached map.
     GetTopology {
-        /// The version that the caller has; 0 for none.
+        /// Version that the caller already has, or 0 if it has none.
         known: u64,
     },
-    /// A read of the namespace.
+    /// Queries the metadata.
     Read {
-        /// Answer only from a state that includes every write acknowledged before the call.
+        /// Whether the result must include every write that was acknowledged before the call.
         linearizable: bool,
-        /// The query.
+        /// Query to run.
         query: Query,
     },
-    /// The cluster's status, from the leader.
+    /// Returns the cluster status. Served by the leader.
     Status,
-    /// Makes a file, or a part of a large one, visible.
+    /// Commits a file, or one part of a large file.
     Commit {
-        /// Number of the request: a repeated one gets the answer that the first one got.
+        /// Idempotency key: a retry with the same id gets the original response.
         request: RequestId,
-        /// The commit.
+        /// File or part to commit.
         commit: CommitRequest,
     },
-    /// A change of the namespace that a user makes.
+    /// Changes object names or pins.
     Name {
-        /// Number of the request: a repeated one gets the answer that the first one got.
+        /// Idempotency key: a retry with the same id gets the original response.
         request: RequestId,
-        /// The change.
+        /// Command to run.
         command: NameCommand,
     },
-    /// A change that an operator makes.
+    /// Runs an administrative command.
     Administer {
-        /// Number of the request: a repeated one gets the answer that the first one got.
+        /// Idempotency key: a retry with the same id gets the original response.
         request: RequestId,
-        /// The change.
+        /// Command to run.
         command: UserCommand,
     },
-    /// A change of the metadata nodes themselves.
+    /// Changes the Raft membership of the metadata nodes.
     Member(MemberCommand),
-    /// All metadata, as of now, from the leader.
+    /// Returns a current snapshot of all metadata from the leader.
     Snapshot {
-        /// From the member that is asked instead, as far as it has got; for when none leads.
+        /// Whether to use the called member's own, possibly stale, state instead. Useful when there is no
+        /// leader.
         local: bool,
     },
-    /// A new certificate for who the caller is already, by the caller's own certificate.
+    /// Issues a new certificate for the identity in the caller's current certificate.
     Renew {
-        /// As in [`crate::join::JoinRequest`].
+        /// Certificate signing request, as in [`crate::join::JoinRequest`].
         csr: Vec<u8>,
     },
-    /// The certificate and key that certificates are issued with; from one metadata node to another.
+    /// Returns the certificate and key that are used to issue certificates. For metadata nodes only.
     Issuer,
-    /// Where the asked member answers those who have a token.
+    /// Returns the address at which the called member accepts join requests.
     JoinAddress,
-    /// The snapshots and backups that the asked member keeps.
+    /// Lists the snapshots and backups on the called member.
     ListSnapshots,
-    /// A data node says what it is and which disks it has; answered with their numbers.
+    /// Registers a data node and its disks. The response contains the disk ids.
     Register(Registration),
-    /// A data node is alive.
+    /// Reports that a data node is alive, with the status of its disks.
     Heartbeat(Heartbeat),
-    /// A data node holds again what it had missed.
+    /// Reports that a disk has fetched missing pieces, which closes their repair tickets.
     CloseTickets {
-        /// The disk.
+        /// Disk that was repaired.
         disk: DiskId,
-        /// Receipts for the pieces it now has.
+        /// Receipts for the fetched pieces.
         receipts: Vec<SignedReceipt>,
-        /// Groups whose dirty mark may go: the node has fetched all that `ListMissing` named for them.
+        /// Placement groups whose dirty mark can be cleared, because the node has fetched everything that
+        /// `ListMissing` returned for them.
         clean: Vec<(crate::PoolId, crate::PgId)>,
-        /// `as_of` of the listing's page, or of its first page for groups: what went missing later stays so.
+        /// `as_of` of the listing's page, or of its first page when clearing groups. Pieces that went missing
+        /// later stay recorded as missing.
         as_of: u64,
-        /// `epoch` of the listing: in another life of the metadata it says nothing.
+        /// `epoch` of the listing. A listing from another incarnation of the metadata is invalid.
         epoch: u64,
     },
-    /// The pieces that a disk should hold and does not, some groups at a time: the chunks of tickets, and all
-    /// chunks of its dirty groups.
+    /// Lists the pieces that a disk has to fetch, a few placement groups at a time: chunks with repair
+    /// tickets, and all chunks of its dirty groups.
     ListMissing {
-        /// The disk.
+        /// Disk to repair.
         disk: DiskId,
-        /// Of these groups, which the first page of the listing named; empty for the first page, which is of
-        /// the most urgent ones.
+        /// Placement groups to list, as returned with the first page. Leave empty for the first page, which
+        /// selects the most urgent groups.
         groups: Vec<(crate::PoolId, crate::PgId)>,
-        /// Then, of none of these.
+        /// Placement groups to skip when selecting the most urgent ones.
         exclude: Vec<(crate::PoolId, crate::PgId)>,
-        /// Go on after this one.
+        /// Cursor from the previous page.
         after: Option<IdPage>,
     },
-    /// Asks which of these chunks are committed: for pieces whose place in the feed was missed.
+    /// Checks which of these chunks are committed. Used when a data node has missed part of the commit feed.
     CheckCommitted {
-        /// The asking disk: a chunk counts as committed to it only where its row involves the disk.
+        /// The requesting disk. A chunk is reported as committed only if its replica set involves this disk.
         disk: DiskId,
-        /// The chunks.
+        /// Chunks to check.
         chunks: Vec<PoolChunk>,
     },
-    /// A data node found pieces of its own missing or rotten.
+    /// Reports pieces that a data node found missing or corrupt on one of its disks.
     ReportBad {
-        /// The disk.
+        /// Affected disk.
         disk: DiskId,
-        /// The chunks.
+        /// Chunks whose pieces are missing or corrupt.
         chunks: Vec<(crate::PoolId, crate::ChunkId)>,
-        /// Pieces that are what the disk wrote: bad only if something else was committed.
+        /// Shards that are intact on disk. They count as bad only if a different digest was committed.
         doubted: Vec<DoubtedPiece>,
     },
-    /// A data node can't tell what one of its disks has lost: bytes in which no piece can be made out.
+    /// Reports damage on a disk for which the data node cannot determine the affected pieces.
     ReportLoss {
-        /// The disk.
+        /// Affected disk.
         disk: DiskId,
     },
-    /// A disk's claim about a range of chunk ids, to be held against what it should have.
+    /// Compares a disk's fingerprint of a chunk id range with the metadata.
     CheckRange(crate::range::RangeClaim),
-    /// Asks for a link by which the caller signs in to the dashboard of the member that is asked.
+    /// Returns a sign-in link for the dashboard of the called member.
     OpenDashboard,
-    /// Asks a process for its settings, its metrics and the end of its log. Data nodes answer it as well.
+    /// Returns the process's settings, metrics and recent log lines. Data nodes also serve this call.
     Report,
-    /// Changes a setting of the process that is asked, until it ends or reads its file again. Data nodes
-    /// answer it as well.
+    /// Overrides a setting until the process exits or reloads its configuration file. Data nodes also serve
+    /// this call.
     ChangeSetting {
-        /// Its key, with its section: `log.filter`.
+        /// Key of the setting, including its section, such as `log.filter`.
         key: String,
-        /// Its value, as the file would have it.
+        /// New value, written as in the configuration file.
         value: String,
     },
 }
 
-/// Requests to data nodes, which answer [`MetadataRequest::GetTopology`], [`MetadataRequest::Report`] and
-/// [`MetadataRequest::ChangeSetting`] as well.
+/// Requests to data nodes. Data nodes also serve [`MetadataRequest::GetTopology`],
+/// [`MetadataRequest::Report`] and [`MetadataRequest::ChangeSetting`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum DataRequest {
-    /// A metadata node has a disk prove that it has a piece.
+    /// Challenges a disk to prove that it stores a piece. Sent by metadata nodes.
     Challenge(crate::challenge::Challenge),
-    /// The pieces of one of a data node's disks, a page at a time; for a rebuild of lost metadata.
+    /// Lists one page of the pieces on a disk. Used to rebuild lost metadata.
     ListPieces(ListRequest),
-    /// Has a disk sign that it has a piece now.
+    /// Returns a disk's signed statement that it currently holds a piece.
     Attest(AttestRequest),
-    /// Stores a piece; the bytes follow.
+    /// Stores a piece. The data follows the request.
     Put(PutRequest),
-    /// Reads a piece, or a range of it; the bytes follow the answer.
+    /// Reads a piece or a range of it. The data follows the response.
     ReadPiece(ReadRequest),
-    /// Has a data node read its piece again and hash it.
+    /// Rereads a piece and verifies its hash.
     CheckPiece(CheckRequest),
 }
 
@@ -253,7 +256,7 @@ impl Encode for Request {
 
 impl<C> Decode<C> for Request {
     fn decode<D: Decoder<Context = C>>(decoder: &mut D) -> Result<Self, DecodeError> {
-        // The enum that the tag belongs to reads it again. Either refuses bytes that end within it.
+        // Only peek at the tag, because the chosen enum decodes it again. Both reject a truncated tag.
         let tag = decoder.reader().peek_read(4).and_then(|bytes| bytes.first_chunk());
         if tag.is_some_and(|tag| u32::from_le_bytes(*tag) >= CallKind::Challenge as u32) {
             return DataRequest::decode(decoder).map(Self::Data);
