@@ -7,14 +7,14 @@ use wmall_proto::{FileId, Scheme};
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum StripeError {
     /// Copies are no stripe.
-    #[error("{0} keeps whole copies, no pieces")]
+    #[error("{0} is a replicated scheme and has no shards")]
     NoStripe(Scheme),
     /// Never returned: processors without AVX2 use a portable implementation.
     #[deprecated(note = "Reed-Solomon works on every processor")]
     #[error("Reed-Solomon pools need a processor with AVX2")]
     Processor,
     /// Not enough pieces, or of other lengths than the chunk's.
-    #[error("{good} good pieces of the right length; {needed} are needed")]
+    #[error("only {good} usable shards of the expected length; {needed} are needed")]
     TooFew {
         /// Pieces that could be used.
         good: usize,
@@ -22,7 +22,7 @@ pub enum StripeError {
         needed: usize,
     },
     /// The code's own error.
-    #[error("the erasure code failed: {0}")]
+    #[error("erasure coding failed: {0}")]
     Code(String),
 }
 
@@ -30,10 +30,12 @@ pub enum StripeError {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ManifestError {
     /// A chunk size outside the format's bounds.
-    #[error("a chunk size of {0} bytes is out of bounds: {MIN_CHUNK_SIZE} to {MAX_CHUNK_SIZE}")]
+    #[error(
+        "a chunk size of {0} bytes is out of bounds; it must be {MIN_CHUNK_SIZE} to {MAX_CHUNK_SIZE} bytes"
+    )]
     ChunkSize(u32),
     /// More or fewer chunks than the size asks for.
-    #[error("a file of {size} bytes in chunks of {chunk_size} has {expected} chunks, not {found}")]
+    #[error("a file of {size} bytes with chunk size {chunk_size} must have {expected} chunks, not {found}")]
     ChunkCount {
         /// Bytes of the file.
         size: u64,

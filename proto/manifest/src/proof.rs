@@ -15,13 +15,13 @@ const VERSION: u32 = 1;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ProofError {
     /// Written by a version that this one does not know.
-    #[error("the proof has format version {0}; this program knows version {VERSION}")]
+    #[error("the proof has format version {0}; this program supports version {VERSION}")]
     Version(u32),
     /// A chunk size outside the format's bounds.
-    #[error("the proof names a chunk size of {0} bytes, which no file has")]
+    #[error("the proof has an invalid chunk size of {0} bytes")]
     ChunkSize(u32),
     /// The index lies beyond the file.
-    #[error("the proof is for chunk {index} of a file of {count} chunks")]
+    #[error("the proof is for chunk {index}, but the file has only {count} chunks")]
     Index {
         /// The chunk's number, from 0.
         index: u64,
@@ -29,7 +29,7 @@ pub enum ProofError {
         count: u64,
     },
     /// More or fewer hashes than the path from that leaf to the root has.
-    #[error("the path has {found} hashes where {expected} are needed")]
+    #[error("the proof's Merkle path has {found} hashes; expected {expected}")]
     PathLength {
         /// As many as the tree's shape asks for.
         expected: usize,
@@ -37,7 +37,7 @@ pub enum ProofError {
         found: usize,
     },
     /// It leads to another file.
-    #[error("the proof leads to file {found}, not to {expected}")]
+    #[error("the proof is for file {found}, not for {expected}")]
     WrongFile {
         /// The file that it was to be checked against.
         expected: FileId,
@@ -45,7 +45,7 @@ pub enum ProofError {
         found: FileId,
     },
     /// The bytes are not the chunk's.
-    #[error("the bytes hash to {found}; the proof is for {expected}")]
+    #[error("the data hashes to {found}, but the proof is for chunk {expected}")]
     WrongBytes {
         /// The chunk that is proven.
         expected: ChunkId,
@@ -53,7 +53,7 @@ pub enum ProofError {
         found: ChunkId,
     },
     /// The bytes have another length than this chunk of the file.
-    #[error("the chunk has {expected} bytes in this file; {found} were given")]
+    #[error("the chunk has {expected} bytes in this file, but the data has {found}")]
     WrongLength {
         /// As the file's size says.
         expected: u32,
@@ -165,9 +165,9 @@ mod hex_path {
     pub(super) fn deserialize<'de, D: Deserializer<'de>>(d: D) -> Result<Vec<[u8; 32]>, D::Error> {
         let texts = Vec::<String>::deserialize(d)?;
         if texts.len() > MAX_PATH {
-            return Err(D::Error::custom("the path is longer than any tree is deep"));
+            return Err(D::Error::custom("the Merkle path is longer than the maximum tree depth"));
         }
-        let hash = |t: &String| parse_hex(t).ok_or_else(|| D::Error::custom("not 64 hex digits"));
+        let hash = |t: &String| parse_hex(t).ok_or_else(|| D::Error::custom("expected 64 hex digits"));
         texts.iter().map(hash).collect()
     }
 }

@@ -74,7 +74,7 @@ impl Stripe {
         } else {
             self.code.restore_all(&mut pieces)
         }?;
-        let none = || StripeError::Code(format!("there is no slot {slot}"));
+        let none = || StripeError::Code(format!("slot {slot} is out of range"));
         pieces.into_iter().nth(slot).flatten().map(Bytes::from).ok_or_else(none)
     }
 
