@@ -1,9 +1,10 @@
-//! A manifest as pieces: what lets a cluster whose metadata are lost find its files again.
+//! Manifest blocks: a file's manifest stored as chunks, so that files can be found again if the metadata is
+//! lost.
 //!
-//! A file's chunk ids go into *blocks*, which are stored as chunks of its own: one for every full
-//! [`MAX_CHUNKS_PER_COMMIT`] chunks, and a *root* that names these, the remaining chunks, size and chunk
-//! size. They are made of nothing but the manifest, so the same file has the same blocks wherever it is put.
-//! A file of one chunk of the usual size has none: its chunk says it all. Layout in `docs/formats.md`.
+//! There is one *part* block for every full run of [`MAX_CHUNKS_PER_COMMIT`] chunk ids, and a *root* block
+//! with the ids of the parts, the remaining chunk ids, the size and the chunk size. Blocks depend only on the
+//! manifest, so a file always has the same blocks. A file of one chunk at the default chunk size needs none,
+//! because its id follows from that chunk. The layout is in `docs/formats.md`.
 
 use wmall_proto::chunk::{DEFAULT_CHUNK_SIZE, MAX_CHUNKS_PER_COMMIT};
 use wmall_proto::{ChunkId, FileId};
@@ -14,39 +15,40 @@ use crate::manifest::Manifest;
 
 const MAGIC: &[u8; 8] = b"WMALLMAN";
 const VERSION: u8 = 1;
-/// Magic, version, kind and zeros: what every block begins with, in multiples of 8.
+/// Length in bytes of every block's header: magic, version, kind, and zero padding to a multiple of 8.
 const HEAD: usize = 16;
 const PART: u8 = 1;
 const ROOT: u8 = 2;
-/// Behind the head of a root: size, chunk size, number of parts.
+/// Length in bytes of the fields after a root block's header: size, chunk size and number of parts.
 const ROOT_HEAD: usize = 16;
-/// Parts that a root may name: as many as an upload may have.
+/// Maximum number of parts in a root block. Equals the limit for an upload.
 const MAX_PARTS: usize = 1024;
 
-/// A block, taken apart.
+/// A decoded manifest block.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Block {
     /// Ids of exactly [`MAX_CHUNKS_PER_COMMIT`] chunks.
     Part(Vec<ChunkId>),
-    /// The block that stands for the file.
+    /// The top-level block, which describes the whole file.
     Root {
-        /// Bytes of the file.
+        /// Size of the file in bytes.
         size: u64,
-        /// Bytes of every chunk but the last.
+        /// Size in bytes of every chunk except the last.
         chunk_size: u32,
-        /// The blocks before this one, in order.
+        /// Ids of the part blocks, in order.
         parts: Vec<ChunkId>,
-        /// The chunks that no part has.
+        /// Ids of the chunks after the last part.
         rest: Vec<ChunkId>,
     },
 }
 
-/// Whether files of these numbers have blocks.
+/// Returns true if a file of this size and chunk size has manifest blocks.
 pub fn has_blocks(size: u64, chunk_size: u32) -> bool {
     chunk_size != DEFAULT_CHUNK_SIZE || size == 0 || size > u64::from(chunk_size)
 }
 
-/// Whether a piece of this length may be a block; nearly all others are told apart by it.
+/// Returns true if a piece of this length could be a manifest block. The length alone rules out almost all
+/// other pieces.
 pub fn may_be_block(length: u32) -> bool {
     const PART_LENGTH: usize = HEAD + 32 * MAX_CHUNKS_PER_COMMIT;
     const LONGEST_ROOT: usize = HEAD + ROOT_HEAD + 32 * (MAX_PARTS + MAX_CHUNKS_PER_COMMIT);
@@ -56,13 +58,13 @@ pub fn may_be_block(length: u32) -> bool {
     length == PART_LENGTH || root
 }
 
-/// Whether a piece that begins so is a block.
+/// Returns true if `bytes` starts with the magic and version of a manifest block.
 pub fn begins_block(bytes: &[u8]) -> bool {
     bytes.len() >= HEAD && bytes.starts_with(MAGIC) && bytes[8] == VERSION
 }
 
 impl Block {
-    /// The bytes that are stored.
+    /// Encodes the block for storage.
     pub fn encode(&self) -> Vec<u8> {
         let (kind, lists): (u8, [&[ChunkId]; 2]) = match self {
             Self::Part(chunks) => (PART, [chunks, &[]]),
@@ -79,7 +81,7 @@ impl Block {
         out
     }
 
-    /// Takes a block apart; none if these bytes are not one.
+    /// Decodes a block. Returns `None` if `bytes` is not a valid block.
     pub fn decode(bytes: &[u8]) -> Option<Self> {
         let (head, body) = bytes.split_first_chunk::<HEAD>()?;
         if head[..8] != *MAGIC || head[8] != VERSION || head[10..] != [0; 6] {
@@ -116,8 +118,8 @@ fn ids(bytes: &[u8]) -> Option<Vec<ChunkId>> {
 }
 
 impl Manifest {
-    /// The root of the blocks; none for a file that needs none. `parts` are the names of the others, in
-    /// order.
+    /// Returns the encoded root block, or `None` if the file needs no blocks. `parts` are the ids of the part
+    /// blocks, in order.
     pub fn root_block(&self, parts: Vec<ChunkId>) -> Option<Vec<u8>> {
         let full = parts.len() * MAX_CHUNKS_PER_COMMIT;
         let root = Block::Root {
@@ -129,13 +131,13 @@ impl Manifest {
         has_blocks(self.size(), self.chunk_size()).then(|| root.encode())
     }
 
-    /// The blocks, the root last; none for a file that needs none.
+    /// Returns all encoded blocks with the root last. Empty if the file needs no blocks.
     pub fn blocks(&self) -> Vec<Vec<u8>> {
         if !has_blocks(self.size(), self.chunk_size()) {
             return Vec::new();
         }
         let chunks = self.chunks();
-        // The root always has a chunk of its own, as the last commit of an upload has.
+        // The last chunk always goes into the root, just as it goes into the last commit of an upload.
         let full = chunks.len().saturating_sub(1) / MAX_CHUNKS_PER_COMMIT * MAX_CHUNKS_PER_COMMIT;
         let parts = chunks[..full].chunks(MAX_CHUNKS_PER_COMMIT).map(|c| Block::Part(c.to_vec()).encode());
         let mut blocks: Vec<Vec<u8>> = parts.collect();
@@ -144,20 +146,24 @@ impl Manifest {
         blocks
     }
 
-    /// Names of the blocks.
+    /// Returns the chunk ids of the blocks, with the root last.
     pub fn block_ids(&self) -> Vec<ChunkId> {
         self.blocks().iter().map(|b| ChunkId::of(b)).collect()
     }
 
-    /// The manifest of a root; `part` finds the blocks that it names.
+    /// Reconstructs a manifest from its root block. `part` looks up a part block by id.
     ///
-    /// A part that can't be found, or is none, is `Ok(None)`.
+    /// Returns `Ok(None)` if `root` is not a root block, or if a part is missing or is not a part block.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the root's chunk size is out of bounds, or its chunk count does not match its size.
     pub fn from_root(
         root: &Block,
         mut part: impl FnMut(&ChunkId) -> Option<Block>,
     ) -> Result<Option<Self>, ManifestError> {
         let Block::Root { size, chunk_size, parts, rest } = root else { return Ok(None) };
-        // Before anything is gathered: a root may say what it likes.
+        // The root is untrusted, so validate it before collecting any parts.
         check_chunk_size(*chunk_size)?;
         let expected = size.div_ceil(u64::from(*chunk_size));
         let found = (parts.len() * MAX_CHUNKS_PER_COMMIT + rest.len()) as u64;
@@ -176,7 +182,8 @@ impl Manifest {
     }
 }
 
-/// The name of the file that a chunk of this length is by itself, at the usual chunk size.
+/// Returns the id of the file that consists of only this chunk, at the default chunk size. Returns `None` if
+/// `length` is 0 or exceeds that size.
 pub fn file_of_one_chunk(chunk: ChunkId, length: u32) -> Option<FileId> {
     if length == 0 || length > DEFAULT_CHUNK_SIZE {
         return None;

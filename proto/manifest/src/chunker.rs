@@ -1,12 +1,12 @@
-//! Cuts a stream into chunks of one size without copying what the reader wrote.
+//! Splits a stream into fixed-size chunks without copying the data.
 
 use bytes::{BufMut, Bytes, BytesMut, buf::Limit};
 
-/// Bytes that a file begins with. A small one never takes the megabytes of a whole chunk; a large one has
-/// these copied once.
+/// Initial buffer size in bytes. A small file avoids allocating a whole chunk, and a large file copies these
+/// bytes once.
 const FIRST_ROOM: usize = 64 << 10;
 
-/// Collects bytes until a chunk is full. The reader writes straight into [`Chunker::room`].
+/// Buffers bytes until a chunk is full. The caller reads directly into [`Chunker::room`].
 #[derive(Debug)]
 pub struct Chunker {
     chunk_size: usize,
@@ -15,12 +15,13 @@ pub struct Chunker {
 }
 
 impl Chunker {
-    /// A chunker for chunks of this many bytes; see [`crate::check_chunk_size`] for the bounds.
+    /// Creates a chunker for chunks of `chunk_size` bytes. See [`crate::check_chunk_size`] for the valid
+    /// range.
     pub fn new(chunk_size: u32) -> Self {
         Self { chunk_size: chunk_size as usize, buffer: BytesMut::new(), total: 0 }
     }
 
-    /// Room for the rest of the present chunk, or for a part of it.
+    /// Returns buffer space for the rest of the current chunk, or for part of it.
     pub fn room(&mut self) -> Limit<&mut BytesMut> {
         let is_small = self.total == 0 && self.buffer.len() < FIRST_ROOM;
         let end = if is_small { self.chunk_size.min(FIRST_ROOM) } else { self.chunk_size };
@@ -29,12 +30,12 @@ impl Chunker {
         (&mut self.buffer).limit(missing)
     }
 
-    /// The chunk, if it is full now.
+    /// Takes the current chunk if it is full.
     pub fn take_full(&mut self) -> Option<Bytes> {
         (self.buffer.len() == self.chunk_size).then(|| self.take())
     }
 
-    /// The last, shorter chunk, if any bytes are left, and the length of the whole file.
+    /// Returns the final partial chunk, if any, and the size of the whole file in bytes.
     pub fn finish(mut self) -> (Option<Bytes>, u64) {
         let last = (!self.buffer.is_empty()).then(|| self.take());
         (last, self.total)

@@ -1,26 +1,39 @@
-//! The erasure code behind [`Stripe`](crate::Stripe): Reed-Solomon over GF(2^8), systematic, by the
+//! The erasure code used by [`Stripe`](crate::Stripe): systematic Reed-Solomon over GF(2^8), from the
 //! `reed-solomon-erasure` crate (Backblaze's Vandermonde construction).
 //!
-//! It corrects erasures only. A shard that is wrong makes everything that is computed from it wrong, so its
-//! caller verifies each by its digest first.
+//! It corrects only erasures. A corrupt shard corrupts everything computed from it, so the caller must first
+//! verify each shard against its digest.
 
 use reed_solomon_erasure::{Field, ReedSolomon, galois_8};
 
 use crate::error::StripeError;
 
-/// A systematic code: `data` shards that hold the bytes, and `parity` shards computed from them.
+/// A systematic erasure code: `data` shards hold the original bytes, and `parity` shards are computed from
+/// them.
 pub trait ErasureCode: Send + Sync {
-    /// Computes the parity shards, whatever was in them before. All shards are of one length.
+    /// Computes the parity shards, overwriting their contents.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the shards are empty, differ in length, or are not as many as the code expects.
     fn encode(&self, data: &[&[u8]], parity: &mut [Vec<u8>]) -> Result<(), StripeError>;
 
-    /// Computes the missing data shards, in place, from those that are there.
+    /// Reconstructs the missing data shards in place.
+    ///
+    /// # Errors
+    ///
+    /// Fails if too few shards are present, or their number or lengths are wrong.
     fn restore_data(&self, shards: &mut [Option<Vec<u8>>]) -> Result<(), StripeError>;
 
-    /// Computes all missing shards, in place, from those that are there.
+    /// Reconstructs all missing data and parity shards in place.
+    ///
+    /// # Errors
+    ///
+    /// Fails if too few shards are present, or their number or lengths are wrong.
     fn restore_all(&self, shards: &mut [Option<Vec<u8>>]) -> Result<(), StripeError>;
 }
 
-/// Returns the store's code, with the fastest arithmetic that this processor supports.
+/// Returns the store's erasure code, with the fastest arithmetic that this processor supports.
 pub(crate) fn gf256(data: usize, parity: usize) -> Result<Box<dyn ErasureCode>, StripeError> {
     if has_simd() { code::<galois_8::Field>(data, parity) } else { code::<Portable>(data, parity) }
 }
@@ -32,7 +45,8 @@ where
     Ok(Box::new(ReedSolomon::<F>::new(data, parity).map_err(code_failed)?))
 }
 
-/// On x86-64 the crate's C routines are compiled for Haswell, and crash on a processor without AVX2.
+/// Returns true if the crate's C routines can run here. On x86-64 they are compiled for Haswell and crash
+/// without AVX2.
 fn has_simd() -> bool {
     #[cfg(target_arch = "x86_64")]
     return std::arch::is_x86_feature_detected!("avx2");
@@ -40,7 +54,7 @@ fn has_simd() -> bool {
     true
 }
 
-/// The crate's field without its C routines: [`Field`] then multiplies slices by table lookups.
+/// GF(2^8) without the crate's C routines. [`Field`] then multiplies slices by table lookups.
 #[derive(Debug, Default, PartialEq)]
 struct Portable;
 

@@ -1,57 +1,57 @@
-//! Why numbers and ids are no file, and why a chunk can't be cut or put together again.
+//! Errors from validating manifests and from erasure coding.
 
 use wmall_proto::chunk::{MAX_CHUNK_SIZE, MIN_CHUNK_SIZE};
 use wmall_proto::{FileId, Scheme};
 
-/// Why pieces could not be made, or the chunk not be had from them.
+/// Error from encoding a chunk as shards or decoding it.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum StripeError {
-    /// Copies are no stripe.
+    /// The scheme uses replication, not erasure coding.
     #[error("{0} is a replicated scheme and has no shards")]
     NoStripe(Scheme),
     /// Never returned: processors without AVX2 use a portable implementation.
     #[deprecated(note = "Reed-Solomon works on every processor")]
     #[error("Reed-Solomon pools need a processor with AVX2")]
     Processor,
-    /// Not enough pieces, or of other lengths than the chunk's.
+    /// Too few shards of the expected length are available.
     #[error("only {good} usable shards of the expected length; {needed} are needed")]
     TooFew {
-        /// Pieces that could be used.
+        /// Number of usable shards.
         good: usize,
-        /// The scheme's need.
+        /// Number of shards that the scheme requires.
         needed: usize,
     },
-    /// The code's own error.
+    /// The erasure coding library returned an error.
     #[error("erasure coding failed: {0}")]
     Code(String),
 }
 
-/// Why these numbers and ids are no file.
+/// Error from validating a manifest.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ManifestError {
-    /// A chunk size outside the format's bounds.
+    /// The chunk size is outside the allowed range.
     #[error(
         "a chunk size of {0} bytes is out of bounds; it must be {MIN_CHUNK_SIZE} to {MAX_CHUNK_SIZE} bytes"
     )]
     ChunkSize(u32),
-    /// More or fewer chunks than the size asks for.
+    /// The number of chunks does not match the file size.
     #[error("a file of {size} bytes with chunk size {chunk_size} must have {expected} chunks, not {found}")]
     ChunkCount {
-        /// Bytes of the file.
+        /// Size of the file in bytes.
         size: u64,
-        /// Bytes of a chunk.
+        /// Chunk size in bytes.
         chunk_size: u32,
-        /// How many chunks that makes.
+        /// Number of chunks that the size implies.
         expected: u64,
-        /// How many there are.
+        /// Number of chunks given.
         found: u64,
     },
-    /// They hash to another id.
+    /// The manifest hashes to a different file id.
     #[error("the chunks belong to file {found}, not to {expected}")]
     WrongFile {
-        /// The id that was named.
+        /// File id that was expected.
         expected: FileId,
-        /// The id that they have.
+        /// File id computed from the manifest.
         found: FileId,
     },
 }

@@ -8,7 +8,11 @@ use crate::error::ManifestError;
 /// Domain separator of the file id.
 const DOMAIN: &[u8] = b"wmall.file.v1";
 
-/// Checks the bounds of the format.
+/// Returns `chunk_size` if it is valid.
+///
+/// # Errors
+///
+/// Fails with [`ManifestError::ChunkSize`] if it is outside `MIN_CHUNK_SIZE..=MAX_CHUNK_SIZE`.
 pub fn check_chunk_size(chunk_size: u32) -> Result<u32, ManifestError> {
     if (MIN_CHUNK_SIZE..=MAX_CHUNK_SIZE).contains(&chunk_size) {
         Ok(chunk_size)
@@ -17,13 +21,13 @@ pub fn check_chunk_size(chunk_size: u32) -> Result<u32, ManifestError> {
     }
 }
 
-/// Bytes of chunk `index` of a file; 0 beyond the end.
+/// Returns the length in bytes of chunk `index` of a file, or 0 past the end.
 pub(crate) fn chunk_length(size: u64, chunk_size: u32, index: u64) -> u32 {
     let start = index.saturating_mul(u64::from(chunk_size));
     size.saturating_sub(start).min(u64::from(chunk_size)) as u32
 }
 
-/// `H("wmall.file.v1" ‖ size ‖ chunk_size ‖ merkle_root)`, numbers little-endian.
+/// Computes a file id as `H("wmall.file.v1" ‖ size ‖ chunk_size ‖ merkle_root)`, with little-endian numbers.
 pub fn file_id(size: u64, chunk_size: u32, root: &[u8; 32]) -> FileId {
     let mut hasher = blake3::Hasher::new();
     hasher.update(DOMAIN);

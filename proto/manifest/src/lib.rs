@@ -1,9 +1,8 @@
-//! From bytes to names and back: cutting a file into chunks, the Merkle tree over their ids, the file id that
-//! binds both, and proofs that a chunk is number `i` of a file. Beside it, a chunk as Reed-Solomon pieces and
-//! back.
+//! Content addressing of files: chunking, the Merkle tree over chunk ids, the file id, and proofs that a
+//! chunk is at index `i` of a file. Also encodes chunks as Reed-Solomon shards and decodes them.
 //!
-//! Pure: no I/O and no hashing in the background. Reading the file and hashing the chunks, and on how many
-//! cores, is the caller's business.
+//! The crate is pure: it does no I/O and starts no background work. The caller reads the file, hashes the
+//! chunks, and decides how many cores to use.
 
 #![warn(missing_docs)]
 

@@ -7,7 +7,8 @@ use crate::file_id::{check_chunk_size, chunk_length, file_id};
 use crate::merkle::{merkle_root, tree};
 use crate::proof::InclusionProof;
 
-/// All that a file's id binds. A value of this type is consistent: the count fits the size.
+/// The size, chunk size and chunk ids from which a file's id is computed. The chunk count always matches the
+/// size.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Manifest {
     size: u64,
@@ -17,7 +18,11 @@ pub struct Manifest {
 }
 
 impl Manifest {
-    /// Checks the bounds and the count, and computes the root.
+    /// Creates a manifest and computes its Merkle root.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the chunk size is out of bounds, or the number of chunks does not match `size`.
     pub fn new(size: u64, chunk_size: u32, chunks: Vec<ChunkId>) -> Result<Self, ManifestError> {
         check_chunk_size(chunk_size)?;
         let expected = size.div_ceil(u64::from(chunk_size));
@@ -29,7 +34,11 @@ impl Manifest {
         Ok(Self { size, chunk_size, chunks, root })
     }
 
-    /// Checks that these chunks are this file's.
+    /// Creates a manifest and verifies that it hashes to `id`.
+    ///
+    /// # Errors
+    ///
+    /// Fails like [`Manifest::new`], and with [`ManifestError::WrongFile`] if the id does not match.
     pub fn verified(
         id: FileId,
         size: u64,
@@ -43,37 +52,37 @@ impl Manifest {
         }
     }
 
-    /// The file's name.
+    /// Computes the file's id.
     pub fn id(&self) -> FileId {
         file_id(self.size, self.chunk_size, &self.root)
     }
 
-    /// Bytes of the file.
+    /// Returns the size of the file in bytes.
     pub fn size(&self) -> u64 {
         self.size
     }
 
-    /// Bytes of every chunk but the last.
+    /// Returns the size in bytes of every chunk except the last.
     pub fn chunk_size(&self) -> u32 {
         self.chunk_size
     }
 
-    /// Its chunks, in order.
+    /// Returns the chunk ids, in order.
     pub fn chunks(&self) -> &[ChunkId] {
         &self.chunks
     }
 
-    /// Root of the tree over them.
+    /// Returns the Merkle root over the chunk ids.
     pub fn root(&self) -> &[u8; 32] {
         &self.root
     }
 
-    /// Bytes of chunk `index`; 0 beyond the end.
+    /// Returns the length in bytes of chunk `index`, or 0 past the end.
     pub fn chunk_length(&self, index: usize) -> u32 {
         chunk_length(self.size, self.chunk_size, index as u64)
     }
 
-    /// A proof that chunk `index` is where it is; none beyond the end.
+    /// Returns an inclusion proof for chunk `index`, or `None` past the end.
     pub fn prove(&self, index: usize) -> Option<InclusionProof> {
         let chunk = *self.chunks.get(index)?;
         let path = tree(&self.chunks).proof(&[index]).proof_hashes().to_vec();
@@ -93,7 +102,7 @@ mod tests {
         let chunks = vec![ChunkId::of(&[1; 65536]), ChunkId::of(&[2; 65536]), ChunkId::of(&[3; 10])];
         let three = Manifest::new(131_082, 65_536, chunks).unwrap();
         let ids = [empty.id(), one.id(), three.id()].map(|id| id.to_string());
-        // Computed by a second implementation (docs/formats.md says how).
+        // Computed by an independent implementation, as described in docs/formats.md.
         assert_eq!(
             ids,
             [

@@ -1,13 +1,13 @@
-//! The tree over a file's chunk ids: the shape of RFC 9162 section 2.1 (a lone node is promoted),
-//! with BLAKE3 and the same domain separation, built by rs_merkle.
+//! The Merkle tree over a file's chunk ids, built with rs_merkle. It follows RFC 9162 section 2.1 in shape (a
+//! node without a sibling is promoted) and in domain separation, but uses BLAKE3.
 //!
-//! rs_merkle by itself separates no domains, so the hasher here prefixes inner nodes with 0x01 and
-//! leaves are hashed with 0x00 before they are handed over.
+//! rs_merkle has no domain separation of its own, so the hasher here prefixes inner nodes with 0x01, and
+//! leaves are hashed with the prefix 0x00 before they are passed in.
 
 use rs_merkle::{Hasher, MerkleTree};
 use wmall_proto::ChunkId;
 
-/// Inner nodes: `H(0x01 ‖ left ‖ right)`; a node without a sibling moves up as it is.
+/// Hashes inner nodes as `H(0x01 ‖ left ‖ right)`. A node without a sibling is promoted unchanged.
 #[derive(Clone)]
 pub(crate) struct NodeHasher;
 
@@ -28,7 +28,7 @@ impl Hasher for NodeHasher {
     }
 }
 
-/// `H(0x00 ‖ ChunkId)`.
+/// Returns the leaf hash `H(0x00 ‖ ChunkId)`.
 pub(crate) fn leaf(chunk: &ChunkId) -> [u8; 32] {
     let mut input = [0u8; 33];
     input[1..].copy_from_slice(&chunk.0);
@@ -40,12 +40,12 @@ pub(crate) fn tree(chunks: &[ChunkId]) -> MerkleTree<NodeHasher> {
     MerkleTree::from_leaves(&leaves)
 }
 
-/// Root of a file without chunks: the hash of nothing (RFC 9162 section 2.1.1).
+/// Returns the Merkle root of an empty file: the hash of the empty string (RFC 9162 section 2.1.1).
 pub fn empty_root() -> [u8; 32] {
     NodeHasher::hash(&[])
 }
 
-/// Root of the tree over these chunks, in order.
+/// Computes the Merkle root over these chunk ids, in order.
 pub fn merkle_root(chunks: &[ChunkId]) -> [u8; 32] {
     tree(chunks).root().unwrap_or_else(empty_root)
 }
@@ -54,7 +54,7 @@ pub fn merkle_root(chunks: &[ChunkId]) -> [u8; 32] {
 mod tests {
     use super::*;
 
-    /// The definition of RFC 9162 section 2.1.1, word for word, as a second opinion.
+    /// Reference implementation, transcribed from RFC 9162 section 2.1.1.
     fn reference(chunks: &[ChunkId]) -> [u8; 32] {
         match chunks.len() {
             0 => NodeHasher::hash(&[]),

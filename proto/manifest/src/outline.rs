@@ -1,6 +1,7 @@
-//! A manifest whose full parts are known by their sums only: what it takes to check a long file's id without
-//! its ids. The tree of RFC 9162 over all chunks is the tree over the roots of aligned runs of
-//! [`MAX_CHUNKS_PER_COMMIT`] chunks, since that is a power of two.
+//! Verifies a large file's id from summaries of its full parts, without all of its chunk ids.
+//!
+//! This works because [`MAX_CHUNKS_PER_COMMIT`] is a power of two: the RFC 9162 tree over all chunks equals
+//! the tree over the roots of aligned runs of that many chunks.
 
 use rs_merkle::MerkleTree;
 use wmall_proto::chunk::MAX_CHUNKS_PER_COMMIT;
@@ -11,16 +12,16 @@ use crate::error::ManifestError;
 use crate::file_id::{check_chunk_size, chunk_length, file_id};
 use crate::merkle::{NodeHasher, empty_root, merkle_root};
 
-/// A full part of a file.
+/// Summary of one full part of a file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PartSum {
-    /// Root of the tree over its chunks.
+    /// Merkle root over the part's chunk ids.
     pub root: [u8; 32],
-    /// Name of the block with their ids.
+    /// Id of the manifest block that lists the part's chunk ids.
     pub block: ChunkId,
 }
 
-/// A manifest with its last chunks only. A value of this type is consistent: the count fits the size.
+/// A manifest in which full parts are replaced by their summaries. The chunk count always matches the size.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Outline {
     size: u64,
@@ -30,13 +31,18 @@ pub struct Outline {
     root: [u8; 32],
 }
 
-/// Full parts of a file of so many chunks: the last chunk is in none.
+/// Returns the number of full parts in a file of `chunks` chunks. The last chunk is never in a full part.
 pub fn full_parts(chunks: u64) -> u64 {
     chunks.saturating_sub(1) / MAX_CHUNKS_PER_COMMIT as u64
 }
 
 impl Outline {
-    /// Checks bounds, counts, and that all of it is the file that somebody says it is.
+    /// Creates an outline and verifies that it hashes to `id`.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the chunk size is out of bounds, if the number of parts or chunks does not match `size`, or
+    /// if the id does not match.
     pub fn verified(
         id: FileId,
         size: u64,
@@ -61,18 +67,19 @@ impl Outline {
         }
     }
 
-    /// Root of the tree over all chunks.
+    /// Returns the Merkle root over all chunks of the file.
     pub fn root(&self) -> &[u8; 32] {
         &self.root
     }
 
-    /// Bytes of chunk `index` behind the full parts; 0 beyond the end.
+    /// Returns the length in bytes of chunk `index`, counted from the end of the full parts, or 0 past the
+    /// end of the file.
     pub fn rest_length(&self, index: usize) -> u32 {
         let first = self.parts.len() * MAX_CHUNKS_PER_COMMIT;
         chunk_length(self.size, self.chunk_size, (first + index) as u64)
     }
 
-    /// Name of the root of the file's blocks; none for a file that needs none.
+    /// Returns the id of the file's root block, or `None` if the file needs no blocks.
     pub fn root_block(&self) -> Option<ChunkId> {
         has_blocks(self.size, self.chunk_size).then(|| {
             let parts = self.parts.iter().map(|part| part.block).collect();

@@ -1,21 +1,21 @@
-//! BLAKE3 of bytes that come in parts of any length, as datagrams bring them.
+//! Computes BLAKE3 efficiently over data that arrives in parts of any length, such as datagrams.
 //!
-//! BLAKE3 hashes up to 16 of its 1 KiB chunks side by side, if they begin at a multiple of their length
-//! together. Ragged ends are hashed one by one, at a fifth of the speed. Copying them together costs less.
+//! BLAKE3 hashes up to 16 of its 1 KiB chunks in parallel if they are aligned to their combined length.
+//! Unaligned ends are hashed one by one at a fifth of the speed, so buffering them is cheaper.
 
-/// Bytes that are hashed side by side.
+/// Number of bytes that BLAKE3 hashes in parallel.
 const STRIDE: usize = 16 << 10;
 
-/// Hashes parts in their order.
+/// Incremental BLAKE3 hasher that buffers unaligned input.
 #[derive(Default)]
 pub struct PartHasher {
     hasher: blake3::Hasher,
-    /// Bytes behind the last whole stride.
+    /// Buffered bytes after the last full stride.
     ragged: Vec<u8>,
 }
 
 impl PartHasher {
-    /// Takes the next part.
+    /// Adds the next part to the hash.
     pub fn update(&mut self, mut part: &[u8]) {
         if !self.ragged.is_empty() {
             let (head, rest) = part.split_at(part.len().min(STRIDE - self.ragged.len()));
@@ -32,7 +32,7 @@ impl PartHasher {
         self.ragged.extend_from_slice(ragged);
     }
 
-    /// The BLAKE3 of all parts.
+    /// Returns the BLAKE3 digest of all parts.
     pub fn finish(mut self) -> [u8; 32] {
         self.hasher.update(&self.ragged).finalize().into()
     }

@@ -1,4 +1,5 @@
-//! Inclusion proofs: chunk `i` of `n` of this file, checked with nothing but the file's id.
+//! Inclusion proofs, which show that a chunk is at index `i` of a file. Verification needs only the file's
+//! id.
 
 use rs_merkle::MerkleProof;
 use serde::{Deserialize, Serialize};
@@ -11,58 +12,58 @@ use crate::merkle::{NodeHasher, leaf};
 /// Version of the serialised form.
 const VERSION: u32 = 1;
 
-/// Why a proof proves nothing.
+/// Error from verifying an [`InclusionProof`].
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ProofError {
-    /// Written by a version that this one does not know.
+    /// The proof has an unsupported format version.
     #[error("the proof has format version {0}; this program supports version {VERSION}")]
     Version(u32),
-    /// A chunk size outside the format's bounds.
+    /// The chunk size is outside the allowed range.
     #[error("the proof has an invalid chunk size of {0} bytes")]
     ChunkSize(u32),
-    /// The index lies beyond the file.
+    /// The chunk index is past the end of the file.
     #[error("the proof is for chunk {index}, but the file has only {count} chunks")]
     Index {
-        /// The chunk's number, from 0.
+        /// Zero-based index of the chunk.
         index: u64,
-        /// How many the file has.
+        /// Number of chunks in the file.
         count: u64,
     },
-    /// More or fewer hashes than the path from that leaf to the root has.
+    /// The Merkle path has the wrong number of hashes for this leaf.
     #[error("the proof's Merkle path has {found} hashes; expected {expected}")]
     PathLength {
-        /// As many as the tree's shape asks for.
+        /// Number of hashes that the tree's shape requires.
         expected: usize,
-        /// As many as there are.
+        /// Number of hashes in the proof.
         found: usize,
     },
-    /// It leads to another file.
+    /// The proof yields a different file id.
     #[error("the proof is for file {found}, not for {expected}")]
     WrongFile {
-        /// The file that it was to be checked against.
+        /// File id that the proof was verified against.
         expected: FileId,
-        /// Where it leads.
+        /// File id computed from the proof.
         found: FileId,
     },
-    /// The bytes are not the chunk's.
+    /// The data does not hash to the proof's chunk id.
     #[error("the data hashes to {found}, but the proof is for chunk {expected}")]
     WrongBytes {
-        /// The chunk that is proven.
+        /// Chunk id in the proof.
         expected: ChunkId,
-        /// The bytes' place.
+        /// Chunk id computed from the data.
         found: ChunkId,
     },
-    /// The bytes have another length than this chunk of the file.
+    /// The data does not have the length of this chunk.
     #[error("the chunk has {expected} bytes in this file, but the data has {found}")]
     WrongLength {
-        /// As the file's size says.
+        /// Length in bytes that the file's size implies.
         expected: u32,
-        /// As given.
+        /// Length of the data in bytes.
         found: u64,
     },
 }
 
-/// A value that serialises to JSON and verifies offline.
+/// Proof that a chunk is at a given index of a file. It serialises to JSON and can be verified offline.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct InclusionProof {
@@ -80,22 +81,27 @@ impl InclusionProof {
         Self { version: VERSION, size, chunk_size, index, chunk, path }
     }
 
-    /// The chunk that is proven.
+    /// Returns the id of the chunk that the proof is for.
     pub fn chunk(&self) -> ChunkId {
         self.chunk
     }
 
-    /// Its number in the file, from 0.
+    /// Returns the zero-based index of the chunk in the file.
     pub fn index(&self) -> u64 {
         self.index
     }
 
-    /// How many chunks the file has.
+    /// Returns the number of chunks in the file.
     pub fn count(&self) -> u64 {
         self.size.div_ceil(u64::from(self.chunk_size.max(1)))
     }
 
-    /// Checks that this chunk is in that place of that file.
+    /// Verifies that the proof's chunk is at the proof's index in `file`.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the proof's version, chunk size, index or path length is invalid, and with
+    /// [`ProofError::WrongFile`] if it yields a different file id.
     pub fn verify(&self, file: FileId) -> Result<(), ProofError> {
         if self.version != VERSION {
             return Err(ProofError::Version(self.version));
@@ -105,7 +111,7 @@ impl InclusionProof {
         if index >= count {
             return Err(ProofError::Index { index, count });
         }
-        // rs_merkle accepts a path with hashes to spare, so the length is checked exactly.
+        // rs_merkle accepts a path with surplus hashes, so check the exact length.
         let expected = path_length(index, count);
         if self.path.len() != expected {
             return Err(ProofError::PathLength { expected, found: self.path.len() });
@@ -118,7 +124,12 @@ impl InclusionProof {
         }
     }
 
-    /// Checks the place and that these are the chunk's bytes.
+    /// Verifies the proof, and that `bytes` is the content of its chunk.
+    ///
+    /// # Errors
+    ///
+    /// Fails like [`InclusionProof::verify`], and with [`ProofError::WrongLength`] or
+    /// [`ProofError::WrongBytes`] if `bytes` does not match the chunk.
     pub fn verify_bytes(&self, file: FileId, bytes: &[u8]) -> Result<(), ProofError> {
         self.verify(file)?;
         let expected = chunk_length(self.size, self.chunk_size, self.index);
@@ -137,8 +148,8 @@ impl InclusionProof {
     }
 }
 
-/// Hashes on the way from leaf `index` of `count` to the root: one a level, but for the levels where
-/// the node has no sibling and is promoted.
+/// Returns the number of hashes on the path from leaf `index` of `count` to the root: one per level, except
+/// where the node has no sibling and is promoted.
 fn path_length(mut index: u64, mut count: u64) -> usize {
     let mut length = 0;
     while count > 1 {
@@ -155,7 +166,7 @@ mod hex_path {
     use super::{parse_hex, to_hex};
     use serde::{Deserialize, Deserializer, Serializer, de::Error};
 
-    /// A path longer than this fits no file: 2^64 bytes in the smallest chunks make 2^48 leaves.
+    /// Maximum path length of any file: 2^64 bytes in the smallest chunks make 2^48 leaves.
     const MAX_PATH: usize = 48;
 
     pub(super) fn serialize<S: Serializer>(path: &[[u8; 32]], s: S) -> Result<S::Ok, S::Error> {

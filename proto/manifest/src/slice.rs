@@ -1,17 +1,19 @@
-//! Proofs that 64 KiB are a certain part of what a BLAKE3 hash names. BLAKE3 is a Merkle tree itself (its
-//! paper, section 2.1): the left subtree of `n` bytes is the largest power of two that is less than `n`. So
-//! the id of a chunk vouches for its parts, and nothing has to be stored beside it.
+//! Proofs that a 64 KiB leaf is at a given position in the data behind a BLAKE3 hash.
+//!
+//! BLAKE3 is itself a Merkle tree (BLAKE3 paper, section 2.1), in which the left subtree of `n` bytes covers
+//! the largest power of two below `n`. A chunk's id therefore authenticates each of its leaves, and nothing
+//! extra has to be stored.
 
 use blake3::Hasher;
 use blake3::hazmat::{HasherExt, Mode, left_subtree_len, merge_subtrees_non_root, merge_subtrees_root};
 use wmall_proto::challenge::{LEAF, SliceProof};
 
-/// How many leaves a piece of this length has; one that is empty has one.
+/// Returns the number of leaves in a piece of `length` bytes. An empty piece has one leaf.
 pub fn leaves(length: u32) -> u32 {
     length.div_ceil(LEAF as u32).max(1)
 }
 
-/// The proof of leaf number `leaf`; none if there is no such leaf.
+/// Builds the proof for the leaf at index `leaf`. Returns `None` if there is no such leaf.
 pub fn prove_slice(piece: &[u8], leaf: u32) -> Option<SliceProof> {
     let at = (leaf as usize).checked_mul(LEAF)?;
     if at >= piece.len().max(1) {
@@ -32,15 +34,15 @@ pub fn prove_slice(piece: &[u8], leaf: u32) -> Option<SliceProof> {
     Some(SliceProof { bytes: rest.to_vec(), siblings })
 }
 
-/// Whether this is leaf number `leaf` of what `digest` names. That it has `length` bytes the caller knows; a
-/// proof of one leaf does not show it.
+/// Returns true if `proof` holds the leaf at index `leaf` of the data that hashes to `digest`. The caller
+/// must get `length` from a trusted source, because a proof for one leaf does not establish it.
 pub fn verify_slice(digest: &[u8; 32], length: u32, leaf: u32, proof: &SliceProof) -> bool {
     let Some(at) = (leaf as usize).checked_mul(LEAF) else { return false };
     let (mut length, mut offset) = (length as usize, 0);
     if at >= length.max(1) {
         return false;
     }
-    // The way at each node follows from the length alone.
+    // The direction at each node follows from the length alone.
     let mut turns = Vec::new();
     while length > LEAF {
         let left = left_subtree_len(length as u64) as usize;

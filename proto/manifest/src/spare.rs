@@ -1,24 +1,24 @@
-//! Memory for parity, used again: a buffer that is new each time is megabytes for the kernel to find and fill
-//! with zeros, which takes as long as a fifth of the coding.
+//! Buffer pool for parity shards. Having the kernel allocate and zero new buffers each time would cost a
+//! fifth as much as the encoding itself.
 //!
-//! Bounded by [`KEPT_BYTES`] in a process. A buffer has the bytes of its last user: it is for code that
-//! writes all of it.
+//! The pool holds at most [`KEPT_BYTES`] per process. A reused buffer still contains its old data, so the
+//! caller must overwrite all of it.
 
 use std::sync::{Mutex, PoisonError};
 
 use bytes::Bytes;
 
-/// The most that is kept while it is not used; the oldest goes first.
+/// Maximum total size of idle buffers, in bytes. The oldest are freed first.
 const KEPT_BYTES: usize = 16 << 20;
-/// Shorter ones cost little, and would be many.
+/// Minimum size in bytes of a pooled buffer. Smaller ones are cheap to allocate and would be numerous.
 const LEAST: usize = 64 << 10;
 
 static KEPT: Mutex<Vec<Vec<u8>>> = Mutex::new(Vec::new());
 
-/// A buffer of this length, with any content.
+/// Returns a buffer of `length` bytes with arbitrary contents.
 pub(crate) fn buffer(length: usize) -> Vec<u8> {
     let mut kept = KEPT.lock().unwrap_or_else(PoisonError::into_inner);
-    // Not a far longer one, which others need.
+    // Leave much larger buffers for callers that need them.
     let fits = |b: &Vec<u8>| b.capacity() >= length && b.capacity() / 2 <= length;
     let mut buffer = match kept.iter().rposition(fits) {
         Some(i) => kept.swap_remove(i),
@@ -29,7 +29,7 @@ pub(crate) fn buffer(length: usize) -> Vec<u8> {
     buffer
 }
 
-/// The buffer as bytes, whose last owner gives it back.
+/// Converts the buffer to `Bytes`. It returns to the pool when the last clone is dropped.
 pub(crate) fn lend(buffer: Vec<u8>) -> Bytes {
     Bytes::from_owner(Lent(buffer))
 }

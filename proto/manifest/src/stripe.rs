@@ -1,8 +1,9 @@
-//! A chunk as Reed-Solomon pieces: one stripe, cut into `data` pieces of equal length (the end filled with
-//! zeros) and `parity` pieces computed from them. Piece `i` belongs to slot `i`; the first `data` of them are
-//! the chunk itself.
+//! Reed-Solomon coding of a chunk as one stripe: `data` shards of equal length (zero-padded at the end), plus
+//! `parity` shards computed from them. Shard `i` belongs to slot `i`, and the data shards contain the chunk
+//! itself.
 //!
-//! The caller has held each piece against its digest: the code can't tell a wrong one.
+//! The code cannot detect a corrupt shard, so the caller must verify each shard against its digest before
+//! decoding.
 
 use bytes::Bytes;
 use wmall_proto::Scheme;
@@ -12,7 +13,7 @@ use crate::erasure::{ErasureCode, gf256};
 use crate::error::StripeError;
 use crate::spare;
 
-/// How chunks of one scheme are cut and put together.
+/// Encoder and decoder for the chunks of one Reed-Solomon scheme.
 pub struct Stripe {
     data: usize,
     parity: usize,
@@ -20,7 +21,12 @@ pub struct Stripe {
 }
 
 impl Stripe {
-    /// For a Reed-Solomon scheme.
+    /// Creates a coder for a Reed-Solomon scheme.
+    ///
+    /// # Errors
+    ///
+    /// Fails with [`StripeError::NoStripe`] for a replicated scheme, and with [`StripeError::Code`] if the
+    /// shard counts are invalid.
     pub fn new(scheme: Scheme) -> Result<Self, StripeError> {
         let Scheme::ReedSolomon { data, parity } = scheme else {
             return Err(StripeError::NoStripe(scheme));
@@ -29,8 +35,12 @@ impl Stripe {
         Ok(Self { data, parity, code: gf256(data, parity)? })
     }
 
-    /// The pieces of a chunk that came in these parts, slot by slot, all of `scheme.piece_length(chunk)`
-    /// bytes.
+    /// Encodes the chunk formed by concatenating `parts`. Returns one shard per slot, each with the length
+    /// given by `Scheme::piece_length`.
+    ///
+    /// # Errors
+    ///
+    /// Fails with [`StripeError::Code`] if the chunk is empty.
     pub fn cut(&self, parts: &[Bytes]) -> Result<Vec<Bytes>, StripeError> {
         let length: usize = parts.iter().map(Bytes::len).sum();
         let each = length.div_ceil(self.data);
@@ -42,7 +52,11 @@ impl Stripe {
         Ok(pieces)
     }
 
-    /// Cuts a chunk into pieces, each with its hash.
+    /// Like [`Stripe::cut`], and also returns the digest of each shard.
+    ///
+    /// # Errors
+    ///
+    /// Fails with [`StripeError::Code`] if the chunk is empty.
     pub fn cut_and_hash(&self, parts: &[Bytes]) -> Result<Vec<(Bytes, PieceDigest)>, StripeError> {
         let hashed = |piece: Bytes| {
             let digest = *blake3::hash(&piece).as_bytes();
@@ -51,7 +65,11 @@ impl Stripe {
         Ok(self.cut(parts)?.into_iter().map(hashed).collect())
     }
 
-    /// The chunk of `length` bytes from any `data` of its pieces.
+    /// Decodes a chunk of `length` bytes from any `data` of its shards, which are indexed by slot.
+    ///
+    /// # Errors
+    ///
+    /// Fails with [`StripeError::TooFew`] if fewer than `data` shards have the expected length.
     pub fn join(&self, pieces: Vec<Option<Vec<u8>>>, length: u32) -> Result<Vec<Bytes>, StripeError> {
         let mut pieces = self.usable(pieces, length)?;
         if pieces[..self.data].iter().any(Option::is_none) {
@@ -61,7 +79,12 @@ impl Stripe {
         Ok(clipped(data, length as usize))
     }
 
-    /// The piece of one slot from any `data` of the others.
+    /// Reconstructs the shard of `slot` from any `data` of the other shards.
+    ///
+    /// # Errors
+    ///
+    /// Fails with [`StripeError::TooFew`] if fewer than `data` shards have the expected length, and with
+    /// [`StripeError::Code`] if `slot` is out of range.
     pub fn rebuild(
         &self,
         pieces: Vec<Option<Vec<u8>>>,
@@ -78,7 +101,7 @@ impl Stripe {
         pieces.into_iter().nth(slot).flatten().map(Bytes::from).ok_or_else(none)
     }
 
-    /// One place a slot, and nothing in those whose length is wrong.
+    /// Returns one entry per slot, dropping shards of the wrong length. Fails if too few remain.
     fn usable(
         &self,
         mut pieces: Vec<Option<Vec<u8>>>,
@@ -92,7 +115,8 @@ impl Stripe {
     }
 }
 
-/// `length` bytes from `start` on, with zeros behind the end. Ranges within one part are not copied.
+/// Returns `length` bytes from offset `start`, zero-padded past the end. A range within one part is not
+/// copied.
 fn piece_of(parts: &[Bytes], start: usize, length: usize) -> Bytes {
     let (mut at, mut copied) = (0, Vec::new());
     for part in parts {
@@ -114,7 +138,7 @@ fn piece_of(parts: &[Bytes], start: usize, length: usize) -> Bytes {
     copied.into()
 }
 
-/// The first `length` bytes.
+/// Truncates `parts` to their first `length` bytes.
 fn clipped(parts: Vec<Bytes>, length: usize) -> Vec<Bytes> {
     let mut left = length;
     let mut out = Vec::with_capacity(parts.len());
@@ -150,7 +174,7 @@ mod tests {
         let pieces = stripe("rs:4+2").cut(&[Bytes::from_static(b"0123456789")]).unwrap();
         let hex: Vec<String> = pieces.iter().map(|p| wmall_proto::ids::to_hex(p)).collect();
         assert_eq!(hex[..4], ["303132", "333435", "363738", "390000"]);
-        // By a second implementation of the construction, in another language.
+        // Computed by an independent implementation in another language.
         assert_eq!(hex[4..], ["ccc21d", "e76b98"]);
     }
 
