@@ -10,7 +10,7 @@ use std::ops::Bound;
 
 /// The view can't be used. The process stops; the next start rebuilds it.
 #[derive(Debug, Clone, thiserror::Error)]
-#[error("the view failed: {0}")]
+#[error("cannot read or write the local database: {0}")]
 pub struct StoreError(pub String);
 
 /// Changes that take effect together; none removes a key.
