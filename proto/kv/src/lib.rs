@@ -1,6 +1,6 @@
-//! An ordered map of bytes, as the state of nodes is kept in: the door, and a map in memory.
+//! Interface of the ordered key-value store that holds a node's state, and an in-memory implementation.
 //!
-//! The engines behind it write files and are in `proto/runtime/src/view`.
+//! The on-disk engines are in `proto/runtime/src/view`.
 
 mod memory;
 
@@ -8,35 +8,40 @@ pub use memory::MemoryStore;
 
 use std::ops::Bound;
 
-/// The view can't be used. The process stops; the next start rebuilds it.
+/// The store is unusable. The process stops, and the next start rebuilds the store.
 #[derive(Debug, Clone, thiserror::Error)]
 #[error("cannot read or write the local database: {0}")]
 pub struct StoreError(pub String);
 
-/// Changes that take effect together; none removes a key.
+/// A batch of changes that is applied atomically. A value of `None` removes the key.
 pub type Changes = std::collections::BTreeMap<Vec<u8>, Option<Vec<u8>>>;
 
 /// A key and its value.
 pub type Pair = (Vec<u8>, Vec<u8>);
 
-/// Bytes of a pair's key and value.
+/// Returns the combined length in bytes of a pair's key and value.
 pub fn length((key, value): &Pair) -> usize {
     key.len() + value.len()
 }
 
-/// Keys that start with `prefix`, or come after it, and are greater than `after`.
+/// Returns the range of keys to scan: from `prefix` on, and greater than `after`. The range has no upper
+/// bound.
 pub fn range_of(prefix: &[u8], after: Option<&[u8]>) -> (Bound<Vec<u8>>, Bound<Vec<u8>>) {
     let start = match after {
         Some(after) if after >= prefix => Bound::Excluded(after.to_vec()),
-        // The view's own keys come first.
+        // Skip the store's internal keys, which start with a zero byte.
         _ if prefix.is_empty() => Bound::Included(vec![1]),
         _ => Bound::Included(prefix.to_vec()),
     };
     (start, Bound::Unbounded)
 }
 
-/// Gathers an engine's pairs as [`Store::scan_within`] returns them: those with the prefix, up to the one
-/// with which so many bytes are reached.
+/// Collects an engine's pairs into a page for [`Store::scan_within`]. Stops at the first key without
+/// `prefix`, or after the pair that brings the total to `bytes`.
+///
+/// # Errors
+///
+/// Returns the first error that `pairs` yields.
 pub fn page<K: AsRef<[u8]>, V: AsRef<[u8]>, E>(
     pairs: impl Iterator<Item = Result<(K, V), E>>,
     prefix: &[u8],
@@ -58,56 +63,61 @@ pub fn page<K: AsRef<[u8]>, V: AsRef<[u8]>, E>(
     Ok(out)
 }
 
-/// Pairs of a map, in the order of their keys.
+/// Iterator over the pairs of a store, in key order.
 pub type Pairs = Box<dyn Iterator<Item = Result<Pair, StoreError>> + Send>;
 
-/// A map that can be read as it was, while it changes.
+/// A store that supports point-in-time reads while it is being written.
 pub trait Freeze: Store {
-    /// All pairs whose keys start with `prefix`, as they are now: later changes do not show.
+    /// Returns a point-in-time iterator over the pairs whose keys start with `prefix`. Later changes are not
+    /// visible.
     fn freeze(&self, prefix: &[u8]) -> Result<Pairs, StoreError>;
 }
 
-/// An ordered map of bytes. Keys that start with a zero byte are the view's own.
+/// An ordered key-value store. Keys that start with a zero byte are reserved for internal use.
+///
+/// Methods return a [`StoreError`] if the storage engine fails.
 pub trait Store: Send + Sync + 'static {
-    /// The value of a key.
+    /// Returns the value of a key, if it exists.
     fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError>;
-    /// Keys that start with `prefix` and are greater than `after`, in order, at most `limit`.
+    /// Returns up to `limit` pairs, in key order, whose keys start with `prefix` and are greater than
+    /// `after`.
     fn scan(&self, prefix: &[u8], after: Option<&[u8]>, limit: usize) -> Result<Vec<Pair>, StoreError> {
         self.scan_within(prefix, after, (limit, usize::MAX))
     }
-    /// Keys as by [`Store::scan`], bounded by bytes too: ends behind the pair with which so many bytes of
-    /// keys and values are reached. So a page can be short and not the last one; only an empty one says that
-    /// nothing follows.
+    /// Like [`Store::scan`], with `bounds` as a maximum count and a byte budget. The scan stops after the
+    /// pair that reaches the budget, counting keys and values. A short page therefore need not be the last;
+    /// only an empty page marks the end.
     fn scan_within(
         &self,
         prefix: &[u8],
         after: Option<&[u8]>,
         bounds: (usize, usize),
     ) -> Result<Vec<Pair>, StoreError>;
-    /// Applies all changes or none.
+    /// Applies all changes atomically.
     fn apply(&self, changes: &Changes) -> Result<(), StoreError>;
-    /// Applies changes that the caller needs no longer, so that they need not be copied.
+    /// Like [`Store::apply`], but takes ownership of the changes to avoid copying them.
     fn apply_owned(&self, changes: Changes) -> Result<(), StoreError> {
         self.apply(&changes)
     }
-    /// Removes everything.
+    /// Removes all keys.
     fn clear(&self) -> Result<(), StoreError>;
-    /// An empty map beside this one, to be filled and swapped in. There is one at most, and this one goes on
-    /// meanwhile.
+    /// Creates an empty staging store, to be filled and then swapped in. At most one exists at a time, and
+    /// this store stays usable meanwhile.
     fn beside(&self) -> Result<Box<dyn Store>, StoreError>;
-    /// Puts what [`Self::beside`] was filled with in the place of everything, in one short step. The owner
-    /// keeps readers and writers away meanwhile.
+    /// Replaces the whole contents with the staging store from [`Self::beside`], in one short step. The
+    /// caller must exclude readers and writers meanwhile.
     fn swap_in(&self) -> Result<(), StoreError>;
-    /// Removes what a swap has left, which may take a while.
+    /// Deletes the old data that a swap left behind. This may be slow.
     fn tidy(&self) {}
-    /// Writes out what is in memory, so that the next start has less to replay. No durability hangs on it.
+    /// Writes buffered changes to disk, so that the next start has less to replay. Durability does not depend
+    /// on this.
     fn flush(&self) {}
-    /// Notes, beside the view, that it must be built anew by the next start: it has failed, or it is being
-    /// built and is not whole.
+    /// Records on disk that the next start must rebuild the store, because it has failed or is only partly
+    /// built.
     fn distrust(&self) {}
-    /// Takes that back: it is whole.
+    /// Clears the marker set by [`Self::distrust`], once the store is complete.
     fn trust(&self) {}
-    /// Its first error or panic, if there was one: it is of no more use to this process.
+    /// Returns the store's first error or panic, if any. After one, this process cannot use the store.
     fn failed(&self) -> Option<StoreError> {
         None
     }

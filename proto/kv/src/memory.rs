@@ -1,4 +1,4 @@
-//! A view in memory.
+//! An in-memory [`Store`].
 
 use std::sync::{Arc, RwLock};
 
@@ -6,19 +6,19 @@ use super::{Changes, Freeze, Pair, Pairs, Store, StoreError, length};
 
 type Map = std::collections::BTreeMap<Vec<u8>, Vec<u8>>;
 
-/// The map in memory, for tests of what stands on it.
+/// An in-memory store, for testing code that is built on [`Store`].
 #[derive(Default)]
 pub struct MemoryStore {
     now: Arc<RwLock<Map>>,
-    /// As it was flushed last.
+    /// Contents as of the last flush.
     flushed: RwLock<Map>,
-    /// The map to be swapped in.
+    /// Staging contents for the next swap.
     beside: Arc<RwLock<Map>>,
 }
 
-#[allow(clippy::unwrap_used)] // As below.
+#[allow(clippy::unwrap_used)] // A poisoned lock means that the test has already failed.
 impl MemoryStore {
-    /// The least that a killed process leaves of it: the map as it was flushed last.
+    /// Returns a copy of the store as of its last flush: the least that survives when a process is killed.
     pub fn as_flushed(&self) -> Self {
         let flushed = self.flushed.read().unwrap().clone();
         Self { now: Arc::new(flushed.clone().into()), flushed: flushed.into(), beside: Arc::default() }
@@ -31,7 +31,7 @@ impl Freeze for MemoryStore {
     }
 }
 
-#[allow(clippy::unwrap_used)] // A poisoned lock means that the test has failed already.
+#[allow(clippy::unwrap_used)] // A poisoned lock means that the test has already failed.
 impl Store for MemoryStore {
     fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
         Ok(self.now.read().unwrap().get(key).cloned())
