@@ -93,7 +93,7 @@ fn row(validator: &Validator) -> ValidatorRow {
         return ValidatorRow {
             name: validator.name.clone(),
             seat: "-".into(),
-            state: "does not answer".into(),
+            state: "not responding".into(),
             icon: "◆",
             class: "danger",
             heights: ["-", "-", "-"].map(String::from),

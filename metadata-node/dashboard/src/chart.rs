@@ -62,8 +62,10 @@ impl Chart {
             Line { y: format!("{y:.1}"), label_y: format!("{:.1}", y + 11.0), label, class }
         };
         let growth = forecast.map_or_else(
-            || "the forecast needs some hours of samples".to_string(),
-            |forecast| format!("in 90 days {:.2}", present + DAYS_AHEAD * per_day(forecast.growth_per_day)),
+            || "a forecast needs a few hours of samples".to_string(),
+            |forecast| {
+                format!("forecast {:.2} in 90 days", present + DAYS_AHEAD * per_day(forecast.growth_per_day))
+            },
         );
         Self {
             past: past.join(" "),
@@ -73,7 +75,7 @@ impl Chart {
                 line(CapacityLevel::DANGER_PPM, "0.85 urgent", "danger"),
                 line(1_000_000, "1.00 full", "lost"),
             ],
-            words: format!("Completeness ratio now {present:.2}; {growth}."),
+            words: format!("The completeness ratio is {present:.2}; {growth}."),
         }
     }
 }

@@ -59,7 +59,8 @@ const OLD_MS: u64 = 5_000;
 impl Head<'_> {
     fn banner(&self) -> Option<String> {
         let old = words::span(self.age_ms);
-        (self.age_ms > OLD_MS).then(|| format!("This node reaches no leader. The status below is {old} old."))
+        (self.age_ms > OLD_MS)
+            .then(|| format!("This node cannot reach a leader. The status below is {old} old."))
     }
 }
 

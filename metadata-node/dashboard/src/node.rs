@@ -64,10 +64,10 @@ pub(crate) fn node_row(node: &NodeStatus) -> NodeRow {
 
 fn disk_row(disk: &DiskStatus) -> DiskRow {
     let state = match disk {
-        disk if disk.quarantined => "in quarantine",
+        disk if disk.quarantined => "quarantined",
         disk if disk.failed => "failed",
         disk if disk.draining => "draining",
-        disk if !disk.writable => "takes no writes",
+        disk if !disk.writable => "not writable",
         _ => "ok",
     };
     DiskRow {

@@ -178,9 +178,9 @@ fn state(worst: Grade, findings: &[Finding]) -> (&'static str, &'static str) {
 
 fn outlook(status: &ClusterStatus) -> String {
     match status.forecast.as_ref().map(|forecast| forecast.alarm_in_ms(status.now_ms)) {
-        None => "The forecast needs some hours of samples.".into(),
-        Some(None) => "The alarm at 0.70 is not in sight.".into(),
-        Some(Some(ms)) => format!("With a probability of 10%, 0.70 is reached within {}.", words::span(ms)),
+        None => "A forecast needs a few hours of samples.".into(),
+        Some(None) => "The ratio is not forecast to cross the 0.70 warning threshold.".into(),
+        Some(Some(ms)) => format!("There is a 10% chance that 0.70 is reached within {}.", words::span(ms)),
     }
 }
 
@@ -188,13 +188,13 @@ fn outlook(status: &ClusterStatus) -> String {
 fn repair(status: &ClusterStatus, samples: &[Sample]) -> String {
     let repair = &status.repair;
     if let Some(why) = &repair.halted {
-        return format!("Halted: {why}");
+        return format!("Repairs are halted: {why}");
     }
     let left = repair.moving + repair.waiting;
     if left == 0 {
         return match repair.stuck {
-            0 => "Nothing moves.".into(),
-            stuck => format!("{stuck} slots should move and have no place."),
+            0 => "No slots are moving between disks.".into(),
+            stuck => format!("{stuck} slots need to move, but no disk can take them."),
         };
     }
     let since = samples.iter().find(|s| s.at_ms + RATE_OVER_MS >= status.now_ms && s.slots > left);
@@ -203,7 +203,7 @@ fn repair(status: &ClusterStatus, samples: &[Sample]) -> String {
         u64::try_from(took * u128::from(left) / u128::from(since.slots - left)).ok()
     });
     let eta = rate.map_or_else(String::new, |ms| format!(", done in about {}", words::span(ms)));
-    format!("{} slots on their way, {} waiting{eta}.", repair.moving, repair.waiting)
+    format!("{} slots moving, {} waiting{eta}.", repair.moving, repair.waiting)
 }
 
 fn finding_row(finding: Finding) -> FindingRow {

@@ -30,5 +30,9 @@ pub(crate) fn at(ms: u64) -> String {
 
 /// A ratio in millionths, as `0.70`.
 pub(crate) fn ratio(ppm: u64) -> String {
-    if ppm >= CapacityReport::NO_ROOM_PPM { "no room".into() } else { format!("{:.2}", ppm as f64 / 1e6) }
+    if ppm >= CapacityReport::NO_ROOM_PPM {
+        "no usable capacity".into()
+    } else {
+        format!("{:.2}", ppm as f64 / 1e6)
+    }
 }
