@@ -1,59 +1,59 @@
-//! The chain: its validators with their seats, and a block with all that proves it.
+//! The overview's table of validators, and the page that shows a block with its proof.
 
 use askama::Template;
 
 use crate::{Head, render, words};
 
-/// A validator, as it has answered last.
+/// A validator and its most recent status.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Validator {
-    /// Its name, or its address while it does not answer.
+    /// Name of the validator, or its address while it is not responding.
     pub name: String,
-    /// None if it does not answer.
+    /// Status of the validator, or `None` if it is not responding.
     pub answer: Option<ValidatorAnswer>,
 }
 
-/// The state of a validator.
+/// Status that a validator reports.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ValidatorAnswer {
-    /// Its seat in the present epoch, if it has one.
+    /// Validator index in the current epoch, or `None` for a non-voting validator.
     pub seat: Option<u16>,
-    /// Its occupation in a word, such as `active`.
+    /// State of the validator, such as `active`.
     pub state: String,
-    /// The last executed block.
+    /// Height of the last executed block.
     pub height: u64,
-    /// The last final one.
+    /// Height of the last final block.
     pub final_height: u64,
-    /// Up to which block the chain is archived.
+    /// Height up to which the chain is archived.
     pub persisted_height: u64,
-    /// Validators that it is connected to, itself included, and all of the epoch.
+    /// Number of connected validators including this one, and the size of the validator set.
     pub connected: (u64, u64),
 }
 
-/// A final block, proven from the genesis on.
+/// A final block with its proof, verified from the genesis.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BlockFacts {
-    /// Its place in the chain.
+    /// Height of the block.
     pub height: u64,
-    /// Its hash, in hex as all of them.
+    /// Hash of the block. All hashes in this struct are in hex.
     pub hash: String,
-    /// The hash of the block before it.
+    /// Hash of the previous block.
     pub parent: String,
-    /// Its epoch.
+    /// Epoch of the block.
     pub epoch: u64,
-    /// Its time, in milliseconds since the Unix epoch.
+    /// Timestamp of the block, in milliseconds since the Unix epoch.
     pub at_ms: u64,
-    /// Its transactions, with the code of each receipt.
+    /// Id and result code of each transaction in the block.
     pub transactions: Vec<(String, u16)>,
-    /// Hashes that lead from its own to the history's root.
+    /// Merkle path from the block's hash to the history root.
     pub path: Vec<String>,
-    /// That root.
+    /// Merkle root of the chain's history.
     pub history: String,
-    /// The checkpoint that has the root.
+    /// Height of the checkpoint that contains the history root.
     pub checkpoint: u64,
-    /// Validators that have signed it, and all of its epoch.
+    /// Number of validators that signed the checkpoint, and the size of the validator set.
     pub signed: (usize, usize),
-    /// Ends of epochs by which these validators are known, from the genesis on.
+    /// Number of epoch transitions verified between the genesis and the signing validator set.
     pub epochs: usize,
 }
 
@@ -67,7 +67,7 @@ pub(crate) struct ValidatorRow {
     pub(crate) connected: String,
 }
 
-/// The chain in a line, and a row for each validator.
+/// The overview's chain section: the highest reported heights, and one row per validator.
 pub(crate) struct ChainSection {
     pub(crate) height: u64,
     pub(crate) final_height: u64,
@@ -125,7 +125,7 @@ struct Page<'a> {
     at: String,
 }
 
-/// The page of a block.
+/// Renders the page of a block.
 pub fn block_page(head: Head<'_>, block: &BlockFacts) -> String {
     render(&Page { title: format!("Block {}", block.height), head, block, at: words::at(block.at_ms) })
 }

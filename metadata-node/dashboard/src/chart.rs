@@ -1,20 +1,20 @@
-//! The completeness ratio as a drawing: the last 24 hours on the left, the forecast on the right.
+//! Chart of the completeness ratio: the last 24 hours on the left, the forecast on the right.
 
 use wmall_proto::capacity::{CapacityLevel, CapacityReport, Forecast};
 
 use crate::Sample;
 
-/// The drawing's size, in its own units.
+/// Size of the chart in SVG units.
 const WIDTH: f64 = 720.0;
 const HEIGHT: f64 = 120.0;
-/// The present is here.
+/// X coordinate of the current time.
 const NOW: f64 = 360.0;
-/// The largest ratio that has a place.
+/// Ratio at the top of the y axis.
 const MOST: f64 = 1.1;
 const PAST_MS: f64 = 86_400_000.0;
 const DAYS_AHEAD: f64 = 90.0;
 
-/// A threshold.
+/// A horizontal threshold line.
 pub(crate) struct Line {
     pub(crate) y: String,
     pub(crate) label_y: String,
@@ -22,12 +22,12 @@ pub(crate) struct Line {
     pub(crate) class: &'static str,
 }
 
-/// The points of the lines, as SVG has them.
+/// The chart's lines, as SVG coordinates.
 pub(crate) struct Chart {
     pub(crate) past: String,
     pub(crate) ahead: String,
     pub(crate) lines: Vec<Line>,
-    /// The drawing in a sentence.
+    /// Text description of the chart for screen readers.
     pub(crate) words: String,
 }
 
@@ -52,7 +52,7 @@ impl Chart {
         let per_day = |bytes: i64| bytes as f64 / capacity.total_bytes.max(1) as f64;
         let ahead = forecast.map(|forecast| {
             let end = present + DAYS_AHEAD * per_day(forecast.growth_per_day);
-            // Beyond the drawing's top the line is cut where it leaves it, not bent.
+            // Clip the line where it leaves the top of the chart, so that it keeps its slope.
             let part = if end > MOST { (MOST - present) / (end - present) } else { 1.0 };
             let (x, end) = (NOW + (WIDTH - NOW) * part.clamp(0.0, 1.0), end.min(MOST));
             format!("{here} {x:.1},{:.1}", y(end))

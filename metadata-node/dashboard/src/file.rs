@@ -1,4 +1,4 @@
-//! A file: its Merkle tree drawn, and where each chunk is.
+//! The page of a file: a diagram of its Merkle tree, and the location of each chunk.
 
 use askama::Template;
 use wmall_proto::chunk::{ChunkView, PieceState};
@@ -8,18 +8,18 @@ use wmall_proto::ids::to_hex;
 use crate::overview::icon;
 use crate::{Head, render, words};
 
-/// Leaves of the tree that are drawn; a longer file shows its first ones.
+/// Maximum number of leaves in the diagram. A longer file shows only its first chunks.
 const LEAVES: usize = 16;
 const WIDTH: f64 = 720.0;
 const LEVEL: f64 = 36.0;
 const TOP: f64 = 16.0;
 
-/// The values of the page.
+/// Input of the file page.
 #[derive(Debug, Clone, Copy)]
 pub struct FileFacts<'a> {
-    /// The file, with the ids of some chunks.
+    /// The file, with one page of its chunk ids.
     pub file: &'a FilePage,
-    /// Those chunks, in the same order, as far as they are known.
+    /// Details of those chunks in the same order, or `None` where they are unknown.
     pub chunks: &'a [Option<ChunkView>],
 }
 
@@ -60,11 +60,11 @@ struct Page<'a> {
     nodes: Vec<Node>,
     edges: Vec<Edge>,
     rows: Vec<ChunkRow>,
-    /// The number of the next page's first chunk.
+    /// Index of the first chunk on the next page.
     next: Option<u64>,
 }
 
-/// The page of a file.
+/// Renders the page of a file.
 pub fn file_page(head: Head<'_>, facts: &FileFacts<'_>) -> String {
     let record = &facts.file.record;
     let count = record.chunk_count();
@@ -107,8 +107,8 @@ fn holders(view: &ChunkView) -> String {
     view.pieces.iter().map(piece).collect::<Vec<_>>().join(", ")
 }
 
-/// The tree over the first chunks, from the root down: RFC 9162 splits at the largest power of two below the
-/// number of leaves.
+/// Lays out the Merkle tree over the first chunks, from the root down. RFC 9162 splits at the largest power
+/// of two below the number of leaves.
 fn draw(facts: &FileFacts<'_>, count: u64) -> (Vec<Node>, Vec<Edge>, f64) {
     let leaves = facts.chunks.len().min(LEAVES);
     let (mut nodes, mut edges) = (Vec::new(), Vec::new());
@@ -142,7 +142,7 @@ fn draw(facts: &FileFacts<'_>, count: u64) -> (Vec<Node>, Vec<Edge>, f64) {
             open.push((range.start + left..range.end, level + 1.0, Some((x, y))));
         }
     }
-    // More leaves than are drawn hang on nodes above this root.
+    // If the file has more chunks than are drawn, this node is not the real root.
     if count > leaves as u64
         && let Some(root) = nodes.first_mut()
     {

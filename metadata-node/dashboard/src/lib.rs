@@ -1,9 +1,8 @@
-//! The dashboard's pages: HTML as a function of the values that the command line prints as well.
+//! Renders the dashboard's HTML pages from the same values that the CLI prints.
 //!
-//! Nothing here is a request that changes anything: where something is to be done, the page shows the command
-//! for it. Pages are whole without a script. With it, the sections that have changed are replaced as they
-//! come. Deliberately absent: sockets, sessions and the source of the values, which are the metadata node's
-//! (`metadata-node/src/dashboard/`).
+//! The pages are read-only: where action is needed, they show the command to run. They work without
+//! JavaScript; with it, changed sections are updated live. Sockets, sessions and data collection are in
+//! `metadata-node/src/dashboard/`.
 
 #![warn(missing_docs)]
 
@@ -29,31 +28,31 @@ pub use node::node_page;
 pub use objects::{bucket_page, buckets_page};
 pub use overview::{Overview, overview_page, overview_sections};
 
-/// The style sheet, at [`STYLE_PATH`].
+/// The style sheet, served at [`STYLE_PATH`].
 pub const STYLE: &str = include_str!("../assets/style.css");
-/// The script, at [`SCRIPT_PATH`].
+/// The live-update script, served at [`SCRIPT_PATH`].
 pub const SCRIPT: &str = include_str!("../assets/live.js");
-/// Where pages ask for the style sheet.
+/// URL path of the style sheet.
 pub const STYLE_PATH: &str = "/style.css";
-/// Where they ask for the script.
+/// URL path of the script.
 pub const SCRIPT_PATH: &str = "/live.js";
-/// Where the overview hears of changes.
+/// URL path of the stream of live updates for the overview.
 pub const LIVE_PATH: &str = "/live";
 
-/// The head of every page: who says this, and how old it is.
+/// Values common to every page: the serving node, the user, and the cluster status with its age.
 #[derive(Debug, Clone, Copy)]
 pub struct Head<'a> {
-    /// The metadata node that was asked.
+    /// Name of the metadata node that serves the page.
     pub member: &'a str,
-    /// The reader.
+    /// The signed-in user.
     pub user: &'a str,
-    /// The last status that a leader gave.
+    /// Most recent status received from a leader.
     pub status: &'a ClusterStatus,
-    /// How long ago that was, in milliseconds.
+    /// Age of the status in milliseconds.
     pub age_ms: u64,
 }
 
-/// A status older than this, in milliseconds, is shown under a banner.
+/// Age of the status, in milliseconds, above which pages show a warning banner.
 const OLD_MS: u64 = 5_000;
 
 impl Head<'_> {
@@ -64,19 +63,19 @@ impl Head<'_> {
     }
 }
 
-/// The cluster at a time, as each member remembers it.
+/// One point of the history that each metadata node keeps for the chart and for repair estimates.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Sample {
-    /// Milliseconds since the Unix epoch.
+    /// Time of the sample, in milliseconds since the Unix epoch.
     pub at_ms: u64,
     /// The completeness ratio in millionths.
     pub ratio_ppm: u64,
-    /// Slots on their way, or waiting.
+    /// Number of slots that are moving or queued to move.
     pub slots: u64,
 }
 
 impl Sample {
-    /// The sample that a status gives.
+    /// Takes a sample from a status.
     pub fn of(status: &ClusterStatus) -> Self {
         Self {
             at_ms: status.now_ms,
@@ -86,7 +85,7 @@ impl Sample {
     }
 }
 
-/// Renders a template. Its values are text already, so that nothing can fail.
+/// Renders a template. Its values are already strings, so rendering cannot fail.
 fn render(template: &impl Template) -> String {
     template.render().unwrap_or_else(|error| error.to_string())
 }

@@ -1,4 +1,4 @@
-//! A page that says one thing: that something is not there, or that the reader has to sign in.
+//! A page with a single message, such as "not found" or "sign in".
 
 use askama::Template;
 
@@ -12,7 +12,7 @@ struct Page<'a> {
     command: &'a str,
 }
 
-/// The page, with a command that helps, or none.
+/// Renders a message page. `command` is a suggested command and may be empty.
 pub fn message_page(title: &str, text: &str, command: &str) -> String {
     render(&Page { title, text, command })
 }

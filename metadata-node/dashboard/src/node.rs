@@ -1,11 +1,11 @@
-//! A data node with its disks.
+//! The page of a data node and its disks.
 
 use askama::Template;
 use wmall_proto::status::{DiskStatus, NodeState, NodeStatus};
 
 use crate::{Head, render, words};
 
-/// A node in a table.
+/// A data node's row in a table.
 pub(crate) struct NodeRow {
     pub(crate) name: String,
     pub(crate) state: String,
@@ -82,7 +82,7 @@ fn disk_row(disk: &DiskStatus) -> DiskRow {
     }
 }
 
-/// The page of a node; none if there is none of this name.
+/// Renders the page of a data node. Returns `None` if no node has this name.
 pub fn node_page(head: Head<'_>, name: &str) -> Option<String> {
     let node = head.status.nodes.iter().find(|node| node.name.as_str() == name)?;
     let heard = node.silent_ms.map_or_else(|| "not yet".into(), |ms| format!("{} ago", words::span(ms)));

@@ -1,4 +1,4 @@
-//! Buckets, and the objects in one.
+//! The pages that list buckets and the objects in a bucket.
 
 use askama::Template;
 use wmall_proto::BucketName;
@@ -28,11 +28,11 @@ struct Objects<'a> {
     title: String,
     head: Head<'a>,
     objects: Vec<ObjectRow>,
-    /// The last name of this page, if there are more.
+    /// Percent-encoded last name on this page, if another page follows.
     next: Option<String>,
 }
 
-/// The page of all buckets.
+/// Renders the list of all buckets.
 pub fn buckets_page(head: Head<'_>, buckets: &[Bucket]) -> String {
     let row = |bucket: &Bucket| {
         let retention = match bucket.rules.retention_ms {
@@ -45,7 +45,7 @@ pub fn buckets_page(head: Head<'_>, buckets: &[Bucket]) -> String {
     render(&Buckets { title: "Buckets", head, buckets: buckets.iter().map(row).collect() })
 }
 
-/// A page of the objects in a bucket. `more` says that there are others behind these.
+/// Renders one page of a bucket's objects. `more` indicates that another page follows.
 pub fn bucket_page(head: Head<'_>, bucket: &BucketName, objects: &[ObjectEntry], more: bool) -> String {
     let row = |entry: &ObjectEntry| ObjectRow {
         name: entry.name.to_string(),

@@ -1,4 +1,4 @@
-//! The first page: is the cluster safe, how full is it, and what is to be done.
+//! The overview page: whether the data is safe, how full the cluster is, and what needs attention.
 
 use std::collections::BTreeMap;
 
@@ -14,23 +14,23 @@ use crate::chart::Chart;
 use crate::node::{NodeRow, node_row};
 use crate::{Head, Sample, render, words};
 
-/// Slots that go away in so long tell how fast repairs are.
+/// Window over which the repair rate is measured, in milliseconds.
 const RATE_OVER_MS: u64 = 600_000;
 
-/// The values of the page.
+/// Input of the overview page.
 #[derive(Debug, Clone, Copy)]
 pub struct Overview<'a> {
-    /// The head of the page.
+    /// Values common to every page.
     pub head: Head<'a>,
-    /// The last 24 hours, the oldest first.
+    /// Samples of the last 24 hours, oldest first.
     pub samples: &'a [Sample],
-    /// The last events, the newest first.
+    /// Recent events, newest first.
     pub events: &'a [Event],
-    /// Jobs under way.
+    /// Jobs in progress.
     pub jobs: &'a [JobView],
-    /// The validators, as far as they have answered; none if this dashboard knows of no chain.
+    /// Validators polled so far, or `None` if the dashboard has no chain configured.
     pub validators: Option<&'a [Validator]>,
-    /// Findings by their answers.
+    /// Health findings derived from the validators' responses.
     pub chain_findings: &'a [Finding],
 }
 
@@ -74,7 +74,7 @@ struct Sections {
     banner: Option<String>,
     age_seconds: u64,
     summary: String,
-    /// Class and icon of the summary.
+    /// CSS class and icon of the summary.
     state: (&'static str, &'static str),
     ratio: String,
     level: &'static str,
@@ -101,7 +101,7 @@ struct Page<'a> {
     sections: String,
 }
 
-/// The icon of a grade: one can be told from another without its colour.
+/// Returns the icon of a grade. Each has a distinct shape, so that colour is not needed to tell them apart.
 pub(crate) fn icon(grade: Grade) -> &'static str {
     match grade {
         Grade::Stable => "●",
@@ -112,12 +112,12 @@ pub(crate) fn icon(grade: Grade) -> &'static str {
     }
 }
 
-/// The whole page.
+/// Renders the whole overview page.
 pub fn overview_page(overview: &Overview<'_>) -> String {
     render(&Page { title: "Cluster", head: overview.head, sections: overview_sections(overview) })
 }
 
-/// The sections that change, each with an id of its own.
+/// Renders the sections that are updated live. Each has its own element id.
 pub fn overview_sections(overview: &Overview<'_>) -> String {
     let status = overview.head.status;
     let findings = health_with(status, overview.chain_findings);
@@ -156,7 +156,7 @@ pub fn overview_sections(overview: &Overview<'_>) -> String {
     })
 }
 
-/// The store's summary, preceded by the state of the chain if that has halted.
+/// Returns the store's summary, preceded by the state of the chain if it has halted.
 fn headline(status: &ClusterStatus, findings: &[Finding]) -> String {
     match CHAIN_HALTS.iter().find_map(|code| findings.iter().find(|finding| finding.code == *code)) {
         Some(halt) => format!("The chain has halted: {}. Store: {}", halt.what, status.summary),
@@ -164,7 +164,7 @@ fn headline(status: &ClusterStatus, findings: &[Finding]) -> String {
     }
 }
 
-/// The worse of what the chunks and the findings say.
+/// Returns the CSS class and icon for the worst chunk grade or unmuted finding, whichever is worse.
 fn state(worst: Grade, findings: &[Finding]) -> (&'static str, &'static str) {
     let any = |severity| findings.iter().any(|f| f.severity == severity && !f.muted);
     match worst {
@@ -184,7 +184,7 @@ fn outlook(status: &ClusterStatus) -> String {
     }
 }
 
-/// Tells how many slots are on their way, and when the last will arrive at the pace of the last minutes.
+/// Describes how many slots are moving, and estimates when they will finish from the recent rate.
 fn repair(status: &ClusterStatus, samples: &[Sample]) -> String {
     let repair = &status.repair;
     if let Some(why) = &repair.halted {

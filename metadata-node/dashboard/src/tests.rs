@@ -1,4 +1,4 @@
-//! Pages by their words, and by what no page may hold.
+//! Checks the text of the pages, and that they contain no external links, forms or inline code.
 
 use wmall_proto::capacity::{CapacityReport, Crossing, Forecast, PeerAdvice};
 use wmall_proto::grade::GradeCounts;
@@ -54,7 +54,7 @@ fn the_first_page_says_what_the_status_says_and_asks_nobody_else() {
 #[test]
 fn the_end_of_repairs_follows_from_how_fast_they_were() {
     let before = Sample { at_ms: NOW - 60_000, slots: 100, ..Sample::of(&status()) };
-    // Fifty slots in a minute, and fifty are left.
+    // Fifty slots finished in one minute, and fifty remain.
     assert!(page(&status(), &[before], 0).contains("done in about 60 s"));
 }
 
@@ -75,7 +75,7 @@ fn the_forecast_leaves_the_drawing_where_it_is_full() {
     let slow = with(1);
     assert!(slow.contains("in 90 days 0.69") && slow.contains(" 720.0,"), "{slow}");
     assert!(slow.contains("reached within 10 d"), "{slow}");
-    // 0.50 more in 45 days, half of the way.
+    // The ratio rises by 0.50 to the top of the chart in about 45 days, half of the forecast period.
     let fast = with(11);
     assert!(fast.contains(" 541.8,0.0"), "{fast}");
 }

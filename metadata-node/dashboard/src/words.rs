@@ -1,11 +1,11 @@
-//! Numbers as people read them.
+//! Formats numbers and times for display.
 
 use time::OffsetDateTime;
 use time::macros::format_description;
 use wmall_proto::capacity::CapacityReport;
 pub(crate) use wmall_proto::health::span;
 
-/// Bytes in the largest unit that leaves a number above 1.
+/// Formats a byte count in the largest binary unit that gives a value of at least 1.
 pub(crate) fn bytes(bytes: u64) -> String {
     const UNITS: [&str; 6] = ["B", "KiB", "MiB", "GiB", "TiB", "PiB"];
     let mut value = bytes as f64;
@@ -16,19 +16,19 @@ pub(crate) fn bytes(bytes: u64) -> String {
     if unit == 0 { format!("{bytes} B") } else { format!("{value:.1} {}", UNITS[unit]) }
 }
 
-/// Things with their number: `1 file`, `2 files`.
+/// Formats a count with its noun: `1 file`, `2 files`.
 pub(crate) fn count(number: u64, what: &str) -> String {
     if number == 1 { format!("1 {what}") } else { format!("{number} {what}s") }
 }
 
-/// A time, as `2026-12-23 12:50:00` in UTC.
+/// Formats milliseconds since the Unix epoch in UTC, as `2026-12-23 12:50:00`.
 pub(crate) fn at(ms: u64) -> String {
     let time = OffsetDateTime::from_unix_timestamp((ms / 1000) as i64).ok();
     let format = format_description!("[year]-[month]-[day] [hour]:[minute]:[second]");
     time.and_then(|time| time.format(format).ok()).unwrap_or_else(|| "never".into())
 }
 
-/// A ratio in millionths, as `0.70`.
+/// Formats a ratio given in millionths, as `0.70`.
 pub(crate) fn ratio(ppm: u64) -> String {
     if ppm >= CapacityReport::NO_ROOM_PPM {
         "no usable capacity".into()
