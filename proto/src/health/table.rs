@@ -87,8 +87,8 @@ pub const TABLE: &[Promise] = &[
         severity: Severity::Error,
         promise: "Commits resume promptly after a restore",
         known_by: "the leader has waited more than ten seconds to start a new incarnation of the metadata",
-        advice: "start the other metadata nodes and most of the data nodes; the cluster clock cannot start \
-             without them",
+        advice: "start the other metadata nodes and most of the data nodes; the cluster clock waits for them \
+             before it starts",
         broken: |s| {
             let waiting = s.writes.waiting_ms.filter(|ms| *ms > WRITES_WAIT_MS)?;
             Some(format!("commits have been blocked for {} after a metadata restore", span(waiting)))
