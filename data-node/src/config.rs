@@ -143,8 +143,8 @@ impl RawConfig {
     /// The text of a new configuration.
     pub fn to_text(&self) -> Result<String, ConfigError> {
         let head = [
-            "A data node. Other keys have their defaults: docs/configuration.md.",
-            "`wmall data-node check-config` says if the file is good.",
+            "Data node configuration. Omitted keys use their defaults; see docs/configuration.md.",
+            "Validate this file with `wmall data-node check-config`.",
         ];
         config::to_text(self, &head, &["scrub_pass"])
     }
@@ -152,33 +152,34 @@ impl RawConfig {
     /// Checks that the values go together.
     pub fn validate(self) -> Result<Config, String> {
         if self.metadata.is_empty() {
-            return Err("`metadata` names no metadata node".into());
+            return Err("`metadata` is empty; list at least one metadata node".into());
         }
         let address = self.address();
         if !address.can_be_dialled() {
             return Err(format!(
-                "no other node reaches {address}; set `advertise` to the HOST:PORT that others use"
+                "other nodes cannot connect to {address}; set `advertise` to the HOST:PORT that they \
+                 should use"
             ));
         }
         if self.disks.is_empty() {
-            return Err("`disks` is empty; a data node has at least one".into());
+            return Err("`disks` is empty; a data node needs at least one disk".into());
         }
         for (i, disk) in self.disks.iter().enumerate() {
             if disk.max_bytes < MIN_DISK_BYTES {
                 let (name, bytes) = (&disk.name, disk.max_bytes);
                 let (bytes, least) = (show_bytes(bytes), show_bytes(MIN_DISK_BYTES));
-                return Err(format!("disk {name} has `max_bytes` {bytes}; at least {least}"));
+                return Err(format!("disk {name} has `max_bytes` {bytes}; the minimum is {least}"));
             }
             if !is_weight(disk.weight) {
                 let (name, weight) = (&disk.name, disk.weight);
                 return Err(format!(
-                    "disk {name} has `weight` {weight}; it is 1 to {MAX_WEIGHT}, and a disk that is to hold nothing is \
-                     drained (`wmall disk drain`)"
+                    "disk {name} has `weight` {weight}; it must be between 1 and {MAX_WEIGHT}. To empty a \
+                     disk, use `wmall disk drain`"
                 ));
             }
             let twin = self.disks[..i].iter().find(|d| d.name == disk.name || d.path == disk.path);
             if let Some(twin) = twin {
-                return Err(format!("disks {} and {} share a name or a path", twin.name, disk.name));
+                return Err(format!("disks {} and {} have the same name or path", twin.name, disk.name));
             }
         }
         Ok(Config { raw: self })

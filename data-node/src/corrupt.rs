@@ -28,7 +28,7 @@ pub(crate) async fn report_bad(metadata: Arc<Members>, mut bad: mpsc::Receiver<B
             let looked = tokio::task::spawn_blocking(move || store.drops_bad(&key)).await;
             if let Ok(Ok(true)) = looked {
                 let chunk = key.chunk;
-                tracing::error!(disk = %disk.name, %chunk, "a piece that is not committed yet is rotten; it goes");
+                tracing::error!(disk = %disk.name, %chunk, "discarding a corrupt piece that is not committed yet");
                 continue;
             }
         }
@@ -36,7 +36,7 @@ pub(crate) async fn report_bad(metadata: Arc<Members>, mut bad: mpsc::Receiver<B
         let doubted = doubted.into_iter().collect();
         let report = MetadataRequest::ReportBad { disk: id, chunks, doubted };
         if let Err(error) = metadata.call(&report.into()).await {
-            tracing::warn!(%error, chunk = %key.chunk, "a bad piece could not be reported; its next reader will");
+            tracing::warn!(%error, chunk = %key.chunk, "failed to report a bad piece; it will be reported when it is next read");
         }
     }
 }

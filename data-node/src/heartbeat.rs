@@ -102,7 +102,12 @@ fn start_of(places: &[Option<(u64, u64)>]) -> (u64, u64) {
 fn bounded_fence(before_ms: u64, upload_grace_ms: u64, now_ms: u64) -> u64 {
     let latest = now_ms.saturating_add(UPLOAD_SKEW_MS).saturating_sub(upload_grace_ms);
     if before_ms > latest {
-        tracing::error!(before_ms, latest, "a fence is later than this node's clock; it is taken in part");
+        tracing::error!(
+            before_ms,
+            latest,
+            "the upload fence is too far ahead for this node's clock and was capped; check clock \
+             synchronization"
+        );
     }
     before_ms.min(latest)
 }
@@ -177,10 +182,12 @@ impl HeartbeatLoop {
                         // The one before it may still run. That is asked again and again, and said once.
                         ErrorCode::Busy if !registered && waits => {}
                         ErrorCode::Busy if !registered => {
-                            tracing::info!(%error, "waiting to be registered");
+                            tracing::info!(%error, "waiting to register; a previous process of this node may still be running");
                             waits = true;
                         }
-                        _ => tracing::warn!(%error, "the metadata nodes do not take the heartbeat"),
+                        _ => {
+                            tracing::warn!(%error, "failed to register with or send a heartbeat to the metadata nodes")
+                        }
                     }
                     match error.code {
                         ErrorCode::Unsafe | ErrorCode::OtherRelease => return Some(error),
@@ -229,7 +236,7 @@ impl HeartbeatLoop {
                 tracing::info!(node = %self.config.name, "registered");
                 Ok(())
             }
-            _ => Err(RpcError::internal("the registration got another answer")),
+            _ => Err(RpcError::internal("unexpected response to the registration")),
         }
     }
 
@@ -272,7 +279,7 @@ impl HeartbeatLoop {
         };
         let heartbeat = MetadataRequest::Heartbeat(heartbeat).into();
         let Response::Heartbeat(reply) = self.metadata.call(&heartbeat).await? else {
-            return Err(RpcError::internal("the heartbeat got another answer"));
+            return Err(RpcError::internal("unexpected response to a heartbeat"));
         };
         let HeartbeatReply { topology, changes, feed, feed_epoch, work, level, upload_grace_ms } = reply;
         self.map.set_level(level);
@@ -347,7 +354,7 @@ impl HeartbeatLoop {
         self.keeping = Some(tokio::task::spawn_blocking(move || {
             for (name, folder) in disks.into_iter().filter(|(_, folder)| Superblock::exists(folder)) {
                 if let Err(error) = topology_file::save(&folder, cluster, &map) {
-                    tracing::warn!(%error, disk = %name, "the copy of the map could not be written");
+                    tracing::warn!(%error, disk = %name, "failed to save the cluster map to disk");
                 }
             }
         }));
@@ -399,7 +406,7 @@ impl HeartbeatLoop {
                     bounded_fence(known.fenced_before_ms, self.upload_grace_ms, now_ms());
                 disk.reconcile(page, known);
             }
-            _ => return Err(RpcError::internal("the question got another answer")),
+            _ => return Err(RpcError::internal("unexpected response to a commit status request")),
         }
         // Not before: a page without an answer is asked about again.
         walk.after = Some(last);

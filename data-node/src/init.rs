@@ -13,12 +13,12 @@ pub enum InitError {
     #[error(transparent)]
     Format(#[from] FormatError),
     /// All have a format already.
-    #[error("every disk of {0} is formatted already; there is nothing to do")]
+    #[error("every disk of {0} is already formatted; there is nothing to do")]
     NothingToDo(String),
     /// The disk that is to be replaced is there.
     #[error(
-        "disk {name} is in {path}; only one that is gone is replaced. To have its place for another, \
-         `wmall disk replace` moves its pieces first"
+        "disk {name} is still present in {path}; only a lost disk can be replaced this way. To swap out a \
+         working disk, use `wmall disk replace`, which moves its pieces first"
     )]
     IsThere {
         /// Its name.
@@ -35,7 +35,7 @@ pub enum InitError {
         known: String,
     },
     /// It can't be told which disks there were.
-    #[error("cannot read or write which disks were in use, in {path}: {source}")]
+    #[error("cannot read or write the list of known disks in {path}: {source}")]
     KnownFolders {
         /// The folder of the identity.
         path: String,

@@ -23,7 +23,7 @@ pub(crate) fn page(
 ) -> Result<PiecePage, RpcError> {
     let store = disks.get(disk as usize).ok_or_else(|| RpcError::not_found(format!("disk number {disk}")))?;
     let failed = |e: &dyn std::fmt::Display| {
-        RpcError::new(ErrorCode::Corrupt, format!("disk {}: its index: {e}", store.name))
+        RpcError::new(ErrorCode::Corrupt, format!("cannot read the index of disk {}: {e}", store.name))
     };
     let keys = store.pieces(after, PAGE).map_err(|e| failed(&e))?;
     let next = keys.last().copied().filter(|_| keys.len() == PAGE);

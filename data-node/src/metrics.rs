@@ -16,13 +16,16 @@ impl ScrubMetrics {
     pub(crate) fn new(metrics: &Metrics) -> Result<Self, MetricsError> {
         Ok(Self {
             pieces: metrics
-                .counter("wmall_scrubbed_pieces_total", "Pieces that a scrub read and found good.")?,
-            bad: metrics.counter("wmall_scrub_bad_pieces_total", "Pieces that a scrub found rotten.")?,
-            passes: metrics
-                .counter("wmall_scrub_passes_total", "Passes over a disk that a scrub has ended.")?,
+                .counter("wmall_scrubbed_pieces_total", "Pieces that scrub has read and found intact.")?,
+            bad: metrics.counter(
+                "wmall_scrub_bad_pieces_total",
+                "Pieces that scrub has found corrupt or unreadable.",
+            )?,
+            passes: metrics.counter("wmall_scrub_passes_total", "Completed scrub passes over a disk.")?,
             begun: metrics.named(
                 "wmall_scrub_begun_timestamp_seconds",
-                "When the present pass over a disk began, or the last one ended.",
+                "Unix time at which the disk's current scrub pass started or, between passes, the last one \
+                 finished.",
                 &["disk"],
             )?,
         })
@@ -46,9 +49,12 @@ impl BackfillMetrics {
         Ok(Self {
             pieces: metrics.counter(
                 "wmall_backfilled_pieces_total",
-                "Pieces that this node has fetched or made anew.",
+                "Pieces that backfill has fetched or reconstructed on this node.",
             )?,
-            bytes: metrics.counter("wmall_backfilled_bytes_total", "Bytes of those pieces.")?,
+            bytes: metrics.counter(
+                "wmall_backfilled_bytes_total",
+                "Bytes that backfill has fetched or reconstructed on this node.",
+            )?,
         })
     }
 

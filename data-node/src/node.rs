@@ -45,7 +45,7 @@ pub enum RunError {
     Identity(#[from] IdentityError),
     #[error("the certificate is for {found}, but the configuration is for data node {expected}")]
     WrongIdentity { found: String, expected: String },
-    #[error("disk {name} cannot be used: {source}")]
+    #[error("cannot open disk {name}: {source}")]
     Disk { name: String, source: DiskError },
     #[error("{}", .0.reason)]
     Replaced(RpcError),
@@ -149,7 +149,7 @@ async fn run_node(config: Config, shutdown: Shutdown) -> Result<(), RunError> {
         () = endpoint.serve(service) => {}
         () = shutdown.requested() => {}
         () = all_disks_failed(&disks) => {
-            tracing::error!("no disk of this node is left; stopping");
+            tracing::error!("all disks of this node have failed; aborting");
             std::process::abort();
         }
     }
@@ -171,7 +171,7 @@ async fn run_node(config: Config, shutdown: Shutdown) -> Result<(), RunError> {
 /// node does not start.
 fn open_disks(config: &Config, cluster: ClusterId) -> Result<Vec<Arc<DiskStore>>, RunError> {
     let mut places = KnownFolders::load(&config.raw.identity_dir)
-        .inspect_err(|error| tracing::error!(%error, "which disks were in use can't be read"))
+        .inspect_err(|error| tracing::error!(%error, "cannot read the list of known disks"))
         .ok();
     let (mut disks, mut failed) = (Vec::new(), None);
     for disk in &config.raw.disks {
@@ -179,7 +179,7 @@ fn open_disks(config: &Config, cluster: ClusterId) -> Result<Vec<Arc<DiskStore>>
             Ok(store) => {
                 let noted = places.as_mut().map(|places| places.record(disk, store.superblock.incarnation));
                 if let Some(Err(error)) = noted {
-                    tracing::warn!(%error, disk = %disk.name, "which disk is in this folder could not be noted");
+                    tracing::warn!(%error, disk = %disk.name, "failed to update the list of known disks");
                 }
                 disks.push(Arc::new(store));
             }
@@ -197,7 +197,10 @@ fn open_disks(config: &Config, cluster: ClusterId) -> Result<Vec<Arc<DiskStore>>
                     // The disk is well: a start with more files or memory opens it.
                     return Err(error);
                 }
-                tracing::error!(error = &error as &dyn std::error::Error, "a disk is left out");
+                tracing::error!(
+                    error = &error as &dyn std::error::Error,
+                    "skipping a disk that failed to open"
+                );
                 failed = Some(error);
             }
         }

@@ -41,13 +41,24 @@ impl DataOps {
             endpoint,
             ready,
             pieces: metrics.gauge("wmall_pieces", "Pieces on this node's disks.")?,
-            bytes: metrics.gauge("wmall_piece_bytes", "Bytes of those pieces.")?,
-            segments: metrics.gauge("wmall_segment_bytes", "Bytes of segments, dead records included.")?,
-            disks_by_state: metrics.gauges("wmall_disks", "Disks of this node.", "state", &states)?,
-            writable: metrics.gauge("wmall_writable_disks", "Deprecated: use wmall_disks with state writable.")?,
-delay: metrics.ratio(
+            bytes: metrics
+                .gauge("wmall_piece_bytes", "Total size of the pieces on this node's disks, in bytes.")?,
+            segments: metrics.gauge(
+                "wmall_segment_bytes",
+                "Total size of this node's segment files in bytes, including dead records.",
+            )?,
+            disks_by_state: metrics.gauges(
+                "wmall_disks",
+                "Number of disks on this node, by state.",
+                "state",
+                &states,
+            )?,
+            writable: metrics
+                .gauge("wmall_writable_disks", "Deprecated: use wmall_disks with state writable.")?,
+            delay: metrics.ratio(
                 "wmall_disk_delay_seconds",
-                "Second longest read, or write and sync, of the last minute, or the write under way; of the slowest disk.",
+                "I/O latency of the slowest disk: its second longest read or synced write in the last \
+                 minute, or the write in progress if longer.",
             )?,
             server: ServerMetrics::new(metrics)?,
         })
@@ -65,14 +76,14 @@ impl Ops for DataOps {
 
     fn readiness(&self) -> Readiness {
         if !self.ready.load(Ordering::Acquire) {
-            return Readiness::NotReady("no metadata node takes this node's heartbeat".into());
+            return Readiness::NotReady("no metadata node is accepting this node's heartbeats".into());
         }
         let usages = self.usages();
         let count = |is: fn(&Usage) -> bool| usages.iter().filter(|usage| is(usage)).count();
         match (count(|u| u.failed), count(|u| u.full)) {
             (0, 0) => Readiness::Ready,
             (failed, full) => Readiness::Degraded(format!(
-                "of {} disks {failed} failed and {full} are full",
+                "of {} disks, {failed} failed and {full} are full",
                 self.disks.len()
             )),
         }

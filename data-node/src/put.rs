@@ -61,18 +61,22 @@ impl PutHandler {
     ) -> Result<PutOutcome, RpcError> {
         let from = holder.role;
         if request.length == 0 || request.length > MAX_CHUNK_SIZE {
-            let reason = format!("a chunk of {} bytes; 1 to {MAX_CHUNK_SIZE}", request.length);
+            let reason = format!(
+                "invalid chunk size of {} bytes; it must be between 1 and {MAX_CHUNK_SIZE}",
+                request.length
+            );
             return Err(RpcError::new(ErrorCode::OutOfBounds, reason));
         }
         if from == Role::Data && !request.relay.is_empty() {
-            return Err(RpcError::new(ErrorCode::Denied, "a relayed put is not relayed again"));
+            return Err(RpcError::new(ErrorCode::Denied, "a relayed put cannot be relayed again"));
         }
         let begun = Instant::now();
         self.map.check_level(from)?;
         let known = self.map_for(&request).await?;
         let row = known.row(request.pool, &request.chunk, request.row_version)?;
         let scheme = known.topology.pools.get(&request.pool).map(|t| t.pool.scheme);
-        let scheme = scheme.ok_or_else(|| RpcError::internal("a row without its pool"))?;
+        let scheme = scheme
+            .ok_or_else(|| RpcError::internal("the replica set's pool is missing from the cluster map"))?;
         check_form(from, &request, scheme)?;
         let disk = self.disk_of(row, request.slot)?;
         check_upload(&disk, &request, self.map.now_ms())?;
@@ -89,8 +93,10 @@ impl PutHandler {
             relays.start(&request, scheme.piece_length(request.length), (&known, row), &shards);
             relays.feed_each(&pieces);
             let own = usize::from(request.slot);
-            let piece =
-                pieces.get(own).cloned().ok_or_else(|| RpcError::internal("a slot without a piece"))?;
+            let piece = pieces
+                .get(own)
+                .cloned()
+                .ok_or_else(|| RpcError::internal("erasure coding produced no shard for this slot"))?;
             let crc = crc32c::crc32c(&piece);
             (shards.get(own).copied(), vec![piece], crc)
         } else {
@@ -181,11 +187,11 @@ async fn receive(
             relays.feed_all(&before);
         }
     });
-    let late = |_| RpcError::new(ErrorCode::Timeout, "the bytes of the chunk come too slowly");
+    let late = |_| RpcError::new(ErrorCode::Timeout, "timed out receiving the chunk");
     let parts = tokio::time::timeout(RECEIVE_TIMEOUT, receiving).await.map_err(late)??;
     let digest = request.shard.map_or(request.chunk.0, |s| s.digest);
     if hasher.finish() != digest {
-        return Err(RpcError::new(ErrorCode::HashMismatch, "the bytes are not those of the chunk"));
+        return Err(RpcError::new(ErrorCode::HashMismatch, "the received data does not match its hash"));
     }
     held.iter().for_each(|last| relays.feed_all(last));
     Ok(Received { parts, crc })
@@ -241,13 +247,19 @@ async fn cut(scheme: Scheme, chunk: Vec<Bytes>) -> Result<(Vec<Bytes>, Vec<Shard
 fn check_form(from: Role, request: &PutRequest, scheme: Scheme) -> Result<(), RpcError> {
     let wrong = |reason: &str| Err(RpcError::new(ErrorCode::BadRequest, reason));
     match request.shard {
-        Some(_) if from != Role::Data => Err(RpcError::new(ErrorCode::Denied, "clients never supply shards")),
-        Some(_) if !scheme.is_striped() => wrong("a shard for a pool that keeps copies"),
-        Some(shard) if scheme.piece_length(shard.chunk_length) != request.length => {
-            wrong("a shard of a length that its chunk's shards don't have")
+        Some(_) if from != Role::Data => {
+            Err(RpcError::new(ErrorCode::Denied, "clients must send whole chunks, not shards"))
         }
-        Some(shard) if shard.chunk_length > MAX_CHUNK_SIZE => wrong("a shard of a chunk that is too long"),
-        None if from == Role::Data && scheme.is_striped() => wrong("a chunk that should have been cut"),
+        Some(_) if !scheme.is_striped() => wrong("a replicated pool does not accept shards"),
+        Some(shard) if scheme.piece_length(shard.chunk_length) != request.length => {
+            wrong("the shard's length does not match the length of its chunk")
+        }
+        Some(shard) if shard.chunk_length > MAX_CHUNK_SIZE => {
+            wrong("the shard's chunk exceeds the maximum chunk size")
+        }
+        None if from == Role::Data && scheme.is_striped() => {
+            wrong("a relayed put to an erasure-coded pool must carry a shard, not a whole chunk")
+        }
         _ => Ok(()),
     }
 }
@@ -256,13 +268,14 @@ fn check_form(from: Role, request: &PutRequest, scheme: Scheme) -> Result<(), Rp
 fn check_upload(disk: &DiskStore, request: &PutRequest, now_ms: u64) -> Result<(), RpcError> {
     let started = request.upload.started_ms();
     if started < disk.fenced_before_ms() {
-        let reason = format!("upload {} began too long ago", request.upload);
-        return Err(RpcError::new(ErrorCode::UploadFenced, reason).hint("put the file again"));
+        let reason = format!("upload {} has expired: it started too long ago", request.upload);
+        return Err(RpcError::new(ErrorCode::UploadFenced, reason).hint("upload the file again"));
     }
     if started > now_ms.saturating_add(UPLOAD_SKEW_MS) {
-        let reason = format!("upload {} begins more than an hour from now", request.upload);
-        return Err(RpcError::new(ErrorCode::BadRequest, reason)
-            .hint("begin uploads by the cluster's clock, which comes with the map"));
+        let reason = format!("upload {} has a start time more than an hour in the future", request.upload);
+        return Err(RpcError::new(ErrorCode::BadRequest, reason).hint(
+            "take the upload's start time from the cluster clock, which is sent with the cluster map",
+        ));
     }
     Ok(())
 }
@@ -288,10 +301,11 @@ async fn write(
     let differs =
         header.shard.is_some() && there.slot == header.slot && there.digest(&header.key()) != header.digest();
     if differs && certain && there.state == PieceState::Staged {
-        tracing::warn!(disk = %disk.name, chunk = %header.chunk, "a wrong shard that was staged is replaced");
+        tracing::warn!(disk = %disk.name, chunk = %header.chunk, "replacing a staged shard that does not match its chunk");
         disk.record_replaced(header.key());
     } else if differs && let Look::Good(_) = disk.look_in_turn(header.key()).await? {
-        let reason = format!("slot {} of chunk {} has another shard already", header.slot, header.chunk);
+        let reason =
+            format!("slot {} of chunk {} already holds a different shard", header.slot, header.chunk);
         return Err(RpcError::new(ErrorCode::BadReceipt, reason));
     }
     disk.put(header, parts, crc, cold).await

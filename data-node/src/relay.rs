@@ -60,7 +60,8 @@ impl Relays {
     ) {
         for &slot in request.relay.iter().take(row.slots.len()) {
             let disk = row.slots.get(usize::from(slot)).copied();
-            let unknown = || RpcError::new(ErrorCode::BadRequest, format!("the row has no slot {slot}"));
+            let unknown =
+                || RpcError::new(ErrorCode::BadRequest, format!("the replica set has no slot {slot}"));
             match disk.ok_or_else(unknown).and_then(|d| known.target(d)) {
                 Ok(target) => {
                     let shard = shards.get(usize::from(slot)).copied();
@@ -98,7 +99,7 @@ impl Relays {
         let (room, timeout) = (self.room.clone(), self.time_left());
         let writing = async move {
             let _room = room;
-            let late = |_| RpcError::new(ErrorCode::Timeout, "the primary's own disk is late");
+            let late = |_| RpcError::new(ErrorCode::Timeout, "timed out writing to the primary's local disk");
             (slot, tokio::time::timeout(timeout, writing).await.map_err(late).flatten())
         };
         self.running.spawn(writing.instrument(wmall_traces::step("write and sync")).in_current_span());
@@ -167,13 +168,13 @@ async fn relay(
         call.write(part).await?;
     }
     if sent != length {
-        return Err(RpcError::new(ErrorCode::BadRequest, "the chunk did not come whole"));
+        return Err(RpcError::new(ErrorCode::BadRequest, "the chunk was not received completely"));
     }
     match call.finish().await?.response {
         Response::Put(outcome) => {
-            let none = || RpcError::internal(format!("{} gave no receipt", target.node));
+            let none = || RpcError::internal(format!("{} returned no receipt", target.node));
             outcome.receipts.into_iter().next().ok_or_else(none)
         }
-        _ => Err(RpcError::internal(format!("{} gave another answer", target.node))),
+        _ => Err(RpcError::internal(format!("unexpected response from {} to a relayed put", target.node))),
     }
 }

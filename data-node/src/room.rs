@@ -111,8 +111,8 @@ impl IntakeRoom {
         let bytes = bytes.min(self.most_announced);
         let announced = self.announced.take(holder.clone(), false, bytes, ROOM_TIMEOUT).await;
         let busy = |_| {
-            let reason = format!("{holder} has too many puts under way at this data node");
-            RpcError::new(ErrorCode::Busy, reason).hint("send fewer chunks at once, and try again")
+            let reason = format!("{holder} has too many puts in flight on this data node");
+            RpcError::new(ErrorCode::Busy, reason).hint("send fewer chunks concurrently, and try again")
         };
         let (_announced, arrived) = (announced.map_err(busy)?, self.arrived.place(holder.clone(), false));
         let mut queue = self.queue();
@@ -160,8 +160,9 @@ impl Berth {
         if !is_too_slow(received, self.begun.elapsed().saturating_sub(waited), others_wait) {
             return Ok(());
         }
-        let reason = format!("a chunk comes at less than {} KiB a second while others wait", PACE >> 10);
-        Err(RpcError::new(ErrorCode::Busy, reason).hint("send fewer chunks at once, and try again"))
+        let reason =
+            format!("the chunk is arriving at less than {} KiB/s while other puts are waiting", PACE >> 10);
+        Err(RpcError::new(ErrorCode::Busy, reason).hint("send fewer chunks concurrently, and try again"))
     }
 
     /// The put needs no more room than it has.

@@ -63,9 +63,9 @@ impl ReadRooms {
 async fn turn(room: &Room<Holder>, holder: &Holder) -> Result<Reservation<Holder>, RpcError> {
     let turn = room.take(holder.clone(), holder.role.is_privileged(), 1, TURN).await;
     let busy = |_| {
-        RpcError::new(ErrorCode::Busy, format!("{holder} has too many reads under way at this data node"))
+        RpcError::new(ErrorCode::Busy, format!("{holder} has too many reads in flight on this data node"))
     };
-    turn.map_err(busy).map_err(|e| e.hint("ask for less at once, and try again"))
+    turn.map_err(busy).map_err(|e| e.hint("send fewer requests concurrently, and try again"))
 }
 
 /// Everything a call may need.
@@ -142,7 +142,8 @@ impl Service {
         };
         let (disk, located) = found.ok_or_else(missing)?;
         let left = located.length.checked_sub(request.offset).ok_or_else(|| {
-            let reason = format!("offset {} in a piece of {} bytes", request.offset, located.length);
+            let reason =
+                format!("offset {} is past the end of a piece of {} bytes", request.offset, located.length);
             RpcError::new(ErrorCode::RangeOutOfBounds, reason)
         })?;
         let length = left.min(request.length);
@@ -251,7 +252,7 @@ impl Service {
         let looked = tokio::task::spawn_blocking(checking).await;
         let found = looked.map_err(RpcError::internal)??;
         if found == PieceCheck::Bad {
-            tracing::error!(disk = %disk.name, chunk = %key.chunk, "a piece is rotten");
+            tracing::error!(disk = %disk.name, chunk = %key.chunk, "a requested check found a corrupt piece");
             self.report(disk, key, None);
         } else if located.shard.is_some() && digest.is_some_and(|d| d != located.digest(&key)) {
             // A shard that is what its own header says may be another one than was committed. The caller gets
@@ -326,13 +327,15 @@ impl Service {
             drop(turn);
             read.map(|bytes| (to_send(bytes.into()), room))
         });
-        let failed = |why: String| RpcError::new(ErrorCode::Corrupt, format!("disk {}: {why}", disk.name));
+        let failed = |why: String| {
+            RpcError::new(ErrorCode::Corrupt, format!("cannot read from disk {}: {why}", disk.name))
+        };
         let read = reading.await.map_err(|e| failed(e.to_string()))?;
         read.map(Some).map_err(|error| {
             if IoFault::of(&error) == IoFault::Process {
                 return starved(&error);
             }
-            tracing::error!(%error, disk = %disk.name, chunk = %key.chunk, "a piece cannot be read");
+            tracing::error!(%error, disk = %disk.name, chunk = %key.chunk, "cannot read a piece");
             self.report(disk.clone(), key, None);
             failed(error.to_string())
         })
@@ -379,7 +382,7 @@ impl Handler for Service {
                 ok
             }
             Request::Metadata(_) => {
-                let reason = "a data node keeps no metadata; this call is for a metadata node";
+                let reason = "this is a data node; send this request to a metadata node";
                 replier.send(Err(RpcError::new(ErrorCode::BadRequest, reason))).await;
                 false
             }

@@ -76,9 +76,9 @@ impl TopologyCache {
         if level < stop {
             return Ok(());
         }
-        let reason = format!("the cluster is too full for writes of a {from}");
+        let reason = format!("the cluster is too full to accept writes from the {from} role");
         Err(RpcError::new(ErrorCode::ClusterFull, reason)
-            .hint("`wmall capacity` shows how full it is; delete something, or add disks or nodes"))
+            .hint("check usage with `wmall capacity`; delete data, or add disks or nodes"))
     }
 
     /// The metadata began another life.
@@ -132,21 +132,24 @@ impl TopologyView {
         chunk: &wmall_proto::ChunkId,
         version: u64,
     ) -> Result<&PgRow, RpcError> {
-        let unknown = || RpcError::not_found(format!("pool number {} in this node's map", pool.0));
+        let unknown = || RpcError::not_found(format!("pool number {} in this node's cluster map", pool.0));
         let (_, row) = self.topology.row_of(pool, chunk).ok_or_else(unknown)?;
         if row.version != version {
-            let reason = format!("the row is at version {}, not {version}", row.version);
-            return Err(RpcError::new(ErrorCode::StaleRow, reason).hint("read the map again"));
+            let reason = format!(
+                "the replica set is at version {} on this node, but the request uses version {version}",
+                row.version
+            );
+            return Err(RpcError::new(ErrorCode::StaleRow, reason).hint("refresh the cluster map and retry"));
         }
         Ok(row)
     }
 
     /// The node of a disk, unless it is silent.
     pub(crate) fn target(&self, disk: DiskId) -> Result<Target, RpcError> {
-        let unknown = || RpcError::not_found(format!("{disk} in this node's map"));
+        let unknown = || RpcError::not_found(format!("{disk} in this node's cluster map"));
         let node: &NodeInfo = self.topology.node_of(disk).ok_or_else(unknown)?;
         if self.suspects.contains(&node.name) {
-            let reason = format!("{} has been silent", node.name);
+            let reason = format!("{} is unresponsive", node.name);
             return Err(RpcError::new(ErrorCode::Unreachable, reason));
         }
         Ok(Target::data(&node.name, &node.address))

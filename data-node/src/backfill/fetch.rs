@@ -102,7 +102,9 @@ impl Backfiller {
                 };
                 collect(&mut reply.body, step as usize, take).await
             };
-            let late = |_| RpcError::new(ErrorCode::Timeout, format!("{} sends too slowly", target.node));
+            let late = |_| {
+                RpcError::new(ErrorCode::Timeout, format!("timed out reading a piece from {}", target.node))
+            };
             parts.extend(tokio::time::timeout(left, reading).await.map_err(late)??);
             at += step;
             left = left.saturating_sub(begun.elapsed());
@@ -111,7 +113,7 @@ impl Backfiller {
         if digest == UNKNOWN_DIGEST || *hasher.finalize().as_bytes() == digest {
             return Ok((parts, crc));
         }
-        let reason = format!("{} sent bytes that are not those of {}", target.node, piece.chunk);
+        let reason = format!("data from {} fails the hash check for chunk {}", target.node, piece.chunk);
         Err(RpcError::new(ErrorCode::HashMismatch, reason))
     }
 
@@ -129,7 +131,8 @@ impl Backfiller {
 
     /// A copy from the first slot that has a good one.
     async fn copy(&self, piece: &MissingPiece) -> Result<(Vec<Bytes>, u32), RpcError> {
-        let mut last = RpcError::new(ErrorCode::Unavailable, "no other slot has the piece");
+        let mut last =
+            RpcError::new(ErrorCode::Unavailable, "no other disk is available to copy the piece from");
         for (_, disk, target) in self.others(piece)? {
             match self.read(&target, piece, (disk, None), piece.length).await {
                 Ok(copy) => return Ok(copy),
@@ -161,11 +164,14 @@ impl Backfiller {
                     return Ok((parts.concat().into(), crc, wanted));
                 }
                 Ok((parts, _)) => shards[usize::from(slot)] = Some(parts.concat()),
-                Err(error) => tracing::debug!(%error, chunk = %piece.chunk, "not where the slot comes from"),
+                Err(error) => {
+                    tracing::debug!(%error, chunk = %piece.chunk, "cannot read the shard from the slot's previous disk")
+                }
             }
         }
         let (mut running, mut had) = (JoinSet::new(), shards.iter().flatten().count());
-        let mut last = RpcError::new(ErrorCode::Unavailable, "too few other slots answer");
+        let mut last =
+            RpcError::new(ErrorCode::Unavailable, "too few shards are available to reconstruct the piece");
         while had < scheme.needed() {
             while had + running.len() < scheme.needed()
                 && let Some((slot, disk, target)) = waiting.next()
@@ -221,7 +227,8 @@ fn make(
         None => digest == wanted,
     };
     if !right {
-        let reason = format!("good shards of {} make other bytes than were committed", piece.chunk);
+        let reason =
+            format!("the shard reconstructed for chunk {} does not match what was committed", piece.chunk);
         return Err(RpcError::new(ErrorCode::Corrupt, reason));
     }
     let crc = crc32c::crc32c(&shard);

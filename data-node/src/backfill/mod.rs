@@ -142,7 +142,7 @@ impl Backfiller {
                 }
             }
             if crowded {
-                tracing::warn!(disk = %disk.name, "more groups have pieces that can't be had than are left out at once");
+                tracing::warn!(disk = %disk.name, "too many placement groups have unfetchable pieces; pausing backfill on this disk");
                 tokio::time::sleep(FIRST_PAUSE).await;
                 return Ok(());
             }
@@ -171,7 +171,7 @@ impl Backfiller {
             let Response::Missing { pieces, next, groups, dirty, epoch, as_of } =
                 self.metadata.call(&request.into()).await?
             else {
-                return Err(RpcError::internal("the listing got another answer"));
+                return Err(RpcError::internal("unexpected response to a request for missing pieces"));
             };
             let as_of = (epoch, as_of);
             let (begun, open) = open.get_or_insert((as_of, dirty));
@@ -179,13 +179,16 @@ impl Backfiller {
             if !pieces.is_empty() {
                 // A deletion that is still on its way would take what is vouched for now.
                 if !self.wait_caught_up(disk, as_of.1).await {
-                    return Err(RpcError::new(ErrorCode::Timeout, "the feed is behind the listing"));
+                    return Err(RpcError::new(
+                        ErrorCode::Timeout,
+                        "the commit feed has not caught up with the list of missing pieces",
+                    ));
                 }
                 tracing::info!(disk = %disk.name, pieces = pieces.len(), "filling");
                 let (got, missed) = self.fetch_page(disk, id, (pieces, as_of)).await?;
                 filled.got.extend(got);
                 for (piece, moved) in missed {
-                    let unknown = || RpcError::internal("a listing of a pool that is not known");
+                    let unknown = || RpcError::internal("the list of missing pieces names an unknown pool");
                     let group = self.group_of(piece.pool, &piece.chunk).ok_or_else(unknown)?;
                     filled.missed.insert(group);
                     let failed = failed.entry(group).or_default();
@@ -242,7 +245,10 @@ impl Backfiller {
         for group in done {
             let few = |failed: &&Failed| failed.pieces.len() <= FEW && !failed.moved;
             let Some(Failed { pieces, .. }) = failed.get(group).filter(few) else { continue };
-            tracing::warn!(pieces = pieces.len(), "pieces that can't be had are set aside");
+            tracing::warn!(
+                pieces = pieces.len(),
+                "some pieces could not be fetched; reporting them for a later retry"
+            );
             let chunks = pieces.iter().map(|p| (p.pool, p.chunk)).collect();
             self.metadata.call(&MetadataRequest::ReportBad { disk, chunks, doubted: vec![] }.into()).await?;
             failed.remove(group);

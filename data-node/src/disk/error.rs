@@ -18,11 +18,11 @@ pub enum DiskError {
     #[error(transparent)]
     Format(#[from] FormatError),
     #[error(
-        "the disk's journal does not open; nothing was changed. Wipe the disk to have the cluster fill it anew, \
-         or restore it"
+        "cannot open the disk's journal; nothing was changed. Restore the disk, or wipe it and let the \
+         cluster backfill it"
     )]
     Journal(#[from] OpenError),
-    #[error("the disk's folder cannot be used")]
+    #[error("cannot access the disk's directory")]
     Io(#[from] std::io::Error),
     #[error(transparent)]
     Index(#[from] StoreError),
@@ -44,28 +44,31 @@ impl DiskError {
 
 /// The process is short of something, which is no fault of the disk.
 pub(crate) fn starved(error: &std::io::Error) -> RpcError {
-    RpcError::new(ErrorCode::Busy, format!("the node is short of files or memory: {error}"))
-        .hint("raise the limit of open files, or add memory")
+    RpcError::new(ErrorCode::Busy, format!("the node has run out of file descriptors or memory: {error}"))
+        .hint("raise the open file limit, or add memory")
 }
 
 pub(super) fn append_failed(name: &str, error: &AppendError) -> RpcError {
     match error {
         AppendError::Fenced(why) => fenced(name, why),
         AppendError::Full => full(name),
-        AppendError::Busy => RpcError::new(ErrorCode::Busy, format!("disk {name} can't take more now")),
+        AppendError::Busy => {
+            RpcError::new(ErrorCode::Busy, format!("the write queue of disk {name} is full"))
+        }
         AppendError::Closed => RpcError::new(ErrorCode::ShuttingDown, "the data node is stopping"),
         AppendError::TooLarge(_) => RpcError::new(ErrorCode::OutOfBounds, error.to_string()),
     }
 }
 
 pub(super) fn fenced(name: &str, why: &str) -> RpcError {
-    RpcError::new(ErrorCode::DiskFailed, format!("disk {name} takes no more writes: {why}"))
+    RpcError::new(ErrorCode::DiskFailed, format!("disk {name} has failed and rejects writes: {why}"))
         .hint("replace the disk, or restart the node to have it checked")
 }
 
 pub(super) fn stalled(name: &str, since: Duration) -> RpcError {
-    let reason = format!("a write to disk {name} has been under way for {} s", since.as_secs());
-    RpcError::new(ErrorCode::DiskStalled, reason).hint("look at the disk: `smartctl -a`, the kernel's log")
+    let reason = format!("a write to disk {name} has been stalled for {} s", since.as_secs());
+    RpcError::new(ErrorCode::DiskStalled, reason)
+        .hint("check the disk with `smartctl -a`, and check the kernel log")
 }
 
 pub(super) fn full(name: &str) -> RpcError {

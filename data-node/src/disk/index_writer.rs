@@ -164,13 +164,13 @@ impl IndexWriter {
     /// is.
     fn take_guarded(&mut self, works: Vec<IndexOp>, replies: &mut Replies) -> Result<(), StoreError> {
         if self.stats.failed() {
-            return Err(StoreError("the index failed before".into()));
+            return Err(StoreError("the index is unusable after an earlier failure".into()));
         }
         let taking = std::panic::AssertUnwindSafe(|| self.take(works, replies));
         let outcome =
             std::panic::catch_unwind(taking).unwrap_or_else(|_| Err(StoreError("the index panicked".into())));
         if let Err(error) = &outcome {
-            tracing::error!(%error, "the index failed; it is built anew at the next start");
+            tracing::error!(%error, "the index failed; it will be rebuilt at the next start");
             self.stats.fail();
             self.index.reader().distrust();
             self.tombstones.clear();
@@ -251,7 +251,7 @@ impl IndexWriter {
             FeedItem::Committed { chunk, counted } => {
                 let there = self.index.mark_committed(&mut self.batch, chunk)?;
                 if !there && counted.contains(&own) && is_honest() {
-                    tracing::error!(chunk = %chunk.chunk, "a piece that a commit counts on is not here");
+                    tracing::error!(chunk = %chunk.chunk, "a committed piece is missing from the disk that signed its receipt");
                     self.stats.add_corrupt(*chunk);
                 }
                 if there && self.stats.take_replaced(chunk) {
@@ -392,7 +392,7 @@ impl IndexWriter {
                 match outcome {
                     Ok(_) => tombstones.into_iter().for_each(|t| drop(work.send(IndexOp::Tombstoned(t)))),
                     Err(error) => {
-                        tracing::warn!(%error, "tombstones could not be written; they are tried again");
+                        tracing::warn!(%error, "failed to write tombstones; will retry");
                         let _ = work.send(IndexOp::TombstonesFailed(tombstones));
                     }
                 }

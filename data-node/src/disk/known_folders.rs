@@ -53,7 +53,7 @@ impl KnownFolders {
         };
         let OnDisk { version, disks } = serde_json::from_slice(&bytes)?;
         if version != VERSION {
-            let found = format!("{FILE} is of version {version}");
+            let found = format!("{FILE} has unsupported format version {version}");
             return Err(io::Error::new(io::ErrorKind::InvalidData, found));
         }
         Ok(Self { folder, disks })

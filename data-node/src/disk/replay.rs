@@ -25,7 +25,7 @@ pub(super) fn replay(
     let mut waiting = 0;
     let (mut corrupt, mut lost) = (Vec::new(), false);
     let damaged = |damage: Damage<'_>| {
-        tracing::error!(?damage, "a damaged place in the disk's journal");
+        tracing::error!(?damage, "found a damaged region in the disk's journal");
         match damage {
             Damage::Payload(found) => match Entry::decode(found.kind, found.meta) {
                 Some(Entry::Piece(header) | Entry::Copy(header)) => {
@@ -38,7 +38,8 @@ pub(super) fn replay(
     };
     let replay = |found: wmall_journal::Found<'_>| {
         let entry = Entry::decode(found.kind, found.meta);
-        let entry = entry.ok_or_else(|| format!("a record of kind {} is unknown", found.kind))?;
+        let entry =
+            entry.ok_or_else(|| format!("unknown or malformed journal record of kind {}", found.kind))?;
         if covered.is_some_and(|c| found.position <= c) {
             return Ok(());
         }

@@ -268,7 +268,7 @@ impl DiskStore {
     /// anew.
     fn indexed<T>(&self, outcome: Result<T, StoreError>) -> Result<T, StoreError> {
         outcome.inspect_err(|error| {
-            tracing::error!(%error, disk = %self.name, "the index can't be read; restart the node to have it built anew");
+            tracing::error!(%error, disk = %self.name, "cannot read the index; restart the node to rebuild it");
             self.reader.distrust();
             self.stats.fail();
         })

@@ -24,12 +24,13 @@ const VERSION: u32 = 1;
 #[derive(Debug, thiserror::Error)]
 pub enum FormatError {
     /// It was never formatted.
-    #[error("{0} is not formatted; `wmall data-node init --config FILE` formats it")]
+    #[error("{0} is not formatted; format it with `wmall data-node init --config FILE`")]
     NotFormatted(String),
     /// It was formatted, and holds no disk now.
     #[error(
-        "{disk} was in {path}, and the folder holds no disk now: is its file system mounted? If the disk is gone, \
-         `wmall data-node init --replace {name} --config FILE` formats another one in its place"
+        "{disk} was last seen in {path}, but that directory now holds no disk: is its file system mounted? \
+         If the disk is lost, format a replacement with `wmall data-node init --replace {name} --config \
+         FILE`"
     )]
     Absent {
         /// The name that the configuration gives to the disk in this folder.
@@ -40,10 +41,10 @@ pub enum FormatError {
         disk: String,
     },
     /// There is something in it that is not ours.
-    #[error("{0} is not empty and holds no disk of a cluster; nothing was changed")]
+    #[error("cannot format {0}: the directory is not empty; nothing was changed")]
     NotEmpty(String),
     /// The superblock is damaged.
-    #[error("{path} is damaged: {why}; restore it, or wipe the disk and let the cluster fill it anew")]
+    #[error("{path} is damaged: {why}; restore the file, or wipe the disk and let the cluster backfill it")]
     Damaged {
         /// The file.
         path: String,
@@ -51,7 +52,7 @@ pub enum FormatError {
         why: String,
     },
     /// The file system's error.
-    #[error("cannot use {path}: {source}")]
+    #[error("cannot access {path}: {source}")]
     Io {
         /// The file or folder.
         path: String,
@@ -142,15 +143,16 @@ impl Superblock {
         if on_disk.version > VERSION {
             let found = on_disk.version;
             return Err(damaged(format!(
-                "a later release wrote it, in format version {found}; this one, {}, knows {VERSION}",
+                "a newer release wrote it in format version {found}; this release ({}) supports version \
+                 {VERSION}",
                 env!("CARGO_PKG_VERSION")
             )));
         }
         if on_disk.version < VERSION {
-            return Err(damaged(format!("format version {} is not known any more", on_disk.version)));
+            return Err(damaged(format!("format version {} is no longer supported", on_disk.version)));
         }
         let seed: [u8; 32] =
-            parse_hex(&on_disk.signing_key).ok_or_else(|| damaged("the key is malformed".into()))?;
+            parse_hex(&on_disk.signing_key).ok_or_else(|| damaged("the signing key is malformed".into()))?;
         if on_disk.check != OnDisk::check(&on_disk.incarnation, &seed) {
             return Err(damaged("its checksum does not match".into()));
         }

@@ -30,8 +30,12 @@ pub(crate) fn answer(disk: &Arc<DiskStore>, challenge: &Challenge) -> Result<Cha
         }
         let good = piece.ok().filter(|piece| *blake3::hash(piece).as_bytes() == located.digest(&key));
         if let Some(piece) = good {
-            let no_leaf =
-                || RpcError::new(ErrorCode::RangeOutOfBounds, format!("there is no leaf {}", challenge.leaf));
+            let no_leaf = || {
+                RpcError::new(
+                    ErrorCode::RangeOutOfBounds,
+                    format!("the piece has no leaf {}", challenge.leaf),
+                )
+            };
             let proof = prove_slice(&piece, challenge.leaf).ok_or_else(no_leaf)?;
             let attested = disk.attest(&key, challenge.slot, challenge.nonce)?.ok_or_else(missing)?;
             return Ok(ChallengeAnswer { attested, piece_length: located.length, proof });
@@ -41,6 +45,6 @@ pub(crate) fn answer(disk: &Arc<DiskStore>, challenge: &Challenge) -> Result<Cha
         }
         before = Some(located.position);
     }
-    let reason = format!("disk {}: the piece of chunk {} is rotten", disk.name, key.chunk);
+    let reason = format!("disk {}: the piece of chunk {} is corrupt", disk.name, key.chunk);
     Err(RpcError::new(ErrorCode::Corrupt, reason))
 }

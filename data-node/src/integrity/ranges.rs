@@ -115,7 +115,7 @@ impl Ranges {
             let Some((range, slot)) = next_group(&topology, id, at.as_ref()) else { continue };
             at = Some(range.clone());
             if let Err(error) = self.compare(disk, (id, slot), range).await {
-                tracing::debug!(%error, disk = %disk.name, "a group was not compared");
+                tracing::debug!(%error, disk = %disk.name, "failed to compare a placement group with the metadata");
             }
         }
     }
@@ -135,7 +135,7 @@ impl Ranges {
         while let Some((range, slot)) = pass.next().cloned().filter(|_| !disk.usage().failed) {
             let asked = Instant::now();
             let compared = self.compare(disk, (id, slot), range).await.unwrap_or_else(|error| {
-                tracing::debug!(%error, disk = %disk.name, "a group was not compared");
+                tracing::debug!(%error, disk = %disk.name, "failed to compare a placement group with the metadata");
                 Compared::Unready
             });
             pass.record(compared);
@@ -145,7 +145,7 @@ impl Ranges {
             };
             tokio::time::sleep(rest.min(self.every)).await;
         }
-        tracing::info!(disk = %disk.name, groups, took = ?begun.elapsed(), "compared after the start");
+        tracing::info!(disk = %disk.name, groups, took = ?begun.elapsed(), "finished the startup comparison of placement groups with the metadata");
     }
 
     async fn compare(
@@ -173,7 +173,7 @@ impl Ranges {
                 Response::Range(RangeVerdict::Chunks(wanted)) => {
                     self.resolve(disk, id, &range, &live, &wanted).await?;
                 }
-                _ => return Err(RpcError::internal("the comparison got another answer")),
+                _ => return Err(RpcError::internal("unexpected response to a range comparison")),
             }
         }
         Ok(outcome)
@@ -190,7 +190,7 @@ impl Ranges {
     ) -> Result<(), RpcError> {
         let missing: Vec<_> = wanted.iter().filter(|c| !live.contains(c)).map(|c| (range.pool, *c)).collect();
         if !missing.is_empty() {
-            tracing::error!(disk = %disk.name, pieces = missing.len(), "pieces are missing that nobody had missed");
+            tracing::error!(disk = %disk.name, pieces = missing.len(), "comparison with the metadata found missing pieces; reporting them for repair");
             let report = MetadataRequest::ReportBad { disk: id, chunks: missing, doubted: vec![] };
             self.metadata.call(&report.into()).await?;
         }
@@ -204,7 +204,7 @@ impl Ranges {
             let ask = MetadataRequest::CheckCommitted { disk: id, chunks: surplus.clone() };
             match self.metadata.call(&ask.into()).await? {
                 Response::PiecesKnown(known) => disk.reconcile(surplus, known),
-                _ => return Err(RpcError::internal("the question got another answer")),
+                _ => return Err(RpcError::internal("unexpected response to a commit status request")),
             }
         }
         Ok(())

@@ -82,7 +82,7 @@ impl Scrubber {
                 Some(false) => {
                     let age = Duration::from_millis(now_ms().saturating_sub(place.begun_ms));
                     let left = self.pass.max(SHORTEST_PASS).saturating_sub(age);
-                    tracing::debug!(disk = %disk.name, "a scrub has ended");
+                    tracing::debug!(disk = %disk.name, "finished a scrub pass");
                     self.metrics.passes.inc();
                     place = ScrubCursor {
                         version: VERSION,
@@ -95,7 +95,7 @@ impl Scrubber {
                 None => LONGEST_PAUSE.min(self.pass).max(SHORTEST_PASS),
             };
             disk.scrub_late_ms.store(self.late_ms(place.begun_ms), Ordering::Relaxed);
-            tracing::trace!(took = ?begun.elapsed(), "a page was scrubbed");
+            tracing::trace!(took = ?begun.elapsed(), "scrubbed a page of pieces");
             shutdown.or(tokio::time::sleep(wait)).await;
         }
     }
@@ -124,7 +124,7 @@ impl Scrubber {
             let looked = tokio::task::spawn_blocking(move || store.look_cold(&key)).await;
             match looked {
                 Ok(Ok(Look::Bad(at))) => {
-                    tracing::error!(disk = %disk.name, chunk = %key.chunk, "a scrub found a rotten piece");
+                    tracing::error!(disk = %disk.name, chunk = %key.chunk, "scrub found a corrupt piece");
                     self.metrics.bad.inc();
                     disk.found_bad(key, at);
                 }
@@ -162,7 +162,7 @@ fn save(path: &Path, place: &ScrubCursor) {
     let written = serde_json::to_vec(place).map_err(std::io::Error::other);
     let written = written.and_then(|bytes| std::fs::write(&temporary, bytes));
     if let Err(error) = written.and_then(|()| std::fs::rename(&temporary, path)) {
-        tracing::warn!(%error, "the place of the scrub could not be noted");
+        tracing::warn!(%error, "failed to save the scrub position");
     }
 }
 

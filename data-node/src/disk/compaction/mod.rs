@@ -67,23 +67,23 @@ pub(super) struct Compactor {
 /// Why a segment was left as it is.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Left {
-    #[error("it cannot be read")]
+    #[error("cannot read the segment")]
     Read(#[from] OpenError),
-    #[error("a piece cannot be read: {0}")]
+    #[error("cannot read a piece: {0}")]
     Piece(std::io::Error),
-    #[error("a committed piece in it is bad; it waits for another to take that one's place")]
+    #[error("the segment holds a corrupt committed piece, which must be repaired first")]
     Bad,
-    #[error("a copy could not be written: {0}")]
+    #[error("cannot copy a record: {0}")]
     Append(#[from] wmall_journal::AppendError),
-    #[error("the index cannot be read: {0}")]
+    #[error("cannot read the index: {0}")]
     Index(#[from] StoreError),
-    #[error("it could not be removed: {0}")]
+    #[error("cannot remove the segment: {0}")]
     Retire(std::io::Error),
-    #[error("something in it is still wanted")]
+    #[error("the segment still holds live data")]
     StillWanted,
-    #[error("it is mostly tombstones, which the oldest segment keeps alive")]
+    #[error("the segment holds many tombstones that are needed until the oldest segment is compacted")]
     OldestFirst(u64),
-    #[error("only a part of {0} of it is garbage")]
+    #[error("the segment's garbage ratio is only {0}")]
     Unprofitable(f64),
     #[error("the disk is being closed")]
     Closing,
@@ -125,7 +125,7 @@ impl Compactor {
             match self.compact(segment, least, stop) {
                 Ok(()) => {
                     self.stats.set_full(false);
-                    tracing::info!(disk = %self.name, segment, "a segment was compacted away");
+                    tracing::info!(disk = %self.name, segment, "compacted a segment");
                 }
                 Err(Left::Closing) => return ControlFlow::Break(()),
                 // If that one can't go, neither can this.
@@ -135,7 +135,7 @@ impl Compactor {
                 Err(Left::OldestFirst(oldest)) => self.first = Some(oldest),
                 Err(Left::Unprofitable(garbage)) => self.unprofitable.record(victim, self.oldest(), garbage),
                 Err(error) => {
-                    tracing::warn!(%error, disk = %self.name, segment, "a segment stays as it is");
+                    tracing::warn!(%error, disk = %self.name, segment, "failed to compact a segment; will retry later");
                     let pause = if matches!(error, Left::Bad) { KEEP_BAD_FOR } else { GIVE_UP_FOR };
                     self.given_up.push((segment, Instant::now() + pause));
                 }
@@ -238,7 +238,7 @@ impl Compactor {
             Ok(())
         };
         let damaged = |damage: Damage<'_>| {
-            tracing::error!(?damage, disk = %self.name, "a damaged place in a segment");
+            tracing::error!(?damage, disk = %self.name, "found a damaged region in a segment");
             if let Damage::Gap { from, to, .. } = damage {
                 gaps.push(from..to);
             }
@@ -444,7 +444,7 @@ impl Compactor {
 
     /// Has a bad piece replaced. One that has to stay until then is an error.
     fn report(&self, header: &PieceHeader, position: Position) -> Result<(), Left> {
-        tracing::error!(disk = %self.name, chunk = %header.chunk, "a piece is rotten");
+        tracing::error!(disk = %self.name, chunk = %header.chunk, "compaction found a corrupt piece");
         let held = self.reader.held(&header.key())?.filter(|held| held.located.position == position);
         // Another has taken its place.
         let Some(IndexEntry { located, .. }) = held else { return Ok(()) };

@@ -62,8 +62,8 @@ impl DiskStore {
     /// the caller has given up before that.
     pub(crate) async fn look_in_turn(self: &Arc<Self>, key: PoolChunk) -> Result<Look, RpcError> {
         let busy = || {
-            let reason = format!("disk {} has {TURNS} looks at pieces under way", self.name);
-            RpcError::new(ErrorCode::Busy, reason).hint("try again; a disk that stays so may hang")
+            let reason = format!("disk {} is busy with {TURNS} concurrent piece verifications", self.name);
+            RpcError::new(ErrorCode::Busy, reason).hint("try again; if this persists, the disk may be hung")
         };
         let turn = tokio::time::timeout(TURN, self.turns.clone().acquire_owned()).await;
         let turn = turn.map_err(|_| busy())?.map_err(RpcError::internal)?;
@@ -104,7 +104,7 @@ impl DiskStore {
                 Ok(bytes) => hasher.update(&bytes),
                 Err(error) if IoFault::of(&error) == IoFault::Process => return Err(starved(&error)),
                 Err(error) => {
-                    tracing::warn!(%error, disk = %self.name, chunk = %key.chunk, "a piece can't be read");
+                    tracing::warn!(%error, disk = %self.name, chunk = %key.chunk, "cannot read a piece");
                     return Ok(false);
                 }
             };

@@ -54,8 +54,8 @@ impl DiskStore {
             .append(record, move |at, sender| IndexOp::Piece(DueReceipt { header, length, sender }, at))
             .await?;
         promised.ok_or_else(|| {
-            RpcError::new(ErrorCode::StaleRow, "the slot moved while the piece was written")
-                .hint("read the map again")
+            RpcError::new(ErrorCode::StaleRow, "the slot moved while the piece was being written")
+                .hint("refresh the cluster map and retry")
         })
     }
 
