@@ -1,35 +1,39 @@
-//! Computes how much each disk of the node can have, by its file system and not by its configuration alone.
+//! Computes each disk's effective capacity from its configured limit and the free space of its file system.
 
-/// A file system's figures for the folder of a disk; by default, what is said while it does not answer.
+/// Measurement of the file system that holds a disk's directory. The default value stands in until the first
+/// measurement completes.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct OnFileSystem {
-    /// Bytes of the disk's ballast.
+    /// Size of the disk's ballast file, in bytes.
     pub(crate) ballast_bytes: u64,
-    /// The number of the file system, and the bytes that are free there; none if that can't be told.
+    /// Device id and free bytes of the file system; `None` if unknown.
     pub(crate) file_system: Option<(u64, u64)>,
 }
 
 impl OnFileSystem {
-    /// A disk that may have so many bytes, and has so many in segments.
+    /// Combines this measurement with the disk's configured limit and the total size of its segments.
     pub(crate) fn measured(self, max_bytes: u64, segment_bytes: u64) -> Measured {
         let has_bytes = segment_bytes.saturating_add(self.ballast_bytes);
         Measured { max_bytes, has_bytes, file_system: self.file_system }
     }
 }
 
-/// A disk and its file system.
+/// One disk's inputs to the capacity calculation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Measured {
-    /// The most that it may have.
+    /// Configured size limit, in bytes.
     pub(crate) max_bytes: u64,
-    /// Bytes that it has: its segments and its ballast.
+    /// Bytes occupied by the disk's segments and ballast file.
     pub(crate) has_bytes: u64,
-    /// The number of its file system, and the bytes that are free there; none if that can't be told.
+    /// Device id and free bytes of the file system; `None` if unknown.
     pub(crate) file_system: Option<(u64, u64)>,
 }
 
-/// The most bytes that each disk can have: its own and its share of what is free, less `kept` bytes that each
-/// file system keeps. Disks of one file system share; what one has no use for is the others'.
+/// Returns each disk's capacity in bytes: the space it occupies plus its share of the free space, up to
+/// `max_bytes`.
+///
+/// Each file system keeps `kept` bytes free. Disks on the same file system share the rest equally, and a
+/// share that one disk cannot use goes to the others.
 pub(crate) fn capacities(disks: &[Measured], kept: u64) -> Vec<u64> {
     let mut capacities: Vec<u64> = disks.iter().map(|d| d.max_bytes).collect();
     let wants = |i: usize| disks[i].max_bytes.saturating_sub(disks[i].has_bytes);
@@ -38,7 +42,7 @@ pub(crate) fn capacities(disks: &[Measured], kept: u64) -> Vec<u64> {
     for file_system in order.chunk_by(|&a, &b| device(disks, a) == device(disks, b)) {
         let free = file_system.iter().filter_map(|&i| disks[i].file_system).map(|(_, free)| free).min();
         let mut left = free.unwrap_or(0).saturating_sub(kept);
-        // Serve the disk that wants least first, so that what it leaves can be shared.
+        // Start with the disk that needs least, so that the others can share what it leaves.
         for (n, &i) in file_system.iter().enumerate() {
             let share = wants(i).min(left / (file_system.len() - n) as u64);
             left -= share;

@@ -1,4 +1,4 @@
-//! Finds what would keep a data node from starting, without changing anything.
+//! Detects problems that would prevent a data node from starting, without changing anything.
 
 use std::fs::{self, File};
 use std::io::Read;
@@ -40,7 +40,8 @@ pub fn check(config: &Config) -> Result<bool, Box<dyn std::error::Error>> {
     Ok(is_formatted)
 }
 
-/// Whether the first release wrote this disk. Its segments decide, or its copy of the map if it has none.
+/// Returns whether the first release wrote this disk, judging by its segment headers or, if it has no
+/// segments, by its copy of the cluster map.
 pub fn is_format_1(disk: &Path) -> bool {
     let version = |entry: std::io::Result<fs::DirEntry>| {
         let mut start = [0; 16];

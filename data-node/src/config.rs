@@ -1,4 +1,4 @@
-//! The configuration of a data node: the file as it is written, then as it has been checked.
+//! Data node configuration: the file format and its validation.
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -11,73 +11,74 @@ use wmall_runtime::human::show_bytes;
 use wmall_runtime::logging::{LogConfig, TracesConfig};
 use wmall_runtime::ops::OpsConfig;
 
-/// The least room that a disk of ours is worth.
+/// Minimum allowed value of a disk's `max_bytes`.
 const MIN_DISK_BYTES: u64 = 256 << 20;
 
-/// `data-node.toml`.
+/// The contents of `data-node.toml`, before validation.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct RawConfig {
     /// This node's name, as in its certificate.
     pub name: NodeName,
-    /// Its failure domain.
+    /// The node's failure domain.
     pub zone: ZoneName,
-    /// Folder with `ca.pem`, `cert.pem` and `key.pem`. A path is relative to the folder of this file.
+    /// Directory that holds `ca.pem`, `cert.pem` and `key.pem`. Relative paths start at the configuration
+    /// file's directory.
     #[serde(default = "default_identity_dir")]
     pub identity_dir: PathBuf,
-    /// UDP address that is bound for calls.
+    /// UDP address to listen on for RPCs.
     pub listen: SocketAddr,
-    /// Where the others reach it, if that is not `listen`.
+    /// Address at which clients and other nodes reach this node, if it differs from `listen`.
     pub advertise: Option<Address>,
-    /// Metadata nodes to begin with; from them the node learns of all.
+    /// Metadata nodes to contact first. The node discovers the others from them.
     pub metadata: Vec<MetadataAddress>,
-    /// How long a scrub of everything may take.
+    /// Target duration of a full scrub pass, in milliseconds.
     #[serde(rename = "scrub_pass", default = "default_scrub_ms", with = "wmall_runtime::human::duration")]
     pub scrub_pass_ms: u64,
-    /// Between two groups whose presence is compared with what the metadata nodes know; a pass takes as many
-    /// as there are.
+    /// Interval, in milliseconds, between comparisons of a disk's pieces with the metadata. Each comparison
+    /// covers one placement group.
     #[serde(
         rename = "compare_every",
         default = "default_compare_ms",
         with = "wmall_runtime::human::duration"
     )]
     pub compare_ms: u64,
-    /// Its disks.
+    /// The node's disks; at least one is required.
     pub disks: Vec<DiskConfig>,
-    /// The operations' HTTP endpoint; none if absent.
+    /// HTTP endpoint for metrics and readiness checks; disabled if absent.
     pub ops: Option<OpsConfig>,
-    /// Logs.
+    /// Logging settings.
     #[serde(default)]
     pub log: LogConfig,
-    /// Traces.
+    /// Tracing settings.
     #[serde(default)]
     pub traces: TracesConfig,
 }
 
-/// A disk.
+/// Configuration of one disk.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct DiskConfig {
-    /// Its name on this node, which stays with it.
+    /// Permanent name of the disk, unique on this node.
     pub name: NodeName,
-    /// Its folder, on a file system of its own.
+    /// Data directory of the disk, which should be on a dedicated file system.
     pub path: PathBuf,
-    /// The most bytes it may use.
+    /// Maximum number of bytes that the disk may use.
     #[serde(with = "wmall_runtime::human::size")]
     pub max_bytes: u64,
-    /// Its share of the placement, relative to the other disks of the cluster: 1 to [`MAX_WEIGHT`].
+    /// Placement weight relative to the cluster's other disks, from 1 to [`MAX_WEIGHT`].
     #[serde(default = "default_weight")]
     pub weight: u32,
 }
 
-/// How long a scrub may take unless told otherwise: two weeks.
+/// Default duration of a full scrub pass: two weeks.
 pub const SCRUB_PASS_MS: u64 = 14 * 86_400_000;
 
 fn default_scrub_ms() -> u64 {
     SCRUB_PASS_MS
 }
 
-/// Between two groups unless told otherwise: some 600 groups of a disk in an hour and a half.
+/// Default interval between placement group comparisons. A disk with 600 groups is covered in 100 minutes.
 pub const COMPARE_MS: u64 = 10_000;
 
 fn default_compare_ms() -> u64 {
@@ -92,15 +93,15 @@ fn default_weight() -> u32 {
     100
 }
 
-/// A checked configuration.
+/// A validated data node configuration.
 #[derive(Debug, Clone)]
 pub struct Config {
-    /// The file's values.
+    /// The values from the configuration file.
     pub raw: RawConfig,
 }
 
 impl Config {
-    /// Loads and checks a file.
+    /// Loads and validates a configuration file, resolving relative paths against its directory.
     pub fn load(path: &Path) -> Result<Self, ConfigError> {
         let mut raw: RawConfig = config::load(path)?;
         config::beside(path, &mut raw.identity_dir);
@@ -111,7 +112,7 @@ impl Config {
 }
 
 impl RawConfig {
-    /// The defaults, for a node of this name.
+    /// Creates a configuration with defaults for all optional settings.
     pub fn new(
         name: NodeName,
         zone: ZoneName,
@@ -135,12 +136,12 @@ impl RawConfig {
         }
     }
 
-    /// Where the others reach it.
+    /// Returns the address that peers connect to: `advertise` if set, otherwise `listen`.
     pub fn address(&self) -> Address {
         self.advertise.clone().unwrap_or_else(|| self.listen.into())
     }
 
-    /// The text of a new configuration.
+    /// Renders this configuration as the text of a new `data-node.toml`.
     pub fn to_text(&self) -> Result<String, ConfigError> {
         let head = [
             "Data node configuration. Omitted keys use their defaults; see docs/configuration.md.",
@@ -149,7 +150,7 @@ impl RawConfig {
         config::to_text(self, &head, &["scrub_pass"])
     }
 
-    /// Checks that the values go together.
+    /// Checks that the settings are valid and consistent with each other.
     pub fn validate(self) -> Result<Config, String> {
         if self.metadata.is_empty() {
             return Err("`metadata` is empty; list at least one metadata node".into());

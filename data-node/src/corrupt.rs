@@ -1,5 +1,5 @@
-//! Pieces that turned out to be corrupt: reported to the metadata nodes, whose tickets have them fetched
-//! anew.
+//! Reports corrupt pieces to the metadata nodes, which create repair tickets so that the pieces are fetched
+//! again.
 
 use std::sync::Arc;
 
@@ -11,11 +11,11 @@ use wmall_transport::Members;
 
 use crate::disk::DiskStore;
 
-/// A piece with wrong bytes, or one that a caller doubts.
+/// A piece that is corrupt, or whose digest a caller disputes.
 pub(crate) struct BadPiece {
     pub(crate) disk: Arc<DiskStore>,
     pub(crate) key: PoolChunk,
-    /// Set if the metadata nodes have to judge it.
+    /// Set if the piece is only disputed: the metadata nodes must compare it with the committed digest.
     pub(crate) doubted: Option<DoubtedPiece>,
 }
 

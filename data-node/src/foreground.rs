@@ -1,30 +1,30 @@
-//! Whether clients are being served right now, so that backfill steps back for them.
+//! Tracks recent client activity, so that backfill and scrub can yield to clients.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-/// A client's call counts for so long.
+/// How long clients count as active after a request.
 pub(crate) const RECENT: Duration = Duration::from_millis(200);
-/// Of its time, what a scrub or a fetch may take while clients are served: one part in so many.
+/// While clients are active, a scrub or a fetch may work for one part in `SHARE` of the time.
 const SHARE: u32 = 4;
-/// Bytes that are read at once then, from a peer in the same room: well below a millisecond of a core on
-/// either side.
+/// Read size for fetching from a nearby peer while clients are active. It costs well under a millisecond of
+/// CPU on each side.
 const SMALL_STEP: u32 = 64 << 10;
-/// From any other.
+/// Maximum read size for fetching from a distant peer while clients are active.
 const LARGEST_STEP: u32 = 1 << 20;
-/// A peer that is so far away in milliseconds is in another room. Where all is busy, next door is a few of
-/// them.
+/// Round-trip time, in milliseconds, from which a peer counts as distant. Under load, even a nearby peer
+/// takes a few milliseconds.
 const NEAR_MS: u128 = 4;
-/// The longest rest.
+/// Maximum length of a throttling pause.
 const LONGEST_REST: Duration = Duration::from_secs(2);
 
-/// For so long after a piece was fetched the node counts as filling.
+/// How long the node counts as backfilling after it has fetched a piece.
 const FILLING: Duration = Duration::from_secs(2);
 
-/// When the last client's call came, and when the last piece was fetched.
+/// Times of the latest client request and the latest backfill fetch.
 pub(crate) struct ForegroundLoad {
     start: Instant,
-    /// Milliseconds since `start`; 0 if none came yet.
+    /// Time of the latest client request, in milliseconds since `start`; 0 if there was none.
     last: AtomicU64,
     fetched: AtomicU64,
 }
@@ -34,12 +34,12 @@ impl ForegroundLoad {
         Self { start: Instant::now(), last: AtomicU64::new(0), fetched: AtomicU64::new(0) }
     }
 
-    /// A client's call.
+    /// Records a client request.
     pub(crate) fn record(&self, now: Instant) {
         self.last.fetch_max(self.since_start(now), Ordering::Relaxed);
     }
 
-    /// A piece was fetched.
+    /// Records that backfill fetched a piece.
     pub(crate) fn record_fetched(&self, now: Instant) {
         self.fetched.fetch_max(self.since_start(now), Ordering::Relaxed);
     }
@@ -62,19 +62,21 @@ impl ForegroundLoad {
         self.is_within(&self.fetched, FILLING, now)
     }
 
-    /// How long to rest after a piece of work that took so long: not at all while no client is served.
+    /// Returns how long to pause after background work of duration `took`. Zero while clients are idle.
     pub(crate) fn rest(&self, took: Duration, now: Instant) -> Duration {
         if self.is_busy(now) { (took * (SHARE - 1)).min(LONGEST_REST) } else { Duration::ZERO }
     }
 
-    /// How many pieces may be fetched at the same time: one while clients are served, since several at once,
-    /// however long they rest in between, now and then come together in the way of a client.
+    /// Returns how many pieces may be fetched concurrently: `most`, or one while clients are active. Even
+    /// throttled fetches would sometimes coincide and delay a client.
     pub(crate) fn fetches(&self, most: usize, now: Instant) -> usize {
         if self.is_busy(now) { 1 } else { most }
     }
 
-    /// How much of a piece is read at once: while clients are served no more than one of them may have to
-    /// wait for. From a peer that is far away it is more, since most of such a step is no work for anybody.
+    /// Returns how many bytes of a piece to fetch per read.
+    ///
+    /// While clients are active, reads are small so that they delay clients little. They grow with the
+    /// round-trip time, since most of a read from a distant peer is idle waiting.
     pub(crate) fn step(&self, now: Instant, round_trip: Duration) -> u32 {
         let far = (round_trip.as_millis() / NEAR_MS) as u32;
         if self.is_busy(now) {

@@ -1,8 +1,8 @@
-//! Measures the file systems of a node's disks for its heartbeats: one that hangs must silence neither the
-//! node nor what is known of the other disks.
+//! Measures the file systems of the node's disks for heartbeats. A hung disk must not block the heartbeat or
+//! the measurements of other disks.
 //!
-//! Owns what was measured last, for each disk. One measurement of a disk is under way at a time, so a disk
-//! that hangs keeps one thread.
+//! The latest measurement of each disk is cached. Only one measurement per disk runs at a time, so a hung
+//! disk blocks only one thread.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -12,7 +12,7 @@ use tokio::task::JoinHandle;
 use crate::capacity::OnFileSystem;
 use crate::disk::DiskStore;
 
-/// How long a heartbeat waits for measurements that it has begun. One that takes longer is for a later
+/// How long a heartbeat waits for the measurements that it started. A slower result goes into a later
 /// heartbeat.
 const PATIENCE: Duration = Duration::from_millis(100);
 
@@ -24,12 +24,12 @@ pub(crate) struct Gauge {
 }
 
 impl Gauge {
-    /// The last measurement; zeros before the first.
+    /// Returns the latest measurement, or the default value before the first.
     pub(crate) fn known(&self) -> OnFileSystem {
         *self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Begins to measure, unless that is under way. True if it has begun.
+    /// Starts a measurement unless one is still running. Returns true if it started one.
     fn begin(&mut self, measure: impl FnOnce() -> OnFileSystem + Send + 'static) -> bool {
         let idle = self.running.as_ref().is_none_or(JoinHandle::is_finished);
         if idle {
@@ -50,7 +50,7 @@ impl Gauge {
     }
 }
 
-/// Measures each disk anew, but for those that have not answered yet, and waits a little for the answers.
+/// Starts a measurement of each disk that has none running, and waits briefly for the results.
 pub(crate) async fn measure(gauges: &mut [Gauge], disks: &[Arc<DiskStore>]) {
     let mut begun = Vec::new();
     for (gauge, disk) in gauges.iter_mut().zip(disks) {
@@ -64,7 +64,7 @@ pub(crate) async fn measure(gauges: &mut [Gauge], disks: &[Arc<DiskStore>]) {
             gauge.end().await;
         }
     };
-    // A later measurement goes with the next heartbeat.
+    // A late result goes into the next heartbeat.
     let _ = tokio::time::timeout(PATIENCE, all).await;
 }
 

@@ -1,6 +1,6 @@
-//! Keeps the node registered and heard of: a heartbeat a second to the metadata leader, and more often while
-//! a disk is filled, whose answer brings the map, who is silent, the feed of commits, and which disks have
-//! work.
+//! Registers the node and sends heartbeats to the metadata leader: once a second, and more often during
+//! backfill. Each response carries cluster map updates, the unresponsive nodes, the commit feed, and the
+//! disks that need backfill.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -30,37 +30,40 @@ use crate::gauge::Gauge;
 use crate::topology_cache::TopologyCache;
 use crate::{gauge, topology_file};
 
-/// Between heartbeats.
+/// Normal interval between heartbeats.
 const BEAT: Duration = Duration::from_secs(1);
-/// While pieces are fetched: what comes next should not have to be waited for. Only with a map of so few
-/// rows, all of which the leader looks through for each heartbeat.
+/// Heartbeat interval during backfill, so that new work arrives promptly. Used only if the cluster map has at
+/// most `BUSY_ROWS` replica sets, since the leader scans all of them for each heartbeat.
 const BUSY_BEAT: Duration = Duration::from_millis(250);
 const BUSY_ROWS: usize = 16_384;
-/// Between tries when no metadata node takes them.
+/// Delay before retrying a failed registration or heartbeat.
 const RETRY: Duration = Duration::from_millis(300);
-/// Between tries after a denial, which only an operator can change.
+/// Retry delay after a rejection that only an operator can resolve.
 const DENIED_RETRY: Duration = Duration::from_secs(5);
-/// The map changes often while disks are filled; a copy that is a little behind will do.
+/// Minimum interval between saves of the cluster map. The map changes often during backfill, and a slightly
+/// stale copy is good enough.
 const KEEP_EVERY: Duration = Duration::from_secs(3);
-/// Pieces that are asked about at once.
+/// Maximum number of pieces per `CheckCommitted` request.
 const CHECK_PAGE: usize = 4096;
-/// Between looks at the pieces that are staged: what a restart has brought back is found so.
+/// Interval between reconciliation scans of staged pieces. These also find pieces that reappeared after a
+/// restart.
 const SWEEP_EVERY: Duration = Duration::from_secs(3600);
-/// Rotten pieces that are reported at once.
+/// Maximum number of corrupt pieces, and of disputed pieces, per report.
 const REPORT_PAGE: usize = 1024;
 
-/// An epoch that the metadata never have.
+/// Sentinel for an unknown feed epoch. The metadata nodes never use this value.
 const NOWHERE: u64 = u64::MAX - 1;
 
-/// A walk over the pieces, a page a heartbeat.
+/// Cursor of a reconciliation scan, which asks the metadata nodes which pieces are committed, one page per
+/// heartbeat.
 struct Walk {
-    /// All pieces, or the staged ones only.
+    /// True for a full scan; false to scan only staged pieces.
     all: bool,
     disk: usize,
     after: Option<PoolChunk>,
 }
 
-/// The heartbeat loop.
+/// Task that registers the node, sends heartbeats and applies the responses.
 pub(crate) struct HeartbeatLoop {
     config: RawConfig,
     endpoint: Endpoint,
@@ -70,17 +73,17 @@ pub(crate) struct HeartbeatLoop {
     load: Arc<ForegroundLoad>,
     feed: u64,
     feed_epoch: u64,
-    /// Between an upload's begin and its fence, as the metadata nodes say.
+    /// Time from an upload's start until it is fenced, as reported by the metadata nodes.
     upload_grace_ms: u64,
     walk: Option<Walk>,
-    /// Whether the staged pieces are to be looked through, and when they were last.
+    /// Whether a scan of the staged pieces is due. `swept` is when the last one started.
     sweep: bool,
     swept: Instant,
-    /// Tells this process from another of its name.
+    /// Random id that distinguishes this process from another with the same node name.
     process: [u8; 16],
-    /// The epoch of the metadata that answered last.
+    /// Feed epoch of the latest heartbeat response.
     epoch: Option<u64>,
-    /// Version of the map that was kept last, and when.
+    /// Version of the last saved cluster map, and when it was saved.
     kept: (u64, Instant),
     keeping: Option<JoinHandle<()>>,
     /// The measurements of each disk's file system.
@@ -89,16 +92,18 @@ pub(crate) struct HeartbeatLoop {
     ready: Arc<AtomicBool>,
 }
 
-/// Where the feed goes on after a start. Items must not be told twice, nor an index that was built anew be
-/// told of all history: what was deleted once may be there again. So disks that differ, or one without a
-/// place, begin with a walk over what they hold.
+/// Returns the commit feed position and epoch at which to resume after a start.
+///
+/// Feed items must not be applied twice, and a rebuilt index must not replay the whole feed, because a
+/// deleted chunk may have been stored again. If the disks' positions differ or one is missing, returns the
+/// `NOWHERE` epoch, which triggers a full reconciliation scan.
 fn start_of(places: &[Option<(u64, u64)>]) -> (u64, u64) {
     let first = places.first().copied().flatten();
     first.filter(|_| places.iter().all(|p| *p == first)).unwrap_or((0, NOWHERE))
 }
 
-/// A fence that is later than this node's own clock bears out is taken as far as that goes. The rest of it
-/// comes with a later sweep, when the clocks agree.
+/// Caps an upload fence at the latest value that is plausible by this node's clock. A later reconciliation
+/// scan applies the full fence once the clocks agree.
 fn bounded_fence(before_ms: u64, upload_grace_ms: u64, now_ms: u64) -> u64 {
     let latest = now_ms.saturating_add(UPLOAD_SKEW_MS).saturating_sub(upload_grace_ms);
     if before_ms > latest {
@@ -138,12 +143,12 @@ impl HeartbeatLoop {
             feed_epoch,
             upload_grace_ms: 0,
             walk,
-            // With the first heartbeat.
+            // Scan the staged pieces at the first heartbeat.
             sweep: true,
             swept: Instant::now(),
             process: wmall_runtime::random::bytes(),
             epoch: None,
-            // The version that the node began with is one that it has kept.
+            // The initial map was loaded from disk, so it need not be saved.
             kept: (start, Instant::now()),
             keeping: None,
             gauges,
@@ -152,8 +157,8 @@ impl HeartbeatLoop {
         }
     }
 
-    /// Runs until a stop is asked for. Returns the reason if another process goes by this node's name
-    /// now, or if the cluster is at another feature level than this release runs at.
+    /// Runs until shutdown is requested. Returns an error if another process has taken over this node's name,
+    /// or if this release does not support the cluster's feature level.
     pub(crate) async fn run(mut self, shutdown: Shutdown) -> Option<RpcError> {
         let _frame = Frame::enter("heartbeats");
         let (mut registered, mut waits) = (false, false);
@@ -179,7 +184,7 @@ impl HeartbeatLoop {
                         registered = false;
                     }
                     match error.code {
-                        // The one before it may still run. That is asked again and again, and said once.
+                        // The node's previous process may still be running. Keep retrying, but log only once.
                         ErrorCode::Busy if !registered && waits => {}
                         ErrorCode::Busy if !registered => {
                             tracing::info!(%error, "waiting to register; a previous process of this node may still be running");
@@ -201,7 +206,7 @@ impl HeartbeatLoop {
         None
     }
 
-    /// Until the next heartbeat.
+    /// Returns the delay until the next heartbeat.
     fn pause(&self) -> Duration {
         let rows: usize = self.map.get().topology.pools.values().map(|table| table.rows.len()).sum();
         if self.load.is_filling(Instant::now()) && rows <= BUSY_ROWS { BUSY_BEAT } else { BEAT }
@@ -240,7 +245,8 @@ impl HeartbeatLoop {
         }
     }
 
-    /// One heartbeat. True if there is more of the feed already.
+    /// Sends one heartbeat and applies the response. Returns true if the next one should follow immediately,
+    /// because more feed items or scan pages remain.
     async fn heartbeat(&mut self) -> Result<bool, RpcError> {
         let usages: Vec<Usage> = self.disks.iter().map(|d| d.usage()).collect();
         let capacities = self.capacities(&usages).await;
@@ -286,7 +292,7 @@ impl HeartbeatLoop {
         self.map.set_time(topology.now_ms);
         self.upload_grace_ms = upload_grace_ms;
         if self.epoch.replace(feed_epoch).is_some_and(|epoch| epoch != feed_epoch) {
-            // This answer's map was held against a version of the former epoch.
+            // The map update in this response is relative to a version from the previous epoch.
             self.map.invalidate();
         } else {
             self.map.update(topology)?;
@@ -310,14 +316,15 @@ impl HeartbeatLoop {
                         *before_ms = self.bounded_fence(*before_ms);
                     }
                 });
-                // Whether a piece that no promise holds any more is committed, the metadata nodes know.
+                // The fence has advanced, so staged pieces may have expired. Ask the metadata nodes which are
+                // committed.
                 self.sweep |= items.iter().any(|item| matches!(item, FeedItem::Fenced { .. }));
                 self.follow(items, position, feed_epoch);
                 more
             }
             FeedPage::Behind { position } => {
-                // Events after `position` come by the feed, also while the walk goes on: a long one would
-                // else end where the feed is not known any more.
+                // Keep following the feed from `position` during the scan. Otherwise a long scan could end at
+                // a position that the leader has already pruned.
                 (self.feed, self.feed_epoch) = (position, feed_epoch);
                 self.walk = Some(Walk { all: true, disk: 0, after: None });
                 self.disks.iter().for_each(|d| d.set_walking(true));
@@ -325,12 +332,12 @@ impl HeartbeatLoop {
             }
         };
         let walking = self.walk_on().await?;
-        // Comes last, so that no piece is fetched that the feed has yet to take away.
+        // Notify backfill last, so that it fetches no piece that a pending feed item would delete.
         self.work.send_replace(work);
         Ok(more || walking)
     }
 
-    /// The most bytes that each disk can have, by what is known of its file system.
+    /// Returns each disk's capacity in bytes, based on the latest measurement of its file system.
     async fn capacities(&mut self, usages: &[Usage]) -> Vec<u64> {
         gauge::measure(&mut self.gauges, &self.disks).await;
         let of = |((disk, usage), gauge): ((&Arc<DiskStore>, &Usage), &Gauge)| {
@@ -340,8 +347,8 @@ impl HeartbeatLoop {
         capacity::capacities(&measured, RESERVED_FREE_BYTES)
     }
 
-    /// Keeps a copy of the newest map beside each disk's data. A folder without a disk gets none: it may be a
-    /// mount point. The heartbeat does not wait for it, since a disk may be slow.
+    /// Saves the latest cluster map in each disk's directory, in the background since a disk may be slow.
+    /// Skips a directory without a superblock, which may be an empty mount point.
     fn keep_map(&mut self) {
         let map = self.map.get().topology;
         let idle = self.keeping.as_ref().is_none_or(JoinHandle::is_finished);
@@ -368,7 +375,7 @@ impl HeartbeatLoop {
         if items.is_empty() && (position, epoch) == (self.feed, self.feed_epoch) {
             return;
         }
-        // After a kill amid a walk over all pieces another one has to begin.
+        // Do not store the feed position during a full scan: after a crash, the scan must start again.
         let is_walking = self.walk.as_ref().is_some_and(|walk| walk.all);
         for disk in self.disks.iter() {
             disk.follow(items.clone(), (!is_walking).then_some((position, epoch)));
@@ -376,7 +383,8 @@ impl HeartbeatLoop {
         (self.feed, self.feed_epoch) = (position, epoch);
     }
 
-    /// Asks about a page of pieces. True if there are more. The heartbeats go on between the pages.
+    /// Reconciles the next page of the current scan with the metadata nodes. Returns true if the scan is not
+    /// finished. Heartbeats continue between pages.
     async fn walk_on(&mut self) -> Result<bool, RpcError> {
         let Some(walk) = &mut self.walk else { return Ok(false) };
         let Some(disk) = self.disks.get(walk.disk) else {
@@ -392,7 +400,7 @@ impl HeartbeatLoop {
         };
         let after = walk.after.as_ref();
         let page = if walk.all { disk.pieces(after, CHECK_PAGE) } else { disk.staged(after, CHECK_PAGE) };
-        // An index that can't be read has failed its disk, which is in the way of no other.
+        // An index read error has already marked the disk as failed. Continue with the next disk.
         let page = page.unwrap_or_default();
         let Some(&last) = page.last() else {
             (walk.disk, walk.after) = (walk.disk + 1, None);
@@ -408,13 +416,13 @@ impl HeartbeatLoop {
             }
             _ => return Err(RpcError::internal("unexpected response to a commit status request")),
         }
-        // Not before: a page without an answer is asked about again.
+        // Advance only now, so that a page whose request failed is retried.
         walk.after = Some(last);
         Ok(true)
     }
 
-    /// Pieces that were found rotten or absent become tickets; a disk that can't tell what it has lost
-    /// becomes dirty.
+    /// Reports corrupt and missing pieces, which become repair tickets. Also reports the loss of unidentified
+    /// data, which marks the disk's slots dirty.
     async fn report_rotten(&self) -> Result<(), RpcError> {
         for disk in self.disks.iter() {
             let Some(id) = disk.id() else { continue };
@@ -428,7 +436,7 @@ impl HeartbeatLoop {
                 let chunks = corrupt.iter().chain(&asked).map(|k| (k.pool, k.chunk)).collect();
                 let report = MetadataRequest::ReportBad { disk: id, chunks, doubted: doubted.clone() };
                 let told = self.metadata.call(&report.into()).await;
-                // Claims of callers are not kept: they ask again.
+                // On failure, do not requeue the pieces that callers requested: the callers will retry.
                 told.inspect_err(|_| disk.report_later(corrupt, doubted))?;
             }
         }
@@ -436,8 +444,10 @@ impl HeartbeatLoop {
     }
 }
 
-/// How slow a disk is, as the leader is told; 0 if that is not known. Below the bound from which on that is a
-/// finding by itself, it is compared with other disks, which only what lasts is good for.
+/// Returns the disk latency to report to the leader, in milliseconds; 0 if unknown.
+///
+/// This is the current latency if it reaches `SLOW_DISK_MS`, which fails a health check by itself. Otherwise
+/// it is the sustained latency, which the leader compares with other disks.
 fn delay_ms(usage: &Usage) -> u64 {
     let [now, lasting] = [usage.delay, usage.lasting_delay]
         .map(|delay| delay.as_millis().max(u128::from(!delay.is_zero())) as u64);

@@ -1,52 +1,52 @@
-//! `wmall data-node init`: formats the disks that have no format yet, or one in the place of a disk that is
-//! gone.
+//! `wmall data-node init`: formats new disks, or a replacement for a lost disk.
 
 use wmall_proto::NodeName;
 
 use crate::config::{Config, DiskConfig};
 use crate::disk::{FormatError, KnownFolders, Superblock};
 
-/// Why the disks can't be formatted.
+/// Error from formatting a node's disks.
 #[derive(Debug, thiserror::Error)]
 pub enum InitError {
-    /// One of them.
+    /// A disk could not be formatted.
     #[error(transparent)]
     Format(#[from] FormatError),
-    /// All have a format already.
+    /// All disks are already formatted.
     #[error("every disk of {0} is already formatted; there is nothing to do")]
     NothingToDo(String),
-    /// The disk that is to be replaced is there.
+    /// The disk to be replaced is still present.
     #[error(
         "disk {name} is still present in {path}; only a lost disk can be replaced this way. To swap out a \
          working disk, use `wmall disk replace`, which moves its pieces first"
     )]
     IsThere {
-        /// Its name.
+        /// Name of the disk.
         name: NodeName,
-        /// Its folder.
+        /// Directory of the disk.
         path: String,
     },
     /// The configuration has no disk of that name.
     #[error("the configuration has no disk {name}; it has {known}")]
     NoSuchDisk {
-        /// The name.
+        /// The requested disk name.
         name: NodeName,
-        /// Names of those that it has.
+        /// Names of the configured disks, separated by commas.
         known: String,
     },
-    /// It can't be told which disks there were.
+    /// The record of previously used disks could not be read or written.
     #[error("cannot read or write the list of known disks in {path}: {source}")]
     KnownFolders {
-        /// The folder of the identity.
+        /// The node's identity directory, which holds the record.
         path: String,
-        /// The system's error.
+        /// The underlying I/O error.
         source: std::io::Error,
     },
 }
 
-/// Formats new disks and leaves the others as they are. A folder without a disk in which there was one is
-/// refused, unless all of those are to be replaced: only who has emptied them may say so. Returns the names
-/// of the new ones.
+/// Formats the configured disks that have no superblock, and returns their names.
+///
+/// A directory that previously held a disk may just be unmounted, so it is rejected unless `replace_all` is
+/// set. Set that only if the directories were emptied on purpose.
 pub fn init(config: &Config, replace_all: bool) -> Result<Vec<String>, InitError> {
     let mut places = places(config)?;
     let mut formatted = Vec::new();
@@ -63,8 +63,8 @@ pub fn init(config: &Config, replace_all: bool) -> Result<Vec<String>, InitError
     Ok(formatted)
 }
 
-/// Formats the folder of one disk in place of the disk that was in it, whatever is with the others: one of
-/// them may only be unmounted.
+/// Formats a replacement for the lost disk `name`. Leaves all other disks alone, since they may just be
+/// unmounted.
 pub fn replace(config: &Config, name: &NodeName) -> Result<(), InitError> {
     let disks = &config.raw.disks;
     let Some(disk) = disks.iter().find(|disk| disk.name == *name) else {

@@ -1,5 +1,5 @@
-//! A data node that lies or whose disks are slow, for tests of those who have to deal with it. Not part of
-//! any build that is used: the feature `testing` is on for the workspace's own tests only.
+//! Fault injection: makes a data node lie or slows down its disks, to test how clients and other nodes cope.
+//! Compiled only with the `testing` feature, which only the workspace's own tests enable.
 
 use std::io;
 use std::sync::{Arc, OnceLock};
@@ -9,27 +9,27 @@ use bytes::Bytes;
 use wmall_journal::{Disk, DiskFile};
 use wmall_proto::rpc::DiskHeartbeat;
 
-/// How long each sync of a slow disk takes.
+/// Delay added to each sync of a slow disk.
 const SLOW: Duration = Duration::from_millis(2500);
 
-/// The faults of a node.
+/// Faults to inject into a data node.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct InjectedFaults {
-    /// Readers get a byte of each part changed.
+    /// Corrupts one byte in each part of a read response.
     pub wrong_bytes: bool,
-    /// Pieces are promised and not stored.
+    /// Signs receipts without storing the pieces.
     pub false_receipts: bool,
-    /// Pieces that are there are denied.
+    /// Reports stored pieces as not found.
     pub withhold: bool,
-    /// Disks are said to be full of dead bytes.
+    /// Reports the disks as full of dead bytes.
     pub full: bool,
-    /// Disks take seconds to make anything durable.
+    /// Delays every sync by seconds.
     pub slow: bool,
 }
 
 static ACTIVE: OnceLock<InjectedFaults> = OnceLock::new();
 
-/// From now on, for the life of the process.
+/// Activates `faults` for the rest of the process's lifetime. Only the first call has an effect.
 pub fn inject(faults: InjectedFaults) {
     let _ = ACTIVE.set(faults);
 }
@@ -38,7 +38,7 @@ pub(crate) fn active() -> InjectedFaults {
     ACTIVE.get().copied().unwrap_or_default()
 }
 
-/// Heartbeats as this node sends them.
+/// Applies the injected faults to outgoing disk heartbeats.
 pub(crate) fn heartbeats(mut disks: Vec<DiskHeartbeat>) -> Vec<DiskHeartbeat> {
     if active().full {
         disks.iter_mut().for_each(|heartbeat| {
@@ -48,7 +48,7 @@ pub(crate) fn heartbeats(mut disks: Vec<DiskHeartbeat>) -> Vec<DiskHeartbeat> {
     disks
 }
 
-/// A disk that is slow where that fault is injected.
+/// Disk wrapper that delays syncs while the `slow` fault is active.
 pub(crate) struct InjectedDisk<D>(pub(crate) D);
 
 struct InjectedFile(Arc<dyn DiskFile>);

@@ -1,4 +1,4 @@
-//! Lists what a disk holds, for those who have lost the metadata. No other caller asks.
+//! Lists the pieces on a disk. Used only to rebuild lost metadata.
 
 use std::sync::Arc;
 
@@ -9,13 +9,13 @@ use wmall_proto::{ErrorCode, RpcError};
 
 use crate::disk::{DiskStore, PieceLocation, PieceState};
 
-/// Pieces on a page.
+/// Maximum number of pieces per page.
 const PAGE: usize = 1024;
-/// Bytes that tell a block of a manifest from other pieces.
+/// Number of leading bytes needed to recognize a manifest block.
 const HEAD: usize = 16;
 
-/// A page of the pieces of disk number `disk`. Reads the beginning of those whose length a block may have, so
-/// it is for a thread that may block.
+/// Returns a page of the pieces on the node's disk at index `disk`. Blocking: reads the start of each piece
+/// whose length could be that of a manifest block.
 pub(crate) fn page(
     disks: &[Arc<DiskStore>],
     disk: u32,
@@ -29,7 +29,7 @@ pub(crate) fn page(
     let next = keys.last().copied().filter(|_| keys.len() == PAGE);
     let mut pieces = Vec::with_capacity(keys.len());
     for key in keys {
-        // Trash is about to go, and is passed over.
+        // Skip trash, which is about to be deleted.
         let Some(located) = store.locate(&key)? else { continue };
         pieces.push(HeldPiece {
             key,
@@ -44,8 +44,10 @@ pub(crate) fn page(
     Ok(PiecePage { incarnation, pieces, next, disks: disks.len() as u32 })
 }
 
-/// Whether it begins as a block does. A copy that can't be read does not: others may be good. The first shard
-/// of a chunk speaks for all of it, so it says no only if it is what it should be and long enough to tell.
+/// Returns whether a piece may belong to a manifest block, judging by its first bytes.
+///
+/// An unreadable replica gives false, since other replicas can be checked. Of an erasure-coded chunk only the
+/// first shard can tell, so it gives false only if it is intact and long enough.
 fn is_block(store: &DiskStore, key: &PoolChunk, located: &PieceLocation) -> bool {
     let chunk_length = located.shard.map_or(located.length, |s| s.chunk_length);
     if !may_be_block(chunk_length) || !located.fits(0) {

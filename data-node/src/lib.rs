@@ -1,11 +1,15 @@
-//! A data node: holds pieces on its disks, promises by signed receipt to keep them, hands them out.
+//! The data node: stores pieces (replicas or shards of chunks) on its disks, signs a receipt for each, and
+//! serves reads.
 //!
-//! The way of a put: `service.rs` checks it against the node's map; `put.rs` hashes the bytes as they come,
-//! cuts them into shards where the pool has such, and `relay.rs` sends them to the other slots;
-//! `disk/store.rs` appends them to the journal, enters them in the index and signs the receipt. Beside it,
-//! `heartbeat.rs` keeps the node registered and heard of, `backfill/mod.rs` fetches what its disks should
-//! hold and do not, and `scrub.rs` reads everything again. Deliberately absent: any decision about placement
-//! or deletion. A data node does what rows and feeds say.
+//! Write path: `service.rs` dispatches a put to `put.rs`, which checks it against the cluster map, hashes the
+//! bytes as they arrive and, in an erasure-coded pool, encodes them into shards. `relay.rs` forwards them to
+//! the other slots. `disk/store.rs` appends the piece to the journal, indexes it and signs the receipt.
+//!
+//! In the background, `heartbeat.rs` registers the node and sends heartbeats, `backfill/mod.rs` fetches
+//! missing pieces, and `integrity/scrub.rs` rereads all stored data.
+//!
+//! Placement and deletion are decided by the metadata nodes. A data node only follows the cluster map and the
+//! commit feed.
 
 mod backfill;
 mod capacity;

@@ -3,7 +3,7 @@
 use prometheus::{IntCounter, IntGaugeVec};
 use wmall_runtime::metrics::{Metrics, MetricsError, set};
 
-/// Of the scrub.
+/// Scrub metrics.
 #[derive(Clone)]
 pub(crate) struct ScrubMetrics {
     pub(crate) pieces: IntCounter,
@@ -31,13 +31,14 @@ impl ScrubMetrics {
         })
     }
 
-    /// A pass over this disk began then, or begins then because the last one has ended.
+    /// Records the start time of a disk's scrub pass. If the next pass is scheduled for the future, records
+    /// the current time instead.
     pub(crate) fn pass(&self, disk: &str, begun_ms: u64, now_ms: u64) {
         set(&self.begun.with_label_values(&[disk]), begun_ms.min(now_ms) / 1000);
     }
 }
 
-/// Of what was made anew, or moved here.
+/// Backfill metrics: pieces that were copied to or reconstructed on this node.
 #[derive(Clone)]
 pub(crate) struct BackfillMetrics {
     pieces: IntCounter,
@@ -58,7 +59,7 @@ impl BackfillMetrics {
         })
     }
 
-    /// A new piece of so many bytes is durable.
+    /// Counts a backfilled piece of `bytes` that has become durable.
     pub(crate) fn record(&self, bytes: u64) {
         self.pieces.inc();
         self.bytes.inc_by(bytes);

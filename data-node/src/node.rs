@@ -1,8 +1,8 @@
-//! Puts the parts together and runs them until a stop is asked for.
+//! Assembles a data node and runs it until shutdown is requested.
 //!
-//! Tasks: the heartbeat loop, the backfiller with one for each disk, the scrubber, the comparer of ranges,
-//! the reporter of bad pieces, the server with its connections, the operations endpoint. Threads: two a disk,
-//! the journal's writer and the index's.
+//! Tasks: the heartbeat loop, the reporter of bad pieces, certificate renewal, the RPC server with its
+//! connections, the operations endpoint, and for each disk backfill, scrub and range comparison. Threads, for
+//! each disk: the journal writer, the index writer and the compactor.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -34,12 +34,12 @@ use crate::service::{ReadRooms, Service};
 use crate::topology_cache::TopologyCache;
 use crate::topology_file;
 
-/// Bad pieces that may wait to be reported.
+/// Capacity of the queue of bad pieces that are waiting to be reported.
 const BAD_QUEUE: usize = 1024;
 
-/// Why a data node did not run.
+/// Error that prevents a data node from starting, or stops it.
 #[derive(Debug, thiserror::Error)]
-#[allow(missing_docs)] // Each is the error of the part it names.
+#[allow(missing_docs)] // Each variant wraps the error of the component it names.
 pub enum RunError {
     #[error(transparent)]
     Identity(#[from] IdentityError),
@@ -77,7 +77,7 @@ async fn run_node(config: Config, shutdown: Shutdown) -> Result<(), RunError> {
     let kept = topology_file::newest(folders(), cluster).unwrap_or_else(Topology::empty);
     endpoint.set_revoked(&kept.revoked);
     let metadata = Arc::new(Members::new(endpoint.clone(), &config.raw.metadata));
-    // As of before the start they may all have moved. Then those of the configuration are asked.
+    // The saved addresses may all be stale. The configured metadata nodes are then the fallback.
     metadata.learn(&kept.members);
     let map = Arc::new(TopologyCache::new(kept));
     let ready = Arc::new(AtomicBool::new(false));
@@ -160,15 +160,15 @@ async fn run_node(config: Config, shutdown: Shutdown) -> Result<(), RunError> {
         let control = async { if control.is_finished() { None } else { control.await.ok() } };
         let _ = tokio::join!(control, filler, scrubber, ranges);
     };
-    // One whose name was taken over has nothing to end in order.
+    // Skip the graceful shutdown if the cluster has rejected this process.
     let grace = if outcome.is_ok() { wmall_runtime::shutdown::GRACE } else { Duration::ZERO };
     let _ = tokio::time::timeout(grace, ending).await;
     disks.iter().for_each(|disk| disk.flush());
     outcome
 }
 
-/// A disk that does not open is left out: its pieces do not count, and the others go on. With none left the
-/// node does not start.
+/// Opens the configured disks, skipping those that fail to open; their pieces then count as unavailable.
+/// Fails if no disk opens, or if the process runs out of resources.
 fn open_disks(config: &Config, cluster: ClusterId) -> Result<Vec<Arc<DiskStore>>, RunError> {
     let mut places = KnownFolders::load(&config.raw.identity_dir)
         .inspect_err(|error| tracing::error!(%error, "cannot read the list of known disks"))
@@ -194,7 +194,8 @@ fn open_disks(config: &Config, cluster: ClusterId) -> Result<Vec<Arc<DiskStore>>
                 let starved = source.is_of_process();
                 let error = RunError::Disk { name: disk.name.to_string(), source };
                 if starved {
-                    // The disk is well: a start with more files or memory opens it.
+                    // The disk is not at fault: it will open once the process has more file descriptors or
+                    // memory.
                     return Err(error);
                 }
                 tracing::error!(
@@ -211,8 +212,10 @@ fn open_disks(config: &Config, cluster: ClusterId) -> Result<Vec<Arc<DiskStore>>
     }
 }
 
-/// Returns when a node has lost its last disk: nothing is left that it could do but mislead. It says so
-/// first, for a few heartbeats: what it holds is looked through after the restart, and does not count before.
+/// Returns once all disks have failed, which leaves the node useless.
+///
+/// It first waits a few heartbeats, so that the leader learns of the failure. The disks' pieces then do not
+/// count until they have been rechecked after a restart.
 async fn all_disks_failed(disks: &[Arc<DiskStore>]) {
     const LOOK: Duration = Duration::from_millis(200);
     const LAST_WORDS: Duration = Duration::from_secs(4);

@@ -1,4 +1,4 @@
-//! The answers of a data node to its operations endpoint: readiness, and its disks as metrics.
+//! Supplies the data node's readiness and disk metrics to the operations HTTP endpoint.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -10,10 +10,10 @@ use wmall_transport::Endpoint;
 
 use crate::disk::{DiskStore, Usage};
 
-/// The role, as `/version` and the metrics name it.
+/// Role name shown by `/version` and in the metrics.
 pub(crate) const ROLE: &str = "data-node";
 
-/// The answers.
+/// The data node's source of readiness and metrics for the operations endpoint.
 pub(crate) struct DataOps {
     disks: Arc<Vec<Arc<DiskStore>>>,
     endpoint: Endpoint,
@@ -22,7 +22,7 @@ pub(crate) struct DataOps {
     bytes: IntGauge,
     segments: IntGauge,
     disks_by_state: prometheus::IntGaugeVec,
-    /// A deprecated name of the first release.
+    /// Deprecated metric, kept for compatibility with the first release.
     writable: IntGauge,
     delay: Gauge,
     server: ServerMetrics,

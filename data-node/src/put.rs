@@ -1,10 +1,11 @@
-//! Taking in a chunk: hashed as it comes, relayed to the other slots while it comes, written, promised.
+//! Handles puts: receives and hashes a chunk, relays it to the other slots, writes the local piece and
+//! collects the receipts.
 //!
-//! Copies are relayed while the chunk comes. Shards are made here, once the whole chunk is known to be what
-//! it should be.
+//! Replicas are relayed while the chunk is still arriving. Shards are encoded on this node, once the whole
+//! chunk has been verified.
 //!
-//! Bounds: the room of chunks and their pieces that are under way (`room.rs`), one for clients' puts and one
-//! for relayed ones.
+//! Two memory budgets (`room.rs`) bound the chunks and shards in flight: one for puts from clients, one for
+//! relayed puts.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -24,10 +25,10 @@ use crate::relay::Relays;
 use crate::room::{Berth, IntakeRoom, LOOK, STEP};
 use crate::topology_cache::{TopologyCache, TopologyView};
 
-/// How long the bytes of a chunk may take to come.
+/// Timeout for receiving the bytes of a chunk.
 const RECEIVE_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Takes in chunks.
+/// Handler of put requests.
 pub(crate) struct PutHandler {
     endpoint: Endpoint,
     map: Arc<TopologyCache>,
@@ -35,8 +36,8 @@ pub(crate) struct PutHandler {
     metadata: Arc<Members>,
     asking: tokio::sync::Mutex<()>,
     room: Arc<IntakeRoom>,
-    /// For what other data nodes relay: a primary waits for its relays, so relays must never wait for
-    /// primaries.
+    /// Separate memory budget for relayed puts. A primary waits for its relays, so a relay that had to wait
+    /// for a primary could deadlock.
     relay_room: Arc<IntakeRoom>,
 }
 
@@ -52,7 +53,8 @@ impl PutHandler {
         Self { endpoint, map, disks, metadata, asking, room, relay_room }
     }
 
-    /// Takes in a chunk for one of this node's slots and relays it to those that the caller names.
+    /// Stores a chunk or shard in one of this node's slots, and relays it to the slots that the request
+    /// names.
     pub(crate) async fn put(
         &self,
         holder: &Holder,
@@ -118,7 +120,8 @@ impl PutHandler {
         relays.write_own(request.slot, async move { write(&disk, header, (parts, crc), cold, cuts).await });
         let wanted = if request.ack == Ack::All { usize::MAX } else { scheme.quorum() };
         let (receipts, failures) = relays.receipts(wanted).await;
-        // A disk of its own that refused is the put's error; one that is late is a slot like another.
+        // An error from the local disk fails the whole put. A local timeout counts as just one failed slot,
+        // provided that another slot returned a receipt.
         let own = failures.iter().find(|f| f.slot == request.slot);
         match own.filter(|f| f.error.code != ErrorCode::Timeout || receipts.is_empty()) {
             Some(refused) => Err(refused.error.clone()),
@@ -126,18 +129,18 @@ impl PutHandler {
         }
     }
 
-    /// The cluster's clock.
+    /// Returns the cluster time, in milliseconds since the Unix epoch.
     pub(crate) fn now_ms(&self) -> u64 {
         self.map.now_ms()
     }
 
-    /// The node's map.
+    /// Returns this node's current cluster map.
     pub(crate) fn known(&self) -> TopologyView {
         self.map.get()
     }
 
-    /// The map that the caller placed the chunk by. A caller that knows a later one than this node makes it
-    /// ask, rather than wait for the next heartbeat.
+    /// Returns the cluster map to check `request` against. If the caller used a newer replica set version
+    /// than this node knows, fetches the map instead of waiting for the next heartbeat.
     async fn map_for(&self, request: &PutRequest) -> Result<TopologyView, RpcError> {
         let known = self.map.get();
         let row = known.topology.row_of(request.pool, &request.chunk).map(|(_, row)| row.version);
@@ -163,13 +166,14 @@ impl PutHandler {
     }
 }
 
-/// The bytes of a put, hashed.
+/// The verified bytes of a put, with their CRC.
 struct Received {
     parts: Vec<Bytes>,
     crc: u32,
 }
 
-/// Receives exactly the announced bytes in time, hands each part to the relays, and checks the hash.
+/// Receives exactly the announced number of bytes within the timeout, forwards each part to the relays, and
+/// verifies the hash.
 async fn receive(
     request: &PutRequest,
     body: &mut Body,
@@ -182,7 +186,7 @@ async fn receive(
     let receiving = take_in(body, request.length as usize, berth, |part: &Bytes| {
         hasher.update(part);
         crc = crc32c::crc32c_append(crc, part);
-        // The last part waits for the verdict on the whole, so that no relay completes on bad bytes.
+        // Hold back the last part until the hash is verified, so that no relay completes with bad data.
         if let Some(before) = held.replace(part.clone()) {
             relays.feed_all(&before);
         }
@@ -197,8 +201,8 @@ async fn receive(
     Ok(Received { parts, crc })
 }
 
-/// Reads what was announced, never more than there is room for, and gives up on a sender that is too slow for
-/// others.
+/// Reads `length` bytes, reserving memory before each step. Fails if the sender is too slow while other puts
+/// wait for memory.
 async fn take_in(
     body: &mut Body,
     length: usize,
@@ -211,7 +215,7 @@ async fn take_in(
             room = length.min(room + STEP);
             berth.reach(room as u64).await;
         }
-        // One byte beyond the end would be one too many, and is asked for so that it is seen.
+        // At the end, try to read one more byte to detect a body that is too long.
         let most = (room - received).max(1);
         let next = match tokio::time::timeout(LOOK, body.next_of(most)).await {
             Ok(next) => next?,
@@ -232,7 +236,7 @@ async fn take_in(
     check_length(received, length).map(|()| parts)
 }
 
-/// Cuts a chunk that is known to be what it should be, on a thread that may work for long.
+/// Erasure-codes a verified chunk into shards, on a blocking thread.
 async fn cut(scheme: Scheme, chunk: Vec<Bytes>) -> Result<(Vec<Bytes>, Vec<Shard>), RpcError> {
     let cutting = move || {
         let chunk_length = chunk.iter().map(Bytes::len).sum::<usize>() as u32;
@@ -243,7 +247,8 @@ async fn cut(scheme: Scheme, chunk: Vec<Bytes>) -> Result<(Vec<Bytes>, Vec<Shard
     tokio::task::spawn_blocking(cutting).await.map_err(RpcError::internal)?
 }
 
-/// Clients send chunks, and data nodes what the pool keeps: copies or shards.
+/// Checks that a put has the right form. Clients send whole chunks; data nodes send replicas or shards,
+/// according to the pool's scheme.
 fn check_form(from: Role, request: &PutRequest, scheme: Scheme) -> Result<(), RpcError> {
     let wrong = |reason: &str| Err(RpcError::new(ErrorCode::BadRequest, reason));
     match request.shard {
@@ -264,7 +269,8 @@ fn check_form(from: Role, request: &PutRequest, scheme: Scheme) -> Result<(), Rp
     }
 }
 
-/// An upload that is fenced will not commit, and one from the future would not be fenced when it should.
+/// Rejects an upload that is fenced, since it cannot commit, and one that starts too far in the future, since
+/// it would be fenced too late.
 fn check_upload(disk: &DiskStore, request: &PutRequest, now_ms: u64) -> Result<(), RpcError> {
     let started = request.upload.started_ms();
     if started < disk.fenced_before_ms() {
@@ -280,8 +286,8 @@ fn check_upload(disk: &DiskStore, request: &PutRequest, now_ms: u64) -> Result<(
     Ok(())
 }
 
-/// Writes the piece, or promises the good one that is there already. `certain` says that this node has cut
-/// the chunk itself, and so knows that the piece is the only right one.
+/// Writes the piece, or issues a new receipt if an intact one is already stored. `certain` means that this
+/// node encoded the shard itself from the verified chunk, so the shard is known to be correct.
 async fn write(
     disk: &Arc<DiskStore>,
     header: PieceHeader,
@@ -295,9 +301,9 @@ async fn write(
     if let Some(receipt) = disk.stamp(header).await? {
         return Ok(receipt);
     }
-    // Cutting a chunk has one result, so of two different shards for a slot one is wrong. If this node has
-    // cut the chunk itself (`certain`), it replaces a staged shard: no commit can count on that one.
-    // Otherwise the stored shard stays if its bytes are intact.
+    // Encoding is deterministic, so of two different shards for a slot, one is wrong. A shard that this node
+    // encoded (`certain`) replaces a staged one, which no commit can rely on. Otherwise the stored shard is
+    // kept if its bytes are intact.
     let differs =
         header.shard.is_some() && there.slot == header.slot && there.digest(&header.key()) != header.digest();
     if differs && certain && there.state == PieceState::Staged {
@@ -357,11 +363,12 @@ mod tests {
         assert_eq!((relayed, held(&disk)), (Err(ErrorCode::BadReceipt), digest(b"staged first")));
         assert_eq!(write_shard(&disk, b"right", true).await, Ok(digest(b"right")));
         assert_eq!(held(&disk), digest(b"right"));
-        // A commit that stands on the promise of before is held against what is here now.
+        // The commit may rely on the replaced shard's receipt, so the current shard is reported for
+        // verification.
         let chunk = shard(b"").key();
         disk.follow(vec![FeedItem::Committed { chunk, counted: vec![DiskId(4)] }], None);
         let deadline = Instant::now() + Duration::from_secs(10);
-        // The doubt is noted before readers see the commit.
+        // The report is queued before the commit becomes visible to readers.
         while disk.locate(&chunk).unwrap().unwrap().state != PieceState::Live {
             assert!(Instant::now() < deadline, "the commit is not noticed");
             tokio::task::yield_now().await;

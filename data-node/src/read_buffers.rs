@@ -1,21 +1,20 @@
-//! Buffers for reads from the page cache. One comes back once the caller has acknowledged its bytes, so a
-//! large get neither zeroes memory nor has the kernel map it anew.
+//! Buffer pool for reads from the page cache. A buffer returns to the pool once the peer has acknowledged its
+//! bytes, so a large download avoids zeroing and mapping new memory.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
 
-/// Bytes that are read from the page cache at once: so many are copied in about the time that waking a thread
-/// takes.
+/// Bytes per read from the page cache. Copying this much takes about as long as waking a thread.
 pub(crate) const CACHED_PART: usize = 256 << 10;
-/// Buffers that are kept while nobody needs them.
+/// Maximum number of idle buffers in the pool.
 const KEPT: usize = 48;
 
-/// Those that are not in use, each of [`CACHED_PART`] bytes.
+/// Pool of idle buffers, each of [`CACHED_PART`] bytes.
 #[derive(Clone, Default)]
 pub(crate) struct ReadBuffers(Arc<Mutex<Vec<Vec<u8>>>>);
 
-/// A buffer in use.
+/// A buffer in use, which returns to its pool on drop.
 struct Lent {
     bytes: Vec<u8>,
     home: ReadBuffers,
@@ -26,9 +25,10 @@ impl ReadBuffers {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// So many bytes, if `read` fills all of them: the buffer may hold those of another caller before.
+    /// Returns `length` bytes filled in by `read`, or `None` if `read` returns false. `read` must overwrite
+    /// the whole buffer, which may hold another caller's data.
     pub(crate) fn fill(&self, length: usize, read: impl FnOnce(&mut [u8]) -> bool) -> Option<Bytes> {
-        // A short answer must not hold more memory than it has room for.
+        // Allocate short reads exactly: a pooled buffer would exceed the response's memory reservation.
         if length != CACHED_PART {
             let mut bytes = vec![0; length];
             return read(&mut bytes).then(|| bytes.into());

@@ -1,8 +1,10 @@
-//! A primary's relays: one task for each other slot, fed while the chunk comes (copies) or once it is cut
-//! (shards), and one that writes its own piece, whose disk may hang like any other.
+//! Relays a put from the primary (the data node that received it from the client) to the other slots.
 //!
-//! Bounds: a relay holds parts of its own chunk only, for which its put has taken room, and ends after
-//! [`RELAY_TIMEOUT`]; so does the wait for the disk.
+//! Each other slot has one task, which is fed as the chunk arrives (replicas) or once it is encoded (shards).
+//! The local write is a task too, since the local disk may hang like any other.
+//!
+//! A relay holds only parts of its own chunk, which the put's memory reservation covers. Relays and the wait
+//! for the local disk time out after [`RELAY_TIMEOUT`].
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -20,17 +22,17 @@ use wmall_transport::{Endpoint, Target};
 use crate::room::Berth;
 use crate::topology_cache::TopologyView;
 
-/// How long a put with its relays may take, from its beginning: less than the client waits for its answer.
+/// Timeout for a put and its relays, measured from the start of the put. Shorter than the client's timeout.
 const RELAY_TIMEOUT: Duration = Duration::from_secs(10);
-/// The time that a relay has at least, however late it begins.
+/// Minimum timeout of a relay, however late it starts.
 const LEAST_TIMEOUT: Duration = Duration::from_secs(1);
-/// How long a quorum waits for the slots that are late.
+/// How long to wait for the remaining slots once a quorum has returned receipts.
 const STRAGGLER_GRACE: Duration = Duration::from_millis(300);
 
 /// The relays of one put.
 pub(crate) struct Relays {
     endpoint: Endpoint,
-    /// Kept by every relay until it ends.
+    /// The put's memory reservation, which every relay holds until it finishes.
     room: Arc<Berth>,
     begun: Instant,
     feeds: Vec<Feed>,
@@ -38,7 +40,7 @@ pub(crate) struct Relays {
     failures: Vec<SlotFailure>,
 }
 
-/// The channel that feeds a relay. Dropped, it tells the relay that all has come.
+/// Channel that feeds data to one relay. Dropping it signals the end of the data.
 struct Feed {
     slot: u8,
     parts: mpsc::UnboundedSender<Bytes>,
@@ -49,8 +51,8 @@ impl Relays {
         Self { endpoint, room, begun, feeds: Vec::new(), running: JoinSet::new(), failures: Vec::new() }
     }
 
-    /// Starts a relay for each slot that the request names, of `length` bytes: of the chunk itself, or of the
-    /// slot's own shard.
+    /// Starts a relay for each slot that the request names. Each sends `length` bytes: the whole chunk, or
+    /// that slot's shard.
     pub(crate) fn start(
         &mut self,
         request: &PutRequest,
@@ -89,8 +91,7 @@ impl Relays {
         RELAY_TIMEOUT.saturating_sub(self.begun.elapsed()).max(LEAST_TIMEOUT)
     }
 
-    /// Writes the piece of the primary's own slot beside the relays. One whose disk is late goes on by
-    /// itself.
+    /// Writes the primary's own piece concurrently with the relays. A slow write continues in the background.
     pub(crate) fn write_own(
         &mut self,
         slot: u8,
@@ -105,36 +106,38 @@ impl Relays {
         self.running.spawn(writing.instrument(wmall_traces::step("write and sync")).in_current_span());
     }
 
-    /// Hands a part to all of them.
+    /// Sends a part of the chunk to all relays.
     pub(crate) fn feed_all(&self, part: &Bytes) {
         for feed in &self.feeds {
             let _ = feed.parts.send(part.clone());
         }
     }
 
-    /// Hands each its own piece.
+    /// Sends each relay the shard for its slot.
     pub(crate) fn feed_each(&self, pieces: &[Bytes]) {
         for feed in &self.feeds {
             let _ = pieces.get(usize::from(feed.slot)).map(|piece| feed.parts.send(piece.clone()));
         }
     }
 
-    /// Tells them that all has come.
+    /// Signals the end of the data to all relays.
     pub(crate) fn close(&mut self) {
         self.feeds.clear();
     }
 
-    /// Gathers receipts until `wanted` are there and the rest had its grace, or all have ended.
+    /// Collects receipts and failures until all slots have finished, or until `wanted` receipts have arrived
+    /// and the grace period for the rest has expired.
     pub(crate) async fn receipts(mut self, wanted: usize) -> (Vec<SignedReceipt>, Vec<SlotFailure>) {
         let (mut receipts, mut last) = (Vec::new(), None);
         loop {
             let next = self.running.join_next();
             let joined = if receipts.len() >= wanted {
-                // One grace for all of them.
+                // All remaining slots share one deadline.
                 let last = *last.get_or_insert_with(|| tokio::time::Instant::now() + STRAGGLER_GRACE);
                 match tokio::time::timeout_at(last, next).await {
                     Ok(joined) => joined,
-                    // Late ones go on by themselves; their pieces become tickets and are found there.
+                    // Late writes continue in the background. Their slots get repair tickets, and backfill
+                    // then finds the pieces already stored.
                     Err(_) => {
                         self.running.detach_all();
                         return (receipts, self.failures);

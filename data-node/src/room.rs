@@ -1,18 +1,20 @@
-//! Memory for chunks that are being taken in, shared among their senders.
+//! Memory budget for incoming chunks, shared among their senders.
 //!
-//! A put passes two bounds. Announced bytes count against their own holder only ([`ANNOUNCED`]), so a length
-//! that is claimed and never sent keeps no other holder out. Arrived bytes count for everybody ([`ARRIVED`]),
-//! and room for them is taken a [`STEP`] at a time before they are read.
+//! A put is subject to two limits. Announced bytes count only against the sending principal ([`ANNOUNCED`]),
+//! so announcing a length and never sending it blocks no other principal. Received bytes count against a
+//! shared budget ([`ARRIVED`]), and are reserved one [`STEP`] at a time before they are read.
 //!
-//! Why nothing locks up: puts that have come in part hold what they have and wait for more, so they could
-//! wait for each other. The oldest put that still needs room is therefore never refused any. It ends at the
-//! pace of its sender, and one that is slower than [`PACE`] while another holder waits gives its place up;
-//! then the next is the oldest. Only one put at a time has more than there is room for, and the next one
-//! waits until that has ended. So all of it is at most [`ARRIVED`] and one chunk with its pieces. A primary
-//! waits for its relays, so these have a room of their own: no put of a user takes what a relay needs. The
-//! bytes of a relayed put come only as fast as its primary finds room for them. One that is held up that way
-//! gives its place up like any slow sender, and in this room for a relay of the same primary, too: else a
-//! primary's put could wait for a relay that waits behind a relay of a put that waits for the first one.
+//! Partly received puts hold memory while waiting for more, so they could deadlock. These rules prevent that:
+//!
+//! - The oldest put that still needs memory may exceed the budget. Only one put at a time does so, and the
+//!   next waits until it has finished. Memory use is therefore at most [`ARRIVED`] plus one chunk and its
+//!   shards.
+//! - A put whose sender is slower than [`PACE`] while another principal waits is rejected, so the next put
+//!   becomes the oldest.
+//! - A primary waits for its relays, so relayed puts have a separate budget that client puts cannot use.
+//! - A relayed put arrives only as fast as its primary can reserve memory. If that stalls it, it is rejected
+//!   like any slow sender, even in favour of another relay from the same primary. Otherwise a put could wait
+//!   for its relay, which is queued behind the relay of a second put, which waits for the first.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -26,57 +28,58 @@ use wmall_transport::{Holder, Reservation, Room};
 
 const MIB: u64 = 1 << 20;
 
-/// Bytes that puts of one holder may have announced, chunks and their pieces together. There is no bound for
-/// all.
+/// Maximum bytes that one principal's puts may have announced, counting both chunks and their shards. There
+/// is no limit across principals.
 const ANNOUNCED: u64 = 40 * MIB;
-/// Announced bytes of relayed puts, whose holder is their primary: one of its users must not use up what it
-/// has for all.
+/// Maximum announced bytes for the relayed puts of one primary. Larger than `ANNOUNCED`, so that one client
+/// cannot use up the primary's whole allowance.
 const RELAYED: u64 = 4 * ANNOUNCED;
-/// Bytes that have come, and pieces that were cut of them.
+/// Shared budget for received bytes and the shards encoded from them.
 const ARRIVED: Bounds = Bounds { room: 48 * MIB, most: 48 * MIB, kept: 8 * MIB, first: 8 * MIB, reserve: 0 };
-/// Bytes that room is taken for at once.
+/// Bytes of memory reserved at a time.
 pub(crate) const STEP: usize = 256 << 10;
-/// How long a put waits for room that its own holder's puts take up.
+/// How long a put waits for its principal's other puts to free up announced bytes.
 const ROOM_TIMEOUT: Duration = Duration::from_secs(5);
-/// Bytes a second that a sender must keep up while other holders wait.
+/// Minimum rate, in bytes per second, that a sender must sustain while other principals wait.
 const PACE: u64 = 256 << 10;
-/// How long a put is not judged by its pace.
+/// Grace period at the start of a put, during which its rate is not checked.
 const SETTLING: Duration = Duration::from_secs(1);
-/// Between looks at whether a put is the oldest by now, or too slow.
+/// Interval between checks of whether a put has become the oldest or is too slow.
 pub(crate) const LOOK: Duration = Duration::from_millis(250);
 
-/// True if a sender must give its place up.
+/// Returns whether a sender is too slow and must be rejected.
 fn is_too_slow(received: u64, elapsed: Duration, others_wait: bool) -> bool {
     others_wait && elapsed > SETTLING && u128::from(received) * 1000 < u128::from(PACE) * elapsed.as_millis()
 }
 
-/// Puts that still take room, in the order in which they came, and how many of each holder's wait.
+/// The puts that still need memory, in arrival order, and the number of waiting puts per principal.
 #[derive(Default)]
 struct Queue {
     next: u64,
     growing: BTreeMap<u64, Holder>,
-    /// The put that has more than there was room for, until it ends.
+    /// The put that was allowed to exceed the budget, until it finishes.
     forced: Option<u64>,
     waiting: BTreeMap<Holder, usize>,
 }
 
-/// The room of one kind of puts.
+/// Memory budget for one kind of put: from clients, or relayed.
 pub(crate) struct IntakeRoom {
     announced: Room<Holder>,
     most_announced: u64,
-    /// A holder stands for many senders: they are slow for each other as well.
+    /// True for relayed puts. One principal then represents many senders, so a slow put also yields to puts
+    /// of the same principal.
     relayed: bool,
     arrived: Room<Holder>,
     queue: Mutex<Queue>,
 }
 
-/// A put's part of the room, until it is dropped.
+/// One put's reservation in the memory budget, released on drop.
 pub(crate) struct Berth {
     room: Arc<IntakeRoom>,
     holder: Holder,
     number: u64,
     begun: Instant,
-    /// Milliseconds that it has waited for room: its sender is not to blame for them.
+    /// Milliseconds spent waiting for memory, which do not count against the sender's rate.
     waited_ms: AtomicU64,
     _announced: Reservation<Holder>,
     arrived: Reservation<Holder>,
@@ -105,9 +108,9 @@ impl IntakeRoom {
         self.queue().waiting.keys().any(|waiting| self.relayed || waiting != holder)
     }
 
-    /// Lets a put begin that will need so much: once its own holder's other puts leave room for it.
+    /// Admits a put that announces `bytes`, waiting until that fits within its principal's limit.
     pub(crate) async fn begin(self: &Arc<Self>, holder: &Holder, bytes: u64) -> Result<Arc<Berth>, RpcError> {
-        // A chunk that takes more than that with all its pieces has the room to itself.
+        // A put that exceeds the limit by itself takes the principal's whole allowance.
         let bytes = bytes.min(self.most_announced);
         let announced = self.announced.take(holder.clone(), false, bytes, ROOM_TIMEOUT).await;
         let busy = |_| {
@@ -127,7 +130,8 @@ impl IntakeRoom {
 }
 
 impl Berth {
-    /// Takes room up to so many bytes in all, waiting for others to end if there is none.
+    /// Grows the reservation to `bytes` in total, waiting for other puts to finish if the budget is
+    /// exhausted.
     pub(crate) async fn reach(&self, bytes: u64) {
         let more = bytes.saturating_sub(self.arrived.size());
         if more == 0 || self.arrived.grow(more).is_ok() {
@@ -148,12 +152,13 @@ impl Berth {
             if self.may_force() {
                 return self.arrived.force(more);
             }
-            // A put that has all it needs gives nothing back yet, and still makes another one the oldest.
+            // Poll as well: when an older put stops growing, this one may become the oldest without any
+            // memory being released.
             let _ = tokio::time::timeout(LOOK, given).await;
         }
     }
 
-    /// Refuses a sender that is too slow for those who wait.
+    /// Fails if the sender is too slow while other puts wait for memory.
     pub(crate) fn check_pace(&self, received: u64) -> Result<(), RpcError> {
         let others_wait = self.room.others_wait(&self.holder);
         let waited = Duration::from_millis(self.waited_ms.load(Ordering::Relaxed));
@@ -165,13 +170,13 @@ impl Berth {
         Err(RpcError::new(ErrorCode::Busy, reason).hint("send fewer chunks concurrently, and try again"))
     }
 
-    /// The put needs no more room than it has.
+    /// Records that the put needs no more memory.
     pub(crate) fn has_all(&self) {
         self.room.queue().growing.remove(&self.number);
     }
 
-    /// True if this is the oldest put, and none but it has more than there is room for. It is that put from
-    /// then on.
+    /// Claims the right to exceed the budget. Succeeds only if this is the oldest put that needs memory and
+    /// no other put holds that right.
     fn may_force(&self) -> bool {
         let mut queue = self.room.queue();
         let oldest = queue.growing.keys().next() == Some(&self.number);
@@ -191,7 +196,7 @@ impl Drop for Berth {
     }
 }
 
-/// A put that waits, as long as it does.
+/// Guard that counts a put as waiting for memory until it is dropped.
 struct Waiting<'a>(&'a Berth);
 
 impl<'a> Waiting<'a> {
@@ -260,7 +265,7 @@ mod tests {
             running.spawn(async move {
                 let berth = room.begin(&holder(&format!("user-{n}")), 16 * MIB).await.unwrap();
                 berth.reach(5 * MIB).await;
-                // All have a part by now, and what all of them want is more than there is.
+                // Every put now holds some memory, and together they need more than the budget.
                 barrier.wait().await;
                 berth.reach(16 * MIB).await;
                 let taken = room.arrived.standing(&berth.holder).room;

@@ -1,5 +1,5 @@
-//! Answers calls. Bytes in the page cache are sent at once. Reads of the disk are made on blocking
-//! threads, as many at once as [`READS`] says.
+//! The data node's RPC handler. Data in the page cache is sent directly. Disk reads run on blocking threads,
+//! with their concurrency limited by [`READS`].
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
@@ -32,18 +32,18 @@ use crate::inventory;
 use crate::put::PutHandler;
 use crate::read_buffers::{CACHED_PART, ReadBuffers};
 
-/// Parts that are read at once.
+/// Concurrency limits for reading parts of pieces.
 const READS: Bounds = Bounds { room: 64, most: 40, kept: 24, first: 4, reserve: 16 };
-/// Pieces that are read whole and hashed at once, because somebody asked for it.
+/// Concurrency limits for `CheckPiece` requests, each of which reads and hashes a whole piece.
 const CHECKS: Bounds = Bounds { room: 16, most: 4, kept: 8, first: 2, reserve: 4 };
-/// How long one of these waits for its turn.
+/// How long a read or check waits for a permit.
 const TURN: Duration = Duration::from_secs(10);
-/// Doubts of callers about pieces that are what the disk wrote, as they are passed on to the metadata nodes.
+/// Rate limit for reporting to the metadata nodes the intact shards whose digest a caller disputes.
 const DOUBTS: Rate = Rate { a_second: 5, burst: 100 };
-/// Bytes that are read from the disk and sent at once.
+/// Bytes per disk read when streaming a piece.
 const READ_PART: usize = 1 << 20;
 
-/// Turns at the disks.
+/// Concurrency limits, rate limit and buffers that all reads share.
 pub(crate) struct ReadRooms {
     reads: Room<Holder>,
     checks: Room<Holder>,
@@ -58,8 +58,10 @@ impl ReadRooms {
     }
 }
 
-/// A turn of one's own, or of the cluster's nodes, after those before it. It goes to the thread that reads: a
-/// caller that gives up must not make room for another while a disk that hangs still has the thread.
+/// Waits in line for a read permit. Privileged roles may also use the reserve.
+///
+/// Move the permit into the thread that reads. A cancelled caller must not release it while a hung disk still
+/// blocks that thread.
 async fn turn(room: &Room<Holder>, holder: &Holder) -> Result<Reservation<Holder>, RpcError> {
     let turn = room.take(holder.clone(), holder.role.is_privileged(), 1, TURN).await;
     let busy = |_| {
@@ -68,7 +70,7 @@ async fn turn(room: &Room<Holder>, holder: &Holder) -> Result<Reservation<Holder
     turn.map_err(busy).map_err(|e| e.hint("send fewer requests concurrently, and try again"))
 }
 
-/// Everything a call may need.
+/// State shared by all RPC handlers.
 pub(crate) struct Service {
     pub(crate) disks: Arc<Vec<Arc<DiskStore>>>,
     pub(crate) puts: PutHandler,
@@ -80,7 +82,7 @@ pub(crate) struct Service {
 }
 
 impl Service {
-    /// Answers a call. True if the answer is no error.
+    /// Handles a data request and sends the response. Returns true on success.
     async fn answer(&self, peer: &Peer, request: DataRequest, mut body: Body, mut replier: Replier) -> bool {
         let holder = Arc::new(peer.actor());
         let answer = match request {
@@ -108,9 +110,8 @@ impl Service {
         ok
     }
 
-    /// The disk that has a piece of this chunk, of this slot if one is named. Copies are the same in every
-    /// slot. The piece on the disk that was asked for, and on whichever has one if none was. A disk whose
-    /// number is not known yet may be that one.
+    /// Finds a piece of a chunk, optionally restricted to one disk and one slot. A replica matches any slot.
+    /// Disks that have no id yet are always searched, since one of them may be the requested disk.
     fn find(
         &self,
         key: &PoolChunk,
@@ -147,7 +148,8 @@ impl Service {
             RpcError::new(ErrorCode::RangeOutOfBounds, reason)
         })?;
         let length = left.min(request.length);
-        // The first part is read before anything is said, so that a disk's error is still an answer.
+        // Read the first part before starting the response, so that a disk error can still be returned as an
+        // RPC error.
         let mut at = request.offset;
         let end = request.offset + length;
         let answers = replier.answers();
@@ -170,7 +172,7 @@ impl Service {
         Ok(())
     }
 
-    /// A piece is denied that is here: a lie, of which there is none but in tests.
+    /// Pretends that the piece is missing if a test has injected the `withhold` fault.
     fn deny(&self, key: &PoolChunk) -> Result<(), RpcError> {
         #[cfg(feature = "testing")]
         if crate::injected::active().withhold {
@@ -255,16 +257,17 @@ impl Service {
             tracing::error!(disk = %disk.name, chunk = %key.chunk, "a requested check found a corrupt piece");
             self.report(disk, key, None);
         } else if located.shard.is_some() && digest.is_some_and(|d| d != located.digest(&key)) {
-            // A shard that is what its own header says may be another one than was committed. The caller gets
-            // the answer to its own question. The metadata nodes judge the shard by the committed digests.
+            // The shard matches its own header but not the caller's digest, so it may not be the committed
+            // one. Tell the caller that it is bad, and let the metadata nodes compare it with the committed
+            // digest.
             self.report_doubted(disk, key, &located);
             return Ok(Response::Checked(PieceCheck::Bad));
         }
         Ok(Response::Checked(found))
     }
 
-    /// Has the metadata nodes hold a piece against what was committed; not for every question of a caller who
-    /// asks many.
+    /// Asks the metadata nodes to compare a shard with the committed digest. Reports beyond the rate limit
+    /// are dropped.
     fn report_doubted(&self, disk: Arc<DiskStore>, key: PoolChunk, located: &PieceLocation) {
         let mut doubts = self.rooms.doubts.lock().unwrap_or_else(PoisonError::into_inner);
         if doubts.take(&(), DOUBTS) {
@@ -273,14 +276,14 @@ impl Service {
         }
     }
 
-    /// A full queue is no loss: its next reader reports it again.
+    /// Queues a bad piece for reporting. If the queue is full, drops the report; the next read repeats it.
     fn report(&self, disk: Arc<DiskStore>, key: PoolChunk, doubted: Option<DoubtedPiece>) {
         let _ = self.bad.try_send(BadPiece { disk, key, doubted });
     }
 
-    /// A piece is not here. If the row says that it should be, the metadata nodes decide whether its chunk is
-    /// committed at all, and only then make a ticket of it. A slot that is another node's is no business of
-    /// ours, and one that is not vouched for is being looked through anyway.
+    /// Queues a report of a missing piece, if the replica set assigns it to a clean slot on this node. The
+    /// metadata nodes create a repair ticket only if the chunk is committed. Dirty slots are skipped, since
+    /// backfill checks them anyway.
     fn report_if_ours(&self, by: &NodeName, key: PoolChunk, disk: Option<DiskId>, slot: Option<u8>) {
         let known = self.puts.known();
         let Some((_, row)) = known.topology.row_of(key.pool, &key.chunk) else { return };
@@ -295,8 +298,8 @@ impl Service {
         }
     }
 
-    /// Reads the next part; the place among the readers is held no longer than that, however slowly the
-    /// caller takes it. A piece that cannot be read is reported like a rotten one.
+    /// Reads the next part of a piece, or returns `None` at the end. The read permit is held only during the
+    /// read, however slowly the caller consumes the data. An unreadable piece is reported as corrupt.
     async fn read_part(
         &self,
         (holder, answers): (&Holder, &Answers),
@@ -311,7 +314,7 @@ impl Service {
         }
         let [cached, length] = [CACHED_PART, READ_PART].map(|part| part.min((end - at) as usize));
         let room = answers.room(length).await?;
-        // A look at the page cache takes a turn too: where it misses, the kernel begins to read ahead.
+        // A page cache read needs a permit too, because a miss triggers kernel readahead.
         let turn = turn(&self.rooms.reads, holder).await?;
         if let Some(bytes) = self.rooms.buffers.fill(cached, |buffer| disk.read_cached(&located, at, buffer))
         {
@@ -320,7 +323,7 @@ impl Service {
         let (store, key) = (disk.clone(), *key);
         let reading = tokio::task::spawn_blocking(move || {
             let read = store.read(&located, at, length).or_else(|error| match store.locate(&key) {
-                // It may have been moved, and its old place removed, since it was found.
+                // Compaction may have moved the piece and deleted its old segment since the lookup.
                 Ok(Some(now)) if now.position != located.position => store.read(&now, at, length),
                 _ => Err(error),
             });
@@ -342,7 +345,7 @@ impl Service {
     }
 }
 
-/// The bytes of an answer. A node that lies, as only tests have one, spoils them.
+/// Returns `bytes` unchanged, unless a test has injected the `wrong_bytes` fault.
 fn to_send(bytes: Bytes) -> Bytes {
     #[cfg(feature = "testing")]
     if crate::injected::active().wrong_bytes
@@ -357,8 +360,8 @@ impl Handler for Service {
     async fn handle(&self, call: Incoming) {
         let Incoming { peer, request, body, replier } = call;
         let (kind, started) = (request.kind(), Instant::now());
-        // Relays are part of a client's put; reads by other data nodes are backfill themselves.
-        // Calls of metadata nodes are no client's business either.
+        // Relayed puts count as client activity. Reads by other data nodes (backfill) and requests from
+        // metadata nodes do not.
         if !matches!(peer.role, Role::Data | Role::Metadata) || kind == CallKind::Put {
             self.load.record(started);
         }

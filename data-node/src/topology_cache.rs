@@ -1,4 +1,5 @@
-//! The node's copy of the cluster's map, and who is silent. Written by the heartbeat loop, read by every put.
+//! The node's cached cluster map and set of unresponsive nodes. The heartbeat loop updates them, and every
+//! put reads them.
 
 use std::collections::HashSet;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -11,29 +12,29 @@ use wmall_proto::topology::{EncodedMap, NodeInfo, TopologyDelta};
 use wmall_proto::{DiskId, ErrorCode, NodeName, PgRow, PoolId, Role, RpcError, Topology};
 use wmall_transport::Target;
 
-/// The present map.
+/// A snapshot of the cluster map and the unresponsive nodes.
 #[derive(Clone)]
 pub(crate) struct TopologyView {
     pub(crate) topology: Arc<Topology>,
     pub(crate) suspects: Arc<HashSet<NodeName>>,
-    /// The map for those who ask for it, encoded for the first of them.
+    /// The encoded map, computed when a peer first requests it.
     encoded: Arc<OnceLock<EncodedMap>>,
 }
 
-/// The copy.
+/// Shared cache of the cluster map, capacity level and cluster time.
 pub(crate) struct TopologyCache {
     known: RwLock<TopologyView>,
-    /// This map may be of another life of the metadata: from before a start, or a restore. Then the next map
-    /// that comes counts, whatever its version.
+    /// Set if the cached map may be invalid, for example after a start or a metadata restore. The next map
+    /// received then replaces it, whatever its version.
     doubted: AtomicBool,
-    /// How full the cluster is, by the last heartbeat's answer.
+    /// The cluster's capacity level, from the latest heartbeat response.
     level: Mutex<CapacityLevel>,
-    /// The cluster's clock as it was heard last, and when.
+    /// The cluster time last received, in milliseconds, and when it was received.
     time: Mutex<Option<(u64, Instant)>>,
 }
 
 impl TopologyCache {
-    /// Begins with what is known from before.
+    /// Creates a cache from a previously saved map, which the first map received will replace.
     pub(crate) fn new(topology: Topology) -> Self {
         let known =
             TopologyView { topology: Arc::new(topology), suspects: Arc::default(), encoded: Arc::default() };
@@ -41,13 +42,14 @@ impl TopologyCache {
         Self { known, doubted: AtomicBool::new(true), level, time: Mutex::default() }
     }
 
-    /// The version to ask with: none, if what is known is doubted.
+    /// Returns the map version to send in requests, or 0 to request the full map if the cached one may be
+    /// invalid.
     pub(crate) fn version(&self) -> u64 {
         if self.doubted.load(Ordering::Acquire) { 0 } else { self.get().topology.version }
     }
 
-    /// The cluster's clock, in milliseconds since the Unix epoch: moved on from where it was heard last, and
-    /// this node's own before it was heard at all.
+    /// Returns the cluster time in milliseconds since the Unix epoch, extrapolated from the last value
+    /// received. Uses the local clock until the first value arrives.
     pub(crate) fn now_ms(&self) -> u64 {
         let time = *self.time.lock().unwrap_or_else(PoisonError::into_inner);
         let moved = |(ms, at): (u64, Instant)| ms.saturating_add(at.elapsed().as_millis() as u64);
@@ -55,7 +57,7 @@ impl TopologyCache {
     }
 
     pub(crate) fn set_time(&self, now_ms: u64) {
-        // A cluster that has just begun has no clock yet.
+        // A new cluster reports 0 until its clock is set.
         let heard = (now_ms > 0).then(|| (now_ms, Instant::now()));
         *self.time.lock().unwrap_or_else(PoisonError::into_inner) = heard;
     }
@@ -64,8 +66,8 @@ impl TopologyCache {
         *self.level.lock().unwrap_or_else(PoisonError::into_inner) = level;
     }
 
-    /// Refuses a writer that has to wait until there is room. Chunks from other data nodes are part of a put
-    /// that was taken, or of a repair.
+    /// Rejects a write if the cluster is too full for the sender's role. Writes from data nodes always pass,
+    /// since they belong to an accepted put or a repair.
     pub(crate) fn check_level(&self, from: Role) -> Result<(), RpcError> {
         let level = *self.level.lock().unwrap_or_else(PoisonError::into_inner);
         let stop = match from {
@@ -81,7 +83,7 @@ impl TopologyCache {
             .hint("check usage with `wmall capacity`; delete data, or add disks or nodes"))
     }
 
-    /// The metadata began another life.
+    /// Marks the cached map as invalid because the metadata has a new incarnation, as after a restore.
     pub(crate) fn invalidate(&self) {
         self.doubted.store(true, Ordering::Release);
     }
@@ -105,8 +107,10 @@ impl TopologyCache {
         Ok(())
     }
 
-    /// Makes changes to what is known. Those for another version were overtaken: the next heartbeat names the
-    /// one that is here. If they are for this one and do not fit, it asks for the whole map.
+    /// Applies a delta to the cached map.
+    ///
+    /// A delta for another base version is ignored, and the next heartbeat reports the cached version. If the
+    /// base matches but the delta does not apply, the next heartbeat requests the full map.
     pub(crate) fn change(&self, changes: TopologyDelta) {
         let mut known = self.known.write().unwrap_or_else(PoisonError::into_inner);
         if self.doubted.load(Ordering::Acquire) || changes.base != known.topology.version {
@@ -120,12 +124,12 @@ impl TopologyCache {
 }
 
 impl TopologyView {
-    /// The map as it travels.
+    /// Returns the map in its wire encoding.
     pub(crate) fn encoded(&self) -> EncodedMap {
         self.encoded.get_or_init(|| EncodedMap::of(&self.topology)).clone()
     }
 
-    /// The row of a chunk, if the caller placed it by the same version.
+    /// Returns a chunk's replica set. Fails with `StaleRow` if its version is not `version`.
     pub(crate) fn row(
         &self,
         pool: PoolId,
@@ -144,7 +148,7 @@ impl TopologyView {
         Ok(row)
     }
 
-    /// The node of a disk, unless it is silent.
+    /// Returns the RPC target of the node that has `disk`. Fails if that node is unresponsive.
     pub(crate) fn target(&self, disk: DiskId) -> Result<Target, RpcError> {
         let unknown = || RpcError::not_found(format!("{disk} in this node's cluster map"));
         let node: &NodeInfo = self.topology.node_of(disk).ok_or_else(unknown)?;

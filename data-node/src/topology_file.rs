@@ -1,9 +1,9 @@
-//! The last map that the node has seen, beside each disk's data. With it a node that starts knows at once
-//! whose certificates are refused, and a cluster that has lost its metadata finds its pools, rows and disks
-//! again.
+//! Saves the latest cluster map in each disk's directory. From it a starting node immediately knows the
+//! revoked certificates, and a cluster that has lost its metadata can recover its pools, replica sets and
+//! disks.
 //!
-//! Only a copy: what the metadata nodes say overrules it, and one that is missing or damaged is as good as
-//! none.
+//! The file is only a cache: the metadata nodes' map takes precedence, and a missing or damaged file is
+//! ignored.
 
 use std::fs;
 use std::path::Path;
@@ -13,21 +13,21 @@ use wmall_proto::{Topology, codec};
 use wmall_runtime::folder::write_durably;
 
 const FILE: &str = "map";
-/// The copy, and one whose writing was cut short.
+/// Names of the map file and of the temporary file that an interrupted write leaves behind.
 pub(crate) const FILES: [&str; 2] = [FILE, "map.new"];
 const MAGIC: &[u8; 8] = b"WMALLMAP";
 const VERSION: u8 = 3;
 const VERSION_OF_FORMAT_1: u8 = 2;
 
-/// Whether the first release wrote the copy of the map in this directory.
+/// Returns whether the first release wrote the map file in this directory.
 pub(crate) fn is_format_1(folder: &Path) -> bool {
     let bytes = std::fs::read(folder.join(FILE)).unwrap_or_default();
     bytes.strip_prefix(MAGIC).and_then(<[u8]>::first) == Some(&VERSION_OF_FORMAT_1)
 }
-/// Magic, version and zeros, cluster.
+/// Header size in bytes: magic, version, zero padding and cluster id.
 const HEAD: usize = 32;
 
-/// Writes the map to a disk's folder, durably, over the one before.
+/// Durably replaces the map file in a disk's directory.
 pub(crate) fn save(folder: &Path, cluster: ClusterId, map: &Topology) -> std::io::Result<()> {
     let mut bytes = MAGIC.to_vec();
     bytes.extend_from_slice(&[VERSION, 0, 0, 0, 0, 0, 0, 0]);
@@ -38,7 +38,7 @@ pub(crate) fn save(folder: &Path, cluster: ClusterId, map: &Topology) -> std::io
     write_durably(folder, FILE, &bytes, 0o644)
 }
 
-/// The newest map on these disks; none if there is no good one.
+/// Returns the newest valid map in these directories, if there is one.
 pub(crate) fn newest<'a>(folders: impl Iterator<Item = &'a Path>, cluster: ClusterId) -> Option<Topology> {
     folders.filter_map(|folder| load(folder, cluster)).max_by_key(|map| map.version)
 }

@@ -1,6 +1,6 @@
 //! Backs off from placement groups with a piece that could not be fetched, so that other groups need not
 //! wait. A group's pause begins at 2 s and doubles with each failure, up to 60 s. All pauses end when the set
-//! of silent nodes changes.
+//! of unresponsive nodes changes.
 
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
@@ -9,10 +9,10 @@ use std::time::{Duration, Instant};
 use wmall_proto::NodeName;
 use wmall_proto::pg::PgKey;
 
-/// For so long a group is left out first, growing up to the second number.
+/// Initial backoff of a placement group. Doubles up to `LONGEST`.
 const FIRST: Duration = Duration::from_secs(2);
 const LONGEST: Duration = Duration::from_secs(60);
-/// So many are left out at most: a question names them all.
+/// Maximum number of placement groups in backoff. Each `ListMissing` request carries all of them.
 const MOST: usize = 4000;
 
 struct Pause {
@@ -20,7 +20,7 @@ struct Pause {
     length: Duration,
 }
 
-/// The groups, of one disk.
+/// Backoff state of one disk's placement groups.
 #[derive(Default)]
 pub(crate) struct Backoff {
     // Bounded by `MOST`.
@@ -29,10 +29,10 @@ pub(crate) struct Backoff {
 }
 
 impl Backoff {
-    /// Something of a group could not be had. False if there are so many already that it is better to stop
-    /// for a while.
+    /// Starts or doubles the backoff of `group`. Returns false if too many groups are in backoff already; the
+    /// caller should then pause.
     pub(crate) fn add(&mut self, group: PgKey, now: Instant) -> bool {
-        // One that has not been asked about for long is not wanted any more.
+        // Forget groups whose backoff expired long ago: they no longer need backfill.
         self.pauses.retain(|_, pause| now < pause.until + LONGEST);
         let before = self.pauses.get(&group).map(|pause| pause.length);
         if before.is_none() && self.pauses.len() >= MOST {
@@ -43,17 +43,17 @@ impl Backoff {
         true
     }
 
-    /// All of a group could be had.
+    /// Resets the backoff of `group`.
     pub(crate) fn remove(&mut self, group: &PgKey) {
         self.pauses.remove(group);
     }
 
-    /// Those that are left out now.
+    /// Returns the placement groups that are in backoff at `now`.
     pub(crate) fn now(&self, now: Instant) -> Vec<PgKey> {
         self.pauses.iter().filter(|(_, pause)| now < pause.until).map(|(group, _)| *group).collect()
     }
 
-    /// Takes the nodes that do not answer now. If they are others than before, all groups are tried again.
+    /// Updates the set of unresponsive nodes. If it has changed, resets all backoffs.
     pub(crate) fn hear(&mut self, suspects: &Arc<HashSet<NodeName>>) {
         if self.suspects != *suspects {
             self.suspects = suspects.clone();

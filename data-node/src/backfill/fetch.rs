@@ -1,5 +1,5 @@
-//! Getting one piece that a disk should hold: its own if it is good, the very one from where the slot comes
-//! from, a copy from another slot, or a shard that is made from others.
+//! Obtains one missing piece. The sources, in order of preference: an intact piece already on this disk, the
+//! slot's previous disk, a replica in another slot, or reconstruction from other shards.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -17,15 +17,17 @@ use wmall_transport::{Target, collect};
 use crate::backfill::Backfiller;
 use crate::disk::{DiskStore, PieceHeader};
 
-/// How long the reading of one piece may take, without the rests in between.
+/// Timeout for reading one piece, not counting throttling pauses.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(30);
-/// Pieces fetched for a backfill belong to no upload: only chunks that are committed are fetched, and nothing
-/// else has to hold them.
+/// Placeholder upload id for backfilled pieces. Only committed chunks are backfilled, so the commit alone
+/// retains them.
 const BACKFILL: UploadId = UploadId([0; 16]);
 
 impl Backfiller {
-    /// Gets one piece: from this disk itself if it has a good one, else as a copy from another slot, or made
-    /// from the shards of others. With whether it is new here.
+    /// Obtains one piece and returns its receipt, with true if the piece was newly written.
+    ///
+    /// Uses the local piece if it is intact. Otherwise copies a replica from another slot, or reconstructs
+    /// the shard.
     pub(crate) async fn fetch(
         &self,
         disk: &Arc<DiskStore>,
@@ -44,7 +46,7 @@ impl Backfiller {
         if digest != Some(UNKNOWN_DIGEST)
             && let Some(receipt) = vouched(disk, header(digest)).await?
         {
-            // That was a piece read and hashed.
+            // Verifying the local piece was disk work too, so throttle.
             self.throttle(begun).await;
             return Ok((receipt, false));
         }
@@ -55,12 +57,12 @@ impl Backfiller {
             }
         };
         let (header, begun) = (header(digest), Instant::now());
-        // Only now is it known what it should be.
+        // The expected digest may only be known now, so check the local piece again.
         if let Some(receipt) = vouched(disk, header).await? {
             self.throttle(begun).await;
             return Ok((receipt, false));
         }
-        // A disk that is filled must not push out of the cache what clients read.
+        // Bypass the page cache, so that backfill does not evict data that clients read.
         let bytes = parts.iter().map(Bytes::len).sum::<usize>() as u64;
         let receipt = disk.put(header, parts, crc, true).await?;
         self.metrics.record(bytes);
@@ -68,15 +70,15 @@ impl Backfiller {
         Ok((receipt, true))
     }
 
-    /// Rests from a step that began then, if clients are served.
+    /// Pauses in proportion to the time since `begun`, if clients are active.
     async fn throttle(&self, begun: Instant) {
         let _frame = Frame::enter("throttling");
         let now = Instant::now();
         tokio::time::sleep(self.load.rest(now - begun, now)).await;
     }
 
-    /// Reads a piece from another disk and holds it against its digest: in steps, with rests in between,
-    /// while clients are served here.
+    /// Reads a piece from another disk and verifies it against its digest, if known. While this node has
+    /// active clients, reads in small steps with pauses between them.
     async fn read(
         &self,
         target: &Target,
@@ -117,8 +119,8 @@ impl Backfiller {
         Err(RpcError::new(ErrorCode::HashMismatch, reason))
     }
 
-    /// Disks that may have pieces and are not silent, with their slots: first the disk that the slot comes
-    /// from, whose piece is the very one.
+    /// Returns the disks on responsive nodes that may hold a piece of the chunk, with their slots. The
+    /// previous disks of the piece's own slot come first, since they may hold exactly this piece.
     fn others(&self, piece: &MissingPiece) -> Result<Vec<(u8, DiskId, Target)>, RpcError> {
         let known = self.map.get();
         let row = known.row(piece.pool, &piece.chunk, piece.row_version)?;
@@ -129,7 +131,7 @@ impl Backfiller {
         Ok(own.chain(others).filter_map(target).collect())
     }
 
-    /// A copy from the first slot that has a good one.
+    /// Reads a replica from the first slot that has an intact one. Returns its bytes and their CRC.
     async fn copy(&self, piece: &MissingPiece) -> Result<(Vec<Bytes>, u32), RpcError> {
         let mut last =
             RpcError::new(ErrorCode::Unavailable, "no other disk is available to copy the piece from");
@@ -142,19 +144,20 @@ impl Backfiller {
         Err(last)
     }
 
-    /// A shard from as many others as the scheme needs, each held against its digest; with what it hashes to.
+    /// Reconstructs a shard from as many other shards as the scheme needs, verifying each against its digest.
+    /// Returns the shard, its CRC and its digest.
     async fn rebuild(&self, piece: &MissingPiece) -> Result<(Bytes, u32, PieceDigest), RpcError> {
         let known = self.map.get();
         let unknown = || RpcError::not_found(format!("pool number {}", piece.pool.0));
         let scheme = known.topology.pools.get(&piece.pool).ok_or_else(unknown)?.pool.scheme;
-        // Shards with unknown digests come last. With them, the chunk's own hash decides.
+        // Prefer shards with known digests. If any other is used, the result is verified against the chunk
+        // id.
         let known = |slot: u8| piece.digests.get(usize::from(slot)).is_some_and(|d| *d != UNKNOWN_DIGEST);
         let mut others = self.others(piece)?;
         others.sort_by_key(|(slot, ..)| (*slot != piece.slot, !known(*slot)));
         let mut waiting = others.into_iter().peekable();
         let mut shards: Vec<Option<Vec<u8>>> = vec![None; scheme.width()];
-        // Where the slot comes from, the very shard may be: nothing has to be read but that, and nothing
-        // made.
+        // The slot's previous disk may still hold this shard, which saves reconstructing it.
         while let Some((slot, disk, target)) = waiting.next_if(|(slot, ..)| *slot == piece.slot) {
             let length = scheme.piece_length(piece.length);
             let own = self.read(&target, piece, (disk, Some(slot)), length).await;
@@ -201,7 +204,8 @@ impl Backfiller {
     }
 }
 
-/// The shard of the missing piece's slot. If its digest is unknown, the whole chunk says whether it is right.
+/// Computes the missing shard from `shards` and verifies it. If its digest or that of an input is unknown,
+/// verifies the whole chunk against its id.
 fn make(
     scheme: Scheme,
     piece: &MissingPiece,
@@ -235,7 +239,7 @@ fn make(
     Ok((shard, crc, digest))
 }
 
-/// A receipt for what the disk has already, if it is that.
+/// Returns a receipt if the disk already holds an intact piece that matches `header`.
 async fn vouched(disk: &Arc<DiskStore>, header: PieceHeader) -> Result<Option<SignedReceipt>, RpcError> {
     let store = disk.clone();
     tokio::task::spawn_blocking(move || store.vouch(header)).await.map_err(RpcError::internal)?

@@ -1,5 +1,5 @@
-//! Whose turn it is to fetch a piece, in the order of asking: all disks of a node share its memory, and its
-//! clients' patience.
+//! Limits concurrent backfill fetches across all disks of a node, to bound memory use and the impact on
+//! clients. Permits are granted in FIFO order.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -8,39 +8,38 @@ use tokio::sync::{Mutex, OwnedMutexGuard, OwnedSemaphorePermit, Semaphore};
 
 use crate::foreground::{ForegroundLoad, RECENT};
 
-/// Fetches under way for all disks of a node: with chunks of 4 MiB, 32 MiB of memory for copies, and twice
+/// Number of fetch permits per node. With 4 MiB chunks, they allow 32 MiB of memory for replicas and twice
 /// that for shards.
 const TOGETHER: usize = 8;
-/// Longer chunks take the place of several.
+/// Chunk bytes that one permit covers. Larger chunks take several permits.
 const USUAL: u32 = 4 << 20;
-/// A fetch that takes longer for a usual chunk, rests included, loses its turn: a disk that hangs must not
-/// keep the others waiting.
+/// How long a fetch may hold its permits, per permit and including throttling pauses. A hung disk must not
+/// block the other disks.
 const LONGEST: Duration = Duration::from_secs(60);
 
-/// Places of [`TOGETHER`] that fetching a chunk of this length takes.
+/// Returns how many of the node's [`TOGETHER`] permits it takes to fetch a chunk of `bytes`.
 pub(crate) fn places(bytes: u32) -> usize {
     (bytes.div_ceil(USUAL) as usize).clamp(1, TOGETHER / 2)
 }
 
-/// Whose turn it is to fetch, in the order of asking: all disks of a node share its memory, and its clients'
-/// patience.
+/// FIFO limiter for backfill fetches, shared by all disks of a node.
 #[derive(Clone)]
 pub(crate) struct FetchLimiter {
     room: Arc<Semaphore>,
-    /// While clients are served, for one at a time.
+    /// Lock that restricts the node to one fetch at a time while clients are active.
     alone: Arc<Mutex<()>>,
 }
 
-/// A turn, for as long as it is held.
+/// Permission to run one fetch, released on drop.
 pub(crate) struct FetchPermit {
     held: Option<(OwnedSemaphorePermit, Option<OwnedMutexGuard<()>>)>,
-    /// After so long others need not wait for it.
+    /// Time after which the permit is released even if the fetch is still running.
     longest: Duration,
 }
 
 impl FetchPermit {
-    /// Does something in it. A task that takes too long keeps none of the others waiting: the memory held by
-    /// disks that hang is bounded by what each may have under way.
+    /// Runs `work` under this permit. If it takes too long, releases the permit and lets `work` continue. The
+    /// per-disk fetch limit still bounds the memory that a hung disk can hold.
     pub(crate) async fn spend<T>(mut self, work: impl Future<Output = T>) -> T {
         let mut work = std::pin::pin!(work);
         match tokio::time::timeout(self.longest, work.as_mut()).await {
@@ -58,12 +57,12 @@ impl FetchLimiter {
         Self { room: Arc::new(Semaphore::new(TOGETHER)), alone: Arc::default() }
     }
 
-    /// Waits for a turn, for a chunk that takes so many places. None if there are no more turns.
+    /// Waits for `places` permits. Returns `None` if the semaphore is closed.
     pub(crate) async fn next(&self, load: &ForegroundLoad, places: usize) -> Option<FetchPermit> {
         let room = self.room.clone().acquire_many_owned(places as u32).await.ok()?;
         let longest = LONGEST * places as u32;
-        // While clients are served only one fetch runs. Checks every [`RECENT`] whether they have stopped:
-        // then this fetch need not wait for that one. It keeps its place in the queue between checks.
+        // While clients are active only one fetch runs. Check every [`RECENT`] whether they have gone idle,
+        // in which case this fetch can start too. It keeps its position in the queue between checks.
         let mut alone = std::pin::pin!(self.alone.clone().lock_owned());
         while load.fetches(TOGETHER, Instant::now()) == 1 {
             if let Ok(alone) = tokio::time::timeout(RECENT, alone.as_mut()).await {
@@ -80,7 +79,7 @@ mod tests {
 
     use super::*;
 
-    /// Its value without any wait.
+    /// Polls `future` once and returns its output if it is ready.
     fn at_once<T>(future: impl Future<Output = T>) -> Option<T> {
         match std::pin::pin!(future).poll(&mut Context::from_waker(Waker::noop())) {
             Poll::Ready(value) => Some(value),

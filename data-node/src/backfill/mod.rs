@@ -1,8 +1,10 @@
-//! Fetches what this node's disks should hold and do not: tickets, and the chunks of dirty groups.
+//! Backfill: fetches the pieces that this node's disks should hold but lack. These are the pieces named by
+//! repair tickets, and the chunks of placement groups in which the disk's slot is dirty.
 //!
-//! A task for each disk, at most [`PARALLEL`] fetches at once for each (`backfill/limiter.rs` bounds all);
-//! one in all, in small steps, while clients are served (`foreground.rs`). Each piece is hashed before it is
-//! written, and the ticket is closed by a receipt, never by the end of a job.
+//! Each disk has one task, which runs at most [`PARALLEL`] fetches concurrently; `backfill/limiter.rs` limits
+//! the node's total. While clients are active, the node runs one fetch at a time, in small reads
+//! (`foreground.rs`). Each piece is hashed before it is written. Only a receipt closes a ticket; finishing a
+//! job does not.
 
 pub(crate) mod backoff;
 pub(crate) mod fetch;
@@ -34,30 +36,32 @@ use crate::foreground::{ForegroundLoad, RECENT};
 use crate::metrics::BackfillMetrics;
 use crate::topology_cache::TopologyCache;
 
-/// Fetches under way for a disk, in the places that their chunks take.
+/// Maximum number of fetch permits that one disk may use concurrently. A large chunk takes several.
 const PARALLEL: usize = 4;
-/// So many pieces of a group that can't be had are set aside; more of them mean that others do not answer,
-/// and will.
+/// Maximum number of failed fetches in a placement group that are turned into repair tickets. More failures
+/// than this suggest that peers are temporarily unreachable.
 const FEW: usize = 8;
-/// How long the feed may take to reach a listing; it comes with each heartbeat.
+/// How long to wait for the commit feed, which arrives with heartbeats, to catch up with a listing of missing
+/// pieces.
 const ABREAST: Duration = Duration::from_secs(5);
-/// Between looks at it.
+/// Polling interval while waiting for the commit feed.
 const LOOK: Duration = Duration::from_millis(20);
-/// Between passes that came to nothing at all, as without a leader; growing up to the second number.
+/// Initial delay after a failed pass, for example when there is no metadata leader. Doubles up to
+/// `LONGEST_PAUSE`.
 const FIRST_PAUSE: Duration = Duration::from_secs(2);
 const LONGEST_PAUSE: Duration = Duration::from_secs(60);
 
-/// The result of filling some groups.
+/// Result of backfilling a batch of placement groups.
 #[derive(Default)]
 struct Filled {
     groups: Vec<PgKey>,
-    /// Those of them that are not complete.
+    /// Groups in which at least one fetch failed.
     missed: BTreeSet<PgKey>,
-    /// Those of which something was fetched.
+    /// Groups in which at least one new piece was fetched.
     got: BTreeSet<PgKey>,
 }
 
-/// The backfiller.
+/// Background service that fetches missing pieces for all disks of the node.
 #[derive(Clone)]
 pub(crate) struct Backfiller {
     pub(crate) endpoint: Endpoint,
@@ -69,16 +73,17 @@ pub(crate) struct Backfiller {
     pub(crate) metrics: BackfillMetrics,
 }
 
-/// Pieces of a group that could not be had.
+/// The pieces of one placement group that could not be fetched.
 #[derive(Default)]
 struct Failed {
     pieces: Vec<MissingPiece>,
-    /// True if a fetch failed because the group's row had changed. The piece may belong on another disk now.
+    /// True if a fetch failed because the group's replica set had changed. The piece may belong on another
+    /// disk now.
     moved: bool,
 }
 
 impl Backfiller {
-    /// Works on each disk whenever the heartbeat says that there is work for it.
+    /// Backfills each disk whenever a heartbeat response lists it as having missing pieces.
     pub(crate) async fn run(self, work: watch::Receiver<Vec<DiskId>>, shutdown: Shutdown) {
         let mut running = JoinSet::new();
         for disk in self.disks.iter() {
@@ -108,15 +113,15 @@ impl Backfiller {
                 }
                 None => return,
             }
-            // With the next heartbeat, and not after what could not be had: others may have come to be filled
-            // since.
+            // Wait only for the next heartbeat, not for the backoff of failed groups: other groups may need
+            // backfill by then.
             if shutdown.or(work.changed()).await.is_none_or(|c| c.is_err()) {
                 return;
             }
         }
     }
 
-    /// One pass over what a disk misses, the most urgent groups first.
+    /// Runs one pass over a disk's missing pieces, most urgent placement groups first.
     async fn fill(&self, disk: &Arc<DiskStore>, backoff: &mut Backoff) -> Result<(), RpcError> {
         let _frame = Frame::enter("filling a disk");
         let Some(id) = disk.id() else { return Ok(()) };
@@ -132,7 +137,7 @@ impl Backfiller {
             for group in groups {
                 let is_new = seen.insert(group);
                 if got.contains(&group) || !missed.contains(&group) {
-                    // Something came of it, so its pauses begin anew.
+                    // The group made progress, so reset its backoff.
                     backoff.remove(&group);
                 }
                 // Backs off from groups with unfetchable pieces, and from groups listed again in the same
@@ -149,7 +154,8 @@ impl Backfiller {
         }
     }
 
-    /// The most urgent groups but these. Each is closed as soon as all of it has been listed and fetched.
+    /// Backfills the most urgent placement groups that are not in `exclude`. Each group is reported clean as
+    /// soon as all its pieces have been listed and fetched.
     async fn backfill_batch(
         &self,
         disk: &Arc<DiskStore>,
@@ -157,7 +163,7 @@ impl Backfiller {
         exclude: Vec<PgKey>,
     ) -> Result<Filled, RpcError> {
         let (mut filled, mut after) = (Filled::default(), None);
-        // Groups of which pieces could not be had keep their marks; the others need not wait for them.
+        // Groups with failed fetches keep their dirty marks, without holding up the other groups.
         let mut failed: BTreeMap<PgKey, Failed> = BTreeMap::new();
         let mut open: Option<((u64, u64), Vec<PgKey>)> = None;
         loop {
@@ -177,7 +183,8 @@ impl Backfiller {
             let (begun, open) = open.get_or_insert((as_of, dirty));
             filled.groups = groups;
             if !pieces.is_empty() {
-                // A deletion that is still on its way would take what is vouched for now.
+                // Catch up first: a deletion still pending in the feed would remove a piece after its receipt
+                // is signed.
                 if !self.wait_caught_up(disk, as_of.1).await {
                     return Err(RpcError::new(
                         ErrorCode::Timeout,
@@ -209,8 +216,10 @@ impl Backfiller {
         }
     }
 
-    /// Fetches the pieces of a page and closes their tickets; returns the groups of which it has fetched
-    /// some, and those pieces that can't be had, each with whether that is because the row has changed.
+    /// Fetches one page of missing pieces and closes their repair tickets.
+    ///
+    /// Returns the placement groups that gained a piece, and the pieces that could not be fetched. A failed
+    /// piece's flag is true if the cause was a change of its replica set.
     async fn fetch_page(
         &self,
         disk: &Arc<DiskStore>,
@@ -218,7 +227,7 @@ impl Backfiller {
         (pieces, as_of): (Vec<MissingPiece>, (u64, u64)),
     ) -> Result<(BTreeSet<PgKey>, Vec<(MissingPiece, bool)>), RpcError> {
         let (fetched, missed) = self.fetch_all(disk, pieces).await?;
-        // Where the slot has moved on meanwhile, the piece stays staged, and the next sweep asks about it.
+        // If the slot has moved meanwhile, the piece stays staged until the next reconciliation scan.
         let known = self.map.get();
         let new = fetched.iter().filter(|(_, is_new)| *is_new).map(|(r, _)| &r.receipt);
         let got = new.filter_map(|r| self.group_of(r.pool, &r.chunk)).collect();
@@ -226,16 +235,18 @@ impl Backfiller {
         let ours =
             |r: &&SignedReceipt| known.row(r.receipt.pool, &r.receipt.chunk, r.receipt.row_version).is_ok();
         let committed: Vec<FeedItem> = receipts.iter().filter(ours).map(|r| committed(r, id)).collect();
-        // Only committed chunks are ever listed as missing. Before the tickets go: a comparison in between
-        // would miss what is there.
+        // Only committed chunks are listed as missing, so mark the pieces live. Do so before closing the
+        // tickets, or a range comparison in between would report them missing.
         disk.follow(committed, None);
         self.close(id, receipts, Vec::new(), as_of).await?;
         Ok((got, missed))
     }
 
-    /// A group of which all but a few pieces could be had does not keep its mark for them, which would have
-    /// all of it read again and again: the few become tickets, and are tried by themselves. Pieces that a
-    /// change of the row stood in the way of are listed anew instead.
+    /// Turns a placement group's failed fetches into repair tickets, if there are only a few.
+    ///
+    /// The group's dirty mark can then be cleared and those pieces retried individually; otherwise every
+    /// retry would reread the whole group. Pieces that failed because the replica set changed are listed
+    /// again instead.
     async fn ticket_unavailable(
         &self,
         disk: DiskId,
@@ -256,7 +267,8 @@ impl Backfiller {
         Ok(())
     }
 
-    /// Takes out the groups that a listing which goes on here has behind it: they are listed in order.
+    /// Removes from `open`, and returns, the placement groups that have been listed completely. Groups are
+    /// listed in order, so these are the ones that end at or before the cursor `next`.
     fn drain_completed(&self, open: &mut Vec<PgKey>, next: Option<&IdPage>) -> Vec<PgKey> {
         let Some(next) = next else { return std::mem::take(open) };
         let topology = self.map.get().topology;
@@ -269,7 +281,7 @@ impl Backfiller {
         done
     }
 
-    /// Waits until the disk has heard of all that the metadata nodes knew at this index.
+    /// Waits until the disk has applied the commit feed up to `index`. Returns false on timeout.
     async fn wait_caught_up(&self, disk: &DiskStore, index: u64) -> bool {
         let _frame = Frame::enter("waiting for the feed");
         let deadline = tokio::time::Instant::now() + ABREAST;
@@ -282,7 +294,7 @@ impl Backfiller {
         true
     }
 
-    /// The trace of a piece that is fetched.
+    /// Creates the tracing span for fetching a piece.
     fn task(&self, disk: &DiskStore, piece: &MissingPiece) -> Span {
         let group = self.group_of(piece.pool, &piece.chunk).map(|(pool, pg)| format!("{}/{}", pool.0, pg.0));
         wmall_traces::task("backfill", Some(&disk.name), group.as_ref().map(|group| group as &dyn Display))
@@ -303,15 +315,15 @@ impl Backfiller {
         self.metadata.call(&request.into()).await.map(|_| ())
     }
 
-    /// Fetches the pieces. Returns a receipt for each fetched one, with whether it is new here, and the
-    /// others, each with whether its row had changed.
+    /// Fetches `pieces` concurrently. Returns the receipts, each flagged if the piece was newly written, and
+    /// the failed pieces, each flagged if its replica set had changed.
     async fn fetch_all(
         &self,
         disk: &Arc<DiskStore>,
         pieces: Vec<MissingPiece>,
     ) -> Result<(Vec<(SignedReceipt, bool)>, Vec<(MissingPiece, bool)>), RpcError> {
         let (mut receipts, mut missed) = (Vec::with_capacity(pieces.len()), Vec::new());
-        // Long ones count for several: one disk that hangs must not hold all turns of the node.
+        // Large chunks count as several fetches, so that one hung disk cannot hold all of the node's permits.
         let (mut running, mut under_way) = (JoinSet::new(), 0);
         let mut waiting = pieces.into_iter().peekable();
         loop {
@@ -341,8 +353,8 @@ impl Backfiller {
                     (places, fetched)
                 });
             }
-            // While clients are served there is one at a time; when they stop, there may be more, whatever
-            // that one does.
+            // While clients are active only one fetch runs. Wake up periodically, so that more can start once
+            // they go idle, even if that fetch hangs.
             let ended = if waiting.peek().is_some() && running.len() < PARALLEL {
                 match tokio::time::timeout(RECENT, running.join_next()).await {
                     Ok(ended) => ended,
@@ -359,7 +371,7 @@ impl Backfiller {
                         Err(piece) => missed.push(piece),
                     }
                 }
-                // The lost task's piece is unknown, so nothing of this pass is vouched for.
+                // The failed task's piece is unknown, so abort the pass rather than report a group as clean.
                 Some(Err(error)) => return Err(RpcError::internal(error)),
                 None => return Ok((receipts, missed)),
             }

@@ -1,13 +1,15 @@
-//! The rule by which a piece that can't be read, or has rotted, stays or goes.
+//! Decides whether a corrupt or unreadable piece is kept or discarded.
 
 use wmall_kv::StoreError;
 
 use super::index::{IndexReader, PieceLocation, PieceState};
 use super::stats::DiskStats;
 
-/// Whether a bad piece stays until another takes its place: its chunk is committed, or may be. It can be the
-/// last one, and a disk may read a sector at a later try. An index that was built anew knows of no commit
-/// before the metadata nodes have been asked about all pieces.
+/// Returns whether a bad piece must be kept until it is replaced, because its chunk is or may be committed.
+///
+/// The piece could be the last one left, and an unreadable sector may be readable on a later attempt. A
+/// rebuilt index knows of no commits until all its pieces have been reconciled with the metadata nodes, so
+/// until then every piece is kept.
 pub(super) fn must_stay(
     located: &PieceLocation,
     reader: &IndexReader,

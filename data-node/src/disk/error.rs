@@ -1,4 +1,4 @@
-//! Why a disk is not in use, and why it takes something not now or not any more.
+//! Errors from opening a disk, and RPC errors for writes that a disk rejects.
 
 use std::time::Duration;
 
@@ -9,9 +9,9 @@ use wmall_runtime::FolderError;
 
 use super::superblock::FormatError;
 
-/// Why a disk is not in use.
+/// Reason why a disk could not be opened.
 #[derive(Debug, thiserror::Error)]
-#[allow(missing_docs)] // Each is the error of the part it names.
+#[allow(missing_docs)] // Each variant wraps the error of the component it names.
 pub enum DiskError {
     #[error(transparent)]
     Folder(#[from] FolderError),
@@ -29,7 +29,8 @@ pub enum DiskError {
 }
 
 impl DiskError {
-    /// Whether the process is short of files, memory or threads, which says nothing of the disk.
+    /// Returns whether the process ran out of file descriptors, memory or threads, in which case the disk is
+    /// not at fault.
     pub(crate) fn is_of_process(&self) -> bool {
         let error = match self {
             Self::Folder(FolderError::Io { source, .. }) | Self::Format(FormatError::Io { source, .. }) => {
@@ -42,7 +43,7 @@ impl DiskError {
     }
 }
 
-/// The process is short of something, which is no fault of the disk.
+/// Builds the `Busy` error for a process that has run out of resources. The disk is not at fault.
 pub(crate) fn starved(error: &std::io::Error) -> RpcError {
     RpcError::new(ErrorCode::Busy, format!("the node has run out of file descriptors or memory: {error}"))
         .hint("raise the open file limit, or add memory")

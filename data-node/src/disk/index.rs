@@ -1,11 +1,17 @@
-//! The index: which piece is where in the journal, and who holds it there. A view on sled, rebuilt from the
-//! journal whenever it can't be trusted; the position up to which it covers the journal travels in every
-//! batch, and so does the place in the feed.
+//! The disk's index: maps each piece to its journal position, state and retention timestamp.
 //!
-//! Two things hold a piece: the commit of its chunk (`live`), and its mark, the latest start of any upload
-//! that it was promised to, until the fence has passed that. A commit leaves the mark as it is, so a receipt
-//! is good exactly as long as its piece is here. A piece that neither holds is trash: invisible, waiting for
-//! its tombstone to be durable.
+//! The index is stored in sled, and is rebuilt from the journal whenever it cannot be trusted. The journal
+//! position and commit feed position that it has reached are written atomically with each batch.
+//!
+//! A piece is retained while either of these holds:
+//!
+//! - its chunk is committed (the piece is live);
+//! - the upload fence has not passed its retention timestamp, which is the latest start time of any upload
+//!   that got a receipt for it.
+//!
+//! A commit does not change the retention timestamp, so a piece is kept for as long as any receipt for it is
+//! valid. A piece that is no longer retained becomes trash: invisible to readers, and removed once its
+//! tombstone is durable.
 
 mod batch;
 mod entry;
@@ -33,31 +39,32 @@ use layout::{
 };
 pub(crate) use reader::IndexReader;
 
-/// Exact counts, kept as pieces come and go.
+/// Exact number and total size of the pieces on a disk, updated incrementally.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Counts {
     pub(crate) pieces: u64,
     pub(crate) bytes: u64,
 }
 
-/// The writer's side. One thread has it.
+/// Write handle of the index, owned by a single thread.
 pub(crate) struct Index {
     reader: IndexReader,
     pub(crate) counts: Counts,
-    /// Wanted bytes by segment, as in the view.
+    /// Live bytes per segment; an in-memory copy of the stored values.
     pub(crate) live_bytes: BTreeMap<u64, u64>,
-    /// Segments whose wanted bytes have changed since the last batch.
+    /// Segments whose live bytes have changed since the last batch.
     touched: BTreeSet<u64>,
-    /// Only while the journal is replayed: marks whose piece comes later, since compaction has moved it
-    /// behind them.
+    /// Retention timestamps from stamps that precede their piece in the journal, because compaction moved the
+    /// piece. Only set during replay.
     early: Option<HashMap<PoolChunk, (u64, Position)>>,
-    /// Segment and offset of the last record that was entered.
+    /// Segment and offset of the last indexed record.
     pub(crate) end: (u64, u64),
     pub(crate) fenced_before_ms: u64,
 }
 
 impl Index {
-    /// Opens the index and says from where the journal must be replayed into it.
+    /// Opens the index. Also returns the journal position at which replay must resume; `None` means from the
+    /// start.
     pub(crate) fn open(folder: &Path) -> Result<(Self, Option<Position>), StoreError> {
         if let Some(store) = SledStore::open_trusted(folder)
             && let Ok(opened) = Self::load(Arc::new(Buffered::new(store)))
@@ -82,7 +89,7 @@ impl Index {
         Ok((Self { reader, counts, live_bytes, touched, early, end, fenced_before_ms }, position))
     }
 
-    /// The journal is replayed; what comes from now on is new.
+    /// Ends replay mode once the whole journal has been replayed.
     pub(crate) fn replayed(&mut self) {
         self.early = None;
     }
@@ -91,7 +98,7 @@ impl Index {
         self.reader.clone()
     }
 
-    /// Pieces of a pool in this range that a batch changes.
+    /// Returns the pieces of `pool` in an inclusive chunk id range that `batch` modifies.
     pub(crate) fn changed_between(
         &self,
         batch: &IndexBatch,
@@ -109,7 +116,7 @@ impl Index {
         }
     }
 
-    /// Enters what the journal holds at this position: at the end of an append, and again on replay.
+    /// Indexes the journal record at `position`. Called after an append and during replay.
     pub(crate) fn enter(
         &mut self,
         batch: &mut IndexBatch,
@@ -129,13 +136,14 @@ impl Index {
         Ok(())
     }
 
-    /// The journal is in the index up to here.
+    /// Records that the index covers the journal up to `position`.
     fn reach(&mut self, batch: &mut IndexBatch, position: Position) {
         self.end = (position.segment, position.offset);
         batch.0.insert(POSITION_KEY.to_vec(), Some(encode_pair(position.segment, position.offset)));
     }
 
-    /// Enters a piece at the end of its append. False if the one that is there is by a later row.
+    /// Indexes a newly appended piece. Returns false if a shard from a newer replica set version is already
+    /// stored.
     pub(crate) fn piece(
         &mut self,
         batch: &mut IndexBatch,
@@ -148,8 +156,8 @@ impl Index {
         Ok(entered)
     }
 
-    /// A piece came in. One that was there before is replaced, and what held it holds the new one. False if
-    /// the one that is there is by a later row.
+    /// Adds a piece. If it replaces an existing one, it inherits that piece's state and retention timestamp.
+    /// Returns false if a shard from a newer replica set version is already stored.
     fn insert(
         &mut self,
         batch: &mut IndexBatch,
@@ -167,7 +175,7 @@ impl Index {
                 self.discount(&old.located);
                 (old.located.state, old.held_until_ms)
             }
-            // One that was found rotten may have been promised: its mark outlives it.
+            // A piece discarded as corrupt may still have valid receipts, so keep its retention timestamp.
             Some(trash) => (PieceState::Staged, trash.held_until_ms),
             None => (PieceState::Staged, self.early.as_mut().and_then(|e| e.remove(&key)).map_or(0, |e| e.0)),
         };
@@ -179,7 +187,8 @@ impl Index {
         Ok(true)
     }
 
-    /// Raises the mark of a piece that is here for an upload. False if it is not here any more.
+    /// Raises a piece's retention timestamp to the start of the upload in `header`. Returns false if the
+    /// piece is gone.
     pub(crate) fn promise(
         &mut self,
         batch: &mut IndexBatch,
@@ -205,7 +214,7 @@ impl Index {
         }
     }
 
-    /// A piece was copied from one place to another. False if it was no longer at the first.
+    /// Records that compaction copied a piece to `to`. Returns false if the piece was no longer at `from`.
     pub(crate) fn moved(
         &mut self,
         batch: &mut IndexBatch,
@@ -241,7 +250,7 @@ impl Index {
         Ok(())
     }
 
-    /// The chunk was committed. False if its piece is not here.
+    /// Marks a piece live because its chunk was committed. Returns false if the piece is not on this disk.
     pub(crate) fn mark_committed(
         &mut self,
         batch: &mut IndexBatch,
@@ -256,8 +265,10 @@ impl Index {
         Ok(true)
     }
 
-    /// The chunk is not committed, or not any more. Returns the position for its tombstone if the fence has
-    /// passed the piece's mark; it is trash then.
+    /// Handles a chunk that was deleted or never committed.
+    ///
+    /// If the upload fence has passed the piece's retention timestamp, the piece becomes trash and the
+    /// position for its tombstone is returned. Otherwise the piece is kept as staged.
     pub(crate) fn release(
         &mut self,
         batch: &mut IndexBatch,
@@ -276,7 +287,7 @@ impl Index {
         Ok(None)
     }
 
-    /// Makes a piece trash, whatever holds it.
+    /// Marks a piece as trash, regardless of its state and retention timestamp. Returns its position.
     pub(crate) fn discard(
         &mut self,
         batch: &mut IndexBatch,
@@ -290,14 +301,15 @@ impl Index {
         Ok(position)
     }
 
-    /// A tombstone is durable: the piece is forgotten, unless a later one is there.
+    /// Applies a durable tombstone: removes the piece's entry, unless the piece was stored again after
+    /// `up_to`.
     pub(crate) fn apply_tombstone(
         &mut self,
         batch: &mut IndexBatch,
         key: &PoolChunk,
         up_to: Position,
     ) -> Result<(), StoreError> {
-        // A promise from after the end is of a piece that came again.
+        // Keep a stamp written after `up_to`: it belongs to a piece that was stored again.
         if let Some(early) = &mut self.early
             && early.get(key).is_some_and(|(_, at)| *at <= up_to)
         {
@@ -320,18 +332,19 @@ impl Index {
         batch.0.insert(FEED_KEY.to_vec(), Some(encode_pair(position, epoch)));
     }
 
-    /// Uploads that began before this time will never commit. The mark only rises.
+    /// Advances the upload fence: uploads that started before `before_ms` can never commit. The fence never
+    /// moves back.
     pub(crate) fn set_fence(&mut self, batch: &mut IndexBatch, before_ms: u64) {
         self.fenced_before_ms = self.fenced_before_ms.max(before_ms);
         batch.0.insert(FENCE_KEY.to_vec(), Some(encode_pair(self.fenced_before_ms, 0)));
     }
 
-    /// Something was lost that can't be named; or the metadata nodes know of it now.
+    /// Sets or clears the flag that unidentified data was lost and the metadata nodes have not been told yet.
     pub(crate) fn set_lost(&self, batch: &mut IndexBatch, lost: bool) {
         batch.0.insert(LOSS_KEY.to_vec(), lost.then(Vec::new));
     }
 
-    /// A segment is gone, and with it its share of the books.
+    /// Removes the live byte count of a deleted segment.
     pub(crate) fn forget_segment(&mut self, batch: &mut IndexBatch, segment: u64) {
         self.live_bytes.remove(&segment);
         self.touched.remove(&segment);

@@ -1,10 +1,10 @@
-//! The thread that keeps the index: everything that waits becomes one batch, in the order in which it came.
-//! It alone decides what becomes of a piece, so a deletion, a promise and a move of the same piece never
-//! overtake each other.
+//! The index writer thread, which applies queued operations to the index in batches, in arrival order. All
+//! state changes of a piece go through this thread, so a deletion, a stamp and a move of the same piece are
+//! never reordered.
 //!
-//! A piece goes in this order: it is trash in the index and no longer visible; its tombstone is durable in
-//! the journal; the index forgets it. The tombstone of a piece that is being moved waits for the end of the
-//! move, and names its new place.
+//! A piece is deleted in three steps: it becomes trash and invisible to readers; its tombstone becomes
+//! durable in the journal; its index entry is removed. If compaction is moving the piece, the tombstone is
+//! delayed until the move ends, and covers the new position.
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::{Arc, mpsc};
@@ -21,47 +21,50 @@ use super::piece::{Entry, KIND_TOMBSTONE, Tombstone};
 use super::sign::{DiskSigner, DueReceipt};
 use super::stats::DiskStats;
 
-/// Entries that one batch of the index takes.
+/// Maximum number of operations in one index batch.
 const BATCH: usize = 512;
-/// How often the index is written out, which bounds what the next start replays.
+/// Interval between index flushes, which bounds how much of the journal the next start must replay.
 const FLUSH_EVERY: Duration = Duration::from_secs(5);
 
-/// A piece that was copied.
+/// A piece's relocation by compaction.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Move {
     pub(super) key: PoolChunk,
     pub(super) from: Position,
-    /// None if the copy did not come about.
+    /// New position; `None` if the piece was not copied.
     pub(super) to: Option<Position>,
 }
 
-/// Tasks of the index writer.
+/// An operation queued for the index writer.
 pub(super) enum IndexOp {
-    /// A piece is durable in the journal. No receipt if its slot has moved meanwhile.
+    /// Indexes a piece that is durable in the journal. No receipt is issued if its slot has moved meanwhile.
     Piece(DueReceipt, Position),
-    /// A promise of a piece to an upload is durable. No receipt if the piece is gone.
+    /// Indexes a durable stamp, which retains an existing piece for another upload. No receipt is issued if
+    /// the piece is gone.
     Stamp(DueReceipt, Position),
-    /// Items of the feed for the disk of this number, up to a place in an epoch of the metadata.
+    /// Applies commit feed items to the disk with this id, and stores the feed position and epoch if given.
     Feed(DiskId, Vec<FeedItem>, Option<(u64, u64)>),
-    /// The metadata nodes' answer about these pieces.
+    /// Reconciles these pieces with their commit status, as reported by the metadata nodes.
     Known(Vec<PoolChunk>, PiecesKnown),
-    /// A tombstone is durable.
+    /// Removes a piece whose tombstone has become durable.
     Tombstoned(Tombstone),
-    /// These found no room, or too much was waiting before them.
+    /// Schedules a retry for tombstones that could not be appended, for example because the disk or its queue
+    /// was full.
     TombstonesFailed(Vec<Tombstone>),
-    /// A piece whose bytes are not what they should be: it goes, whatever holds it, and is reported.
+    /// Discards and reports the corrupt piece at this position, regardless of its state and retention
+    /// timestamp.
     Rotten(PoolChunk, Position),
-    /// Compaction wants to move these; the answer says which are still there.
+    /// Starts moving these pieces for compaction. The reply says which are still at the given positions.
     BeginMoves(Vec<(PoolChunk, Position)>, mpsc::Sender<Vec<bool>>),
-    /// It has, or has given up.
+    /// Ends the moves, whether or not the pieces were copied.
     EndMoves(Vec<Move>, mpsc::Sender<()>),
-    /// A segment is about to go: everything before must be in the view on disk.
+    /// Applies all earlier operations and flushes the index. Sent before a segment is deleted.
     Barrier(mpsc::Sender<bool>),
-    /// A segment is gone.
+    /// Removes the live byte count of a deleted segment.
     Retired(u64),
-    /// The metadata nodes know that something was lost.
+    /// Clears the data loss flag, once the loss has been reported to the metadata nodes.
     LossReported,
-    /// The disk is closed.
+    /// Stops the thread because the disk is being closed.
     Stop,
 }
 
@@ -70,25 +73,25 @@ pub(super) struct IndexWriter {
     pub(super) journal: Arc<Journal>,
     pub(super) stats: Arc<DiskStats>,
     signer: Arc<DiskSigner>,
-    /// The index writer's own way in, for the completions of its tombstones.
+    /// Sender for the writer's own queue, used by the completion callbacks of tombstone appends.
     pub(super) work: mpsc::Sender<IndexOp>,
-    /// Pieces that are being moved, and whether they are to be buried once that has ended.
+    /// Pieces that compaction is moving. The value is true if the piece needs a tombstone when the move ends.
     moving: HashMap<PoolChunk, bool>,
     batch: IndexBatch,
     tombstones: Vec<Tombstone>,
-    /// Tombstones that are tried again a little later.
+    /// Tombstones to retry after the next flush.
     failed_tombstones: Vec<Tombstone>,
 }
 
-/// Answers that are due once the batch is in.
+/// Replies to send once the current batch has been applied.
 #[derive(Default)]
 struct Replies {
     receipts: Vec<DueReceipt>,
     moves: Vec<mpsc::Sender<()>>,
 }
 
-/// Whether a disk says what it lacks. One that lies about what it has does not, and there is none but in
-/// tests.
+/// Returns whether the disk reports missing pieces. False only when a test injects the `false_receipts`
+/// fault.
 fn is_honest() -> bool {
     #[cfg(feature = "testing")]
     let honest = !crate::injected::active().false_receipts;
@@ -119,7 +122,7 @@ impl IndexWriter {
         }
     }
 
-    /// Runs until it is told to stop.
+    /// Processes the queue until it receives `IndexOp::Stop`.
     pub(super) fn run(mut self, queue: &mpsc::Receiver<IndexOp>) {
         let mut flushed = Instant::now();
         self.retry_tombstones();
@@ -134,7 +137,7 @@ impl IndexWriter {
             if stop {
                 return;
             }
-            // Something comes every second: the feed does.
+            // No timer is needed: the commit feed wakes this thread every second.
             if flushed.elapsed() >= FLUSH_EVERY {
                 self.index.reader().flush();
                 flushed = Instant::now();
@@ -149,7 +152,7 @@ impl IndexWriter {
             Ok(()) => self.signer.hand_out(replies.receipts),
             Err(error) => {
                 for receipt in replies.receipts {
-                    // A caller that is gone has given up on the answer.
+                    // Ignore send errors: the caller has stopped waiting.
                     let _ = receipt.sender.send(Err(RpcError::internal(error)));
                 }
             }
@@ -159,9 +162,10 @@ impl IndexWriter {
         }
     }
 
-    /// Once the index has failed, by an error or by sled's panic, nothing is entered any more and every
-    /// answer is that error: a batch that was lost must not be followed by one that says how far the index
-    /// is.
+    /// Applies a batch of operations, catching panics in sled.
+    ///
+    /// After the first error or panic, every later batch fails too. Otherwise a later batch could advance the
+    /// index position past the lost one.
     fn take_guarded(&mut self, works: Vec<IndexOp>, replies: &mut Replies) -> Result<(), StoreError> {
         if self.stats.failed() {
             return Err(StoreError("the index is unusable after an earlier failure".into()));
@@ -268,8 +272,8 @@ impl IndexWriter {
         }
     }
 
-    /// A commit may stand on a promise of a shard whose place another one has taken. The metadata nodes know
-    /// what was committed.
+    /// Queues a shard that replaced another for verification by the metadata nodes. The commit may rely on a
+    /// receipt for the replaced shard, and only they know which digest was committed.
     fn report_replaced(&self, key: &PoolChunk) -> Result<(), StoreError> {
         if let Some(held) = self.index.held(&self.batch, key)? {
             let (slot, digest) = (held.located.slot, held.located.digest(key));
@@ -298,7 +302,8 @@ impl IndexWriter {
         Ok(())
     }
 
-    /// The disk has no more to do with a group: its pieces go, but for those that uploads are promised.
+    /// Releases all pieces of a placement group that has moved off this disk. Pieces with an unexpired
+    /// retention timestamp are kept.
     fn release_group(&mut self, pool: PoolId, pg: PgId, bits: u8) -> Result<(), StoreError> {
         let (low, high) = pg.range(bits);
         let mut keys: BTreeSet<PoolChunk> =
@@ -312,7 +317,8 @@ impl IndexWriter {
                 break;
             }
         }
-        // Within the batch: its place in the feed goes with it, and nothing is told twice.
+        // Use the current batch, so that the release is atomic with the feed position and never applied
+        // twice.
         keys.iter().try_for_each(|key| self.release(key))
     }
 
@@ -323,7 +329,8 @@ impl IndexWriter {
         {
             let up_to = self.index.discard(&mut self.batch, key, held)?;
             self.queue_tombstone(*key, up_to);
-            // Not before: its chunk may be committed only now, and a commit of before found the piece here.
+            // Report only after discarding: the chunk may have just been committed, and that commit found the
+            // piece present.
             self.stats.add_corrupt(*key);
         }
         Ok(())
@@ -357,7 +364,7 @@ impl IndexWriter {
         }
         if is_dead {
             let copied = done.to.unwrap_or(done.from);
-            // It may have come again while it was moved, and then only what was before is over.
+            // If the piece was stored again during the move, the tombstone must cover only the old record.
             let up_to = match self.index.held(&self.batch, &done.key)? {
                 Some(held) if held.located.state == PieceState::Trash => held.located.position.max(copied),
                 Some(_) => done.from,
@@ -368,7 +375,7 @@ impl IndexWriter {
         Ok(())
     }
 
-    /// Trash of an earlier run whose tombstones were not written, or not known to be.
+    /// Writes tombstones for trash left by a previous run, which may have exited before they were durable.
     fn retry_tombstones(&mut self) {
         let left = self.index.reader().trash(usize::MAX).unwrap_or_default();
         for key in left {
@@ -379,8 +386,8 @@ impl IndexWriter {
         self.write_tombstones();
     }
 
-    /// Appends the tombstones that are due. Those that find no room are tried again; until then their pieces
-    /// stay trash.
+    /// Appends the pending tombstones to the journal. Failed appends are retried later, and their pieces stay
+    /// trash until then.
     fn write_tombstones(&mut self) {
         for chunk in self.tombstones.chunks(BATCH) {
             let tombstones = chunk.to_vec();

@@ -1,8 +1,8 @@
-//! The disks that were last in the folders of the configuration: a file in the folder of the node's identity,
-//! and so on another file system than they. By it a folder whose file system is not mounted is told from one
-//! that was never formatted.
+//! Records which disk was last seen in each configured directory, to tell an unmounted file system from a
+//! directory that was never formatted. The record is a file in the node's identity directory, so it does not
+//! depend on the disks being mounted.
 //!
-//! Only a memory: what a folder itself says overrules it.
+//! It is only a hint: a superblock in the directory takes precedence.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -17,13 +17,13 @@ use crate::config::DiskConfig;
 const FILE: &str = "disks.json";
 const VERSION: u32 = 1;
 
-/// A disk that was in a folder.
+/// The disk that was last seen in a directory.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct KnownFolder {
-    /// Its name on the node.
+    /// Name of the disk on this node.
     name: String,
-    /// Its life.
+    /// Incarnation of the disk, generated when it was formatted.
     incarnation: Incarnation,
 }
 
@@ -34,7 +34,7 @@ struct OnDisk {
     disks: BTreeMap<PathBuf, KnownFolder>,
 }
 
-/// The disks that were in use, by folder.
+/// The disks that this node has used, by directory.
 #[derive(Debug)]
 pub(crate) struct KnownFolders {
     folder: PathBuf,
@@ -42,7 +42,7 @@ pub(crate) struct KnownFolders {
 }
 
 impl KnownFolders {
-    /// Reads what is known; nothing, if the file is missing.
+    /// Loads the record from the identity directory. A missing file gives an empty record.
     pub(crate) fn load(identity: &Path) -> io::Result<Self> {
         let folder = identity.to_path_buf();
         let bytes = match std::fs::read(folder.join(FILE)) {
@@ -59,17 +59,17 @@ impl KnownFolders {
         Ok(Self { folder, disks })
     }
 
-    /// Whether the node has never had a disk.
+    /// Returns whether the node has never had a disk.
     pub(crate) fn is_empty(&self) -> bool {
         self.disks.is_empty()
     }
 
-    /// The disk that was last in the folder of this one.
+    /// Returns the disk that was last seen in the directory configured for `disk`.
     pub(crate) fn of(&self, disk: &DiskConfig) -> Option<&KnownFolder> {
         self.disks.get(&disk.path)
     }
 
-    /// Notes that a disk is in its folder, durably if that is news.
+    /// Records that a disk is in its directory, and writes the file durably if that is a change.
     pub(crate) fn record(&mut self, disk: &DiskConfig, incarnation: Incarnation) -> io::Result<()> {
         let place = KnownFolder { name: disk.name.to_string(), incarnation };
         if self.of(disk) == Some(&place) {

@@ -1,4 +1,4 @@
-//! One disk: its format, its journal of pieces, the index over them, and what keeps both in order.
+//! Storage on one disk: the superblock, the journal of pieces, its index, and the threads that maintain them.
 
 mod bad_piece;
 mod compaction;

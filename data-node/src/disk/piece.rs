@@ -1,30 +1,31 @@
-//! Records of a disk's journal: pieces, and their fates. Layout in `docs/formats.md`.
+//! Record types of a disk's journal: pieces, stamps, tombstones and compaction copies. `docs/formats.md`
+//! describes the layout.
 
 use wmall_journal::Position;
 use wmall_proto::chunk::Shard;
 use wmall_proto::feed::PoolChunk;
 use wmall_proto::{ChunkId, PoolId, UploadId};
 
-/// A piece as it came in; its bytes are the payload.
+/// Record of a newly received piece. The payload is the piece's data.
 pub(crate) const KIND_PIECE: u8 = 1;
-/// A promise to an upload of a piece that was here already.
+/// Stamp record: retains a piece that is already stored for another upload. It has no payload.
 pub(crate) const KIND_STAMP: u8 = 2;
-/// The end of a piece, and of every record of it up to a position.
+/// Tombstone record: deletes a piece and all its records up to a journal position.
 pub(crate) const KIND_TOMBSTONE: u8 = 3;
-/// A piece moved by compaction. It promises nothing where the piece is known.
+/// Record of a piece that compaction has copied. If the piece is already indexed, it keeps its state.
 pub(crate) const KIND_COPY: u8 = 4;
 
-/// Bytes of the header of a copy.
+/// Size of a replica's header, in bytes.
 const HEADER: usize = 2 + 32 + 1 + 16 + 8;
-/// Bytes that the header of a shard has behind that.
+/// Additional header bytes of a shard.
 const SHARD: usize = 32 + 4;
 
-/// Bytes of a piece's header.
+/// Returns the size of a piece's header, in bytes.
 pub(crate) fn header_length(shard: Option<&Shard>) -> usize {
     HEADER + if shard.is_some() { SHARD } else { 0 }
 }
 
-/// The header of a piece, a copy or a stamp.
+/// Header of a piece, compaction copy or stamp record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct PieceHeader {
     pub(crate) pool: PoolId,
@@ -32,7 +33,7 @@ pub(crate) struct PieceHeader {
     pub(crate) slot: u8,
     pub(crate) upload: UploadId,
     pub(crate) row_version: u64,
-    /// None for a copy, which hashes to the chunk's id.
+    /// Shard details; `None` for a replica, whose digest is the chunk id.
     pub(crate) shard: Option<Shard>,
 }
 
@@ -41,7 +42,7 @@ impl PieceHeader {
         PoolChunk { pool: self.pool, chunk: self.chunk }
     }
 
-    /// The digest of the piece's bytes.
+    /// Returns the expected digest of the piece's data.
     pub(crate) fn digest(&self) -> [u8; 32] {
         self.shard.map_or(self.chunk.0, |s| s.digest)
     }
@@ -84,8 +85,8 @@ impl PieceHeader {
     }
 }
 
-/// The end of a piece. It names the position up to which it counts, so that it may be copied to a later
-/// place without ending what came in between.
+/// Deletion record for a piece. It affects only records up to `up_to`, so compaction can copy it to a later
+/// position without deleting a piece that was stored again in between.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Tombstone {
     pub(crate) key: PoolChunk,
@@ -113,7 +114,7 @@ impl Tombstone {
     }
 }
 
-/// A record of the journal, as far as its meta tells.
+/// A decoded journal record, without its payload.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Entry {
     Piece(PieceHeader),
@@ -123,7 +124,7 @@ pub(crate) enum Entry {
 }
 
 impl Entry {
-    /// None for a kind or a meta that means nothing here.
+    /// Decodes a record's metadata. Returns `None` if the kind is unknown or the metadata is malformed.
     pub(crate) fn decode(kind: u8, meta: &[u8]) -> Option<Self> {
         match kind {
             KIND_PIECE => PieceHeader::decode(meta).map(Self::Piece),

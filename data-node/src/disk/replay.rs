@@ -1,4 +1,4 @@
-//! From a journal to an index: what every start does with the records that the index lacks.
+//! Journal replay: at startup, indexes the records that the index does not cover yet.
 
 use std::sync::Arc;
 
@@ -9,11 +9,13 @@ use super::index::{Index, IndexBatch};
 use super::piece::Entry;
 use super::stats::DiskStats;
 
-/// Entries that are replayed into the index together.
+/// Number of replayed records per index batch.
 const REPLAY_BATCH: usize = 512;
 
-/// Opens the journal and brings the index up to it. Pieces that are rotten are passed over and noted, to be
-/// reported; what can't even be told apart makes the disk a lost one, whose every group is looked through.
+/// Opens the journal and replays it into the index.
+///
+/// Corrupt pieces are skipped and queued for reporting. Damage that cannot be attributed to a piece sets the
+/// disk's data loss flag, so that all its placement groups are rechecked.
 pub(super) fn replay(
     disk: Arc<dyn Disk>,
     options: Options,
@@ -55,7 +57,7 @@ pub(super) fn replay(
     let journal = Journal::open_damaged(disk, options, replay, damaged)?;
     for (key, position) in corrupt {
         stats.add_corrupt(key);
-        // The index writer writes its tombstone.
+        // The piece becomes trash; the index writer appends its tombstone at startup.
         if let Some(held) = index.held(&batch, &key)?.filter(|h| h.located.position == position) {
             index.discard(&mut batch, &key, held)?;
         }
@@ -63,7 +65,7 @@ pub(super) fn replay(
     if lost {
         index.set_lost(&mut batch, true);
     }
-    // A segment may be gone whose retirement the view has not heard of.
+    // A segment may have been deleted without the index recording it.
     let there = journal.segments();
     let gone: Vec<u64> = index.live_bytes.keys().copied().filter(|s| !there.contains(s)).collect();
     gone.into_iter().for_each(|segment| index.forget_segment(&mut batch, segment));

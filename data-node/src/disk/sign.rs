@@ -1,4 +1,4 @@
-//! Signatures of a disk: receipts for pieces that are durable, several with one signature, and attestations.
+//! Signs receipts and attestations with a disk's key. Several receipts can share one signature.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -13,25 +13,25 @@ use wmall_proto::{DiskId, ErrorCode, Incarnation, RpcError};
 use super::piece::PieceHeader;
 use super::superblock::Superblock;
 
-/// No number yet; numbers have 32 bits.
+/// Sentinel for a disk that has no id yet. Real ids fit in 32 bits.
 const NO_ID: u64 = u64::MAX;
 
-/// Waits for a receipt; none if the piece is not there to be promised.
+/// Channel that delivers a receipt, or `None` if the piece is gone or was superseded.
 pub(super) type ReceiptSender = oneshot::Sender<Result<Option<SignedReceipt>, RpcError>>;
 
-/// A receipt that is due: the piece, its length and who waits.
+/// A receipt waiting to be signed, with the channel to deliver it on.
 pub(super) struct DueReceipt {
     pub(super) header: PieceHeader,
     pub(super) length: u32,
     pub(super) sender: ReceiptSender,
 }
 
-/// Signs for one disk.
+/// Signer of one disk's receipts and attestations.
 pub(super) struct DiskSigner {
     cluster: ClusterId,
     incarnation: Incarnation,
     key: SigningKey,
-    /// The disk's number, once the metadata nodes have given it.
+    /// Disk id assigned by the metadata nodes, or `NO_ID` before registration.
     id: AtomicU64,
 }
 
@@ -41,7 +41,7 @@ impl DiskSigner {
         Self { cluster, incarnation, key, id: AtomicU64::new(NO_ID) }
     }
 
-    /// None until the disk is registered.
+    /// Returns the disk's id, or `None` until the disk is registered.
     pub(super) fn id(&self) -> Option<DiskId> {
         u32::try_from(self.id.load(Ordering::Acquire)).ok().map(DiskId)
     }
@@ -65,13 +65,15 @@ impl DiskSigner {
         })
     }
 
-    /// Signs a receipt for a piece that is durable and whose content is known to be good.
+    /// Signs a receipt for a piece. The piece must be durable and verified.
     pub(super) fn promise(&self, header: &PieceHeader, length: u32) -> Result<SignedReceipt, RpcError> {
         Ok(self.receipt(header, length)?.sign(&self.cluster, &self.key))
     }
 
-    /// Signs receipts that are due at the same time, and hands them out. Those for copies share signatures;
-    /// one for a shard is signed alone, since a commit may have sixteen for each chunk and no room for more.
+    /// Signs and delivers a batch of receipts.
+    ///
+    /// Receipts for replicas share signatures. A shard's receipt is signed alone to keep it small, since a
+    /// commit may carry sixteen for each chunk.
     pub(super) fn hand_out(&self, due: Vec<DueReceipt>) {
         let mut batches: Vec<Vec<DueReceipt>> = Vec::new();
         for one in due {
@@ -87,7 +89,7 @@ impl DiskSigner {
             let receipts: Result<Vec<Receipt>, RpcError> =
                 batch.iter().map(|due| self.receipt(&due.header, due.length)).collect();
             match receipts {
-                // A caller that is gone has given up on the answer.
+                // Ignore send errors: the caller has stopped waiting.
                 Ok(receipts) => {
                     let signed = sign_together(&receipts, &self.cluster, &self.key);
                     batch.into_iter().zip(signed).for_each(|(due, s)| drop(due.sender.send(Ok(Some(s)))));
@@ -97,7 +99,8 @@ impl DiskSigner {
         }
     }
 
-    /// Signs that a piece of so many bytes is here now for a slot. None if the disk is not registered.
+    /// Signs an attestation that the disk currently holds a piece of `length` bytes for `slot`. Returns
+    /// `None` if the disk is not registered.
     pub(super) fn attest(
         &self,
         key: &PoolChunk,

@@ -1,6 +1,6 @@
-//! How often a disk has been opened: a counter beside its superblock, durable before the disk is in use. The
-//! metadata nodes know the last one, so a disk that was put back to an older copy, or copied, is told from
-//! the one that they know.
+//! Counts how often a disk has been opened, in a file next to its superblock that is made durable before the
+//! disk is used. The metadata nodes store the latest count, and use it to detect a disk that was cloned or
+//! restored from an older copy.
 
 use std::fs;
 use std::io;
@@ -11,11 +11,11 @@ use wmall_runtime::folder::write_durably;
 
 const FILE: &str = "starts";
 
-/// Counts this start, durably. A disk without a counter has never been opened.
+/// Durably increments the start counter and returns it. A missing file counts as zero.
 pub(super) fn count(folder: &Path) -> io::Result<u64> {
     let before: u64 = match fs::read_to_string(folder.join(FILE)) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => 0,
-        // One that can't be read is lower than any: the metadata nodes say where to go on.
+        // Treat an unreadable counter as zero. The metadata nodes supply the correct value at registration.
         Err(error)
             if error.kind() == io::ErrorKind::InvalidData || IoFault::of(&error) == IoFault::Medium =>
         {
@@ -28,7 +28,7 @@ pub(super) fn count(folder: &Path) -> io::Result<u64> {
     Ok(now)
 }
 
-/// Goes on from this number.
+/// Durably sets the start counter.
 pub(super) fn set(folder: &Path, starts: u64) -> io::Result<()> {
     write_durably(folder, FILE, format!("{starts}\n").as_bytes(), 0o644)
 }

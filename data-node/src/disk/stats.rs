@@ -1,9 +1,9 @@
-//! Counts and conditions of a disk that everybody may know without asking its threads, and findings to be
-//! reported.
+//! A disk's counters and status flags, readable without involving its threads, and its queues of problems to
+//! report.
 //!
-//! `corrupt` has what the disk has seen for itself (scrubs, compaction, replay, the feed), `asked` what a
-//! caller asked for and the disk lacks. The next heartbeat takes both along (`heartbeat.rs`), and the
-//! metadata nodes decide what becomes a ticket.
+//! `corrupt` holds the bad or missing pieces that the disk found itself (by scrub, compaction, replay or the
+//! commit feed). `asked` holds the missing pieces that callers requested. The heartbeat loop reports both
+//! (`heartbeat.rs`), and the metadata nodes decide which become repair tickets.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -15,40 +15,41 @@ use wmall_proto::rpc::DoubtedPiece;
 
 use super::index::{Counts, Index};
 
-/// Pieces that may wait to be reported, rotten or absent. Beyond them the disk says that it has lost what it
-/// can't name, and has all its groups looked through.
+/// Maximum number of corrupt or missing pieces queued for reporting. On overflow the disk sets its data loss
+/// flag, so that all its placement groups are rechecked.
 const MAX_CORRUPT: usize = 65_536;
-/// Shards that took the place of others, of which it is remembered, and doubted pieces that may wait to be
-/// reported. Beyond them only challenges find what is wrong.
+/// Maximum number of replaced shards to remember, and of disputed pieces to queue for reporting. Beyond this
+/// limit, only challenges detect a wrong shard.
 const MAX_REPLACED: usize = 4096;
-/// The most missing pieces that wait to be reported because callers asked for them: of all callers, and of
-/// one. Further pieces are dropped until a caller asks for them again.
+/// Maximum number of requested but missing pieces queued for reporting; `MAX_ASKED_BY_ONE` is the limit per
+/// caller. Further pieces are dropped until they are requested again.
 const MAX_ASKED: usize = 1024;
 const MAX_ASKED_BY_ONE: usize = 64;
 
-/// Counts and conditions, written by the disk's threads.
+/// Shared counters and status flags of a disk, updated by its threads.
 #[derive(Default)]
 pub(super) struct DiskStats {
     pieces: AtomicU64,
     bytes: AtomicU64,
-    /// The last record that is in the index.
+    /// Segment and offset of the last indexed record.
     end: Mutex<(u64, u64)>,
     fenced_before_ms: AtomicU64,
-    /// Wanted bytes by segment.
+    /// Live bytes per segment.
     live_bytes: Mutex<BTreeMap<u64, u64>>,
-    /// The index could not be written: nothing is promised any more.
+    /// Set once the index has failed. The disk then issues no more receipts.
     failed: AtomicBool,
-    /// A put found no room, and none has been made since.
+    /// Set when the disk runs out of space, and cleared when space may be available again.
     full: AtomicBool,
-    /// The place in the feed is lost, and all pieces are being asked about.
+    /// Set while the commit feed position is lost and all pieces are being reconciled with the metadata
+    /// nodes.
     walking: AtomicBool,
-    /// Something was lost that can't be named, and the metadata nodes do not know yet.
+    /// Data loss flag: unidentified data was lost, and the metadata nodes have not been told yet.
     lost: AtomicBool,
     corrupt: Mutex<Vec<PoolChunk>>,
-    /// Pieces whose place another one had that was promised too.
+    /// Shards that replaced a different shard for which a receipt had been issued.
     replaced: Mutex<BTreeSet<PoolChunk>>,
     doubted: Mutex<Vec<DoubtedPiece>>,
-    /// With the caller that asked.
+    /// Missing pieces that were requested, each with the name of the caller.
     asked: Mutex<BTreeMap<PoolChunk, NodeName>>,
 }
 
@@ -148,7 +149,8 @@ impl DiskStats {
         doubted.drain(..n).collect()
     }
 
-    /// A piece is not here that the disk should have, by its map, and that a caller asked for.
+    /// Queues a report that caller `by` requested a piece which the cluster map assigns to this disk, but
+    /// which is missing.
     pub(super) fn add_asked(&self, key: PoolChunk, by: &NodeName) {
         let mut asked = lock(&self.asked);
         let has_room = asked.len() < MAX_ASKED
@@ -164,7 +166,7 @@ impl DiskStats {
         corrupt.drain(..n).collect()
     }
 
-    /// Pieces that callers asked for, each once.
+    /// Removes and returns the missing pieces that callers requested, without duplicates.
     pub(super) fn take_asked(&self) -> Vec<PoolChunk> {
         std::mem::take(&mut *lock(&self.asked)).into_keys().collect()
     }

@@ -1,12 +1,12 @@
 //! The piece store of one disk.
 //!
-//! Order of a put, none of which is ever skipped: the piece is appended to the journal; the journal's batch
-//! is fdatasync'ed; the index has it; the receipt is signed (`sign.rs`). A piece that is here already is read
-//! and hashed, and the promise to the new upload goes the same way. The journal's completions feed one thread
-//! that keeps the index (`index_writer.rs`), so the index follows the journal in order and in batches.
+//! A put always takes these steps in order: append the piece to the journal, fdatasync the journal's batch,
+//! index the piece, sign the receipt (`sign.rs`). If the piece is already stored, it is read and verified,
+//! and a stamp record for the new upload takes the same steps. Journal completions go to a single index
+//! writer thread (`index_writer.rs`), so the index follows the journal in order and in batches.
 //!
-//! A failed write fences this disk for the life of the process: its puts fail, its reads go on. A full disk
-//! takes no puts until compaction (`compaction/mod.rs`) has made room.
+//! After a failed write, the disk rejects puts until the process restarts, but still serves reads. A full
+//! disk rejects puts until compaction (`compaction/mod.rs`) has freed space.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, mpsc};
@@ -42,13 +42,14 @@ mod write;
 
 pub(crate) use looks::{Look, MAX_RELOCATION_RETRIES};
 
-/// Bounds of a segment's size: the largest piece must fit, and few files must do.
+/// Minimum segment size, which must fit the largest piece. Large disks use segments of up to `MAX_SEGMENT` to
+/// limit the number of files.
 const MIN_SEGMENT: u64 = 32 << 20;
 const MAX_SEGMENT: u64 = 1 << 30;
-/// Bytes of appends that may wait for the disk.
+/// Capacity of the journal's append queue, in bytes.
 const QUEUE_BYTES: usize = 128 << 20;
-/// Bytes of the file system that segments leave to the index and to what else is beside them: an index that
-/// can't be written fails the disk, and a full disk should only refuse.
+/// File system space that segments leave free for the index and other files. A failed index write fails the
+/// disk, whereas a full disk should only reject puts.
 pub(crate) const RESERVED_FREE_BYTES: u64 = 32 << 20;
 
 /// Usage and health of a disk.
@@ -57,37 +58,37 @@ pub(crate) struct Usage {
     pub(crate) pieces: u64,
     pub(crate) bytes: u64,
     pub(crate) segment_bytes: u64,
-    /// Bytes of dead records in full segments.
+    /// Bytes of dead records in sealed segments.
     pub(crate) dead_bytes: u64,
-    /// Bytes that are kept for compaction.
+    /// Bytes reserved for compaction.
     pub(crate) reserved_bytes: u64,
     /// Segment and offset of the last record that is durable.
     pub(crate) end: (u64, u64),
-    /// It failed, and takes nothing more in the life of this process.
+    /// True if the disk has failed and rejects writes until the process restarts.
     pub(crate) failed: bool,
-    /// It takes no puts until there is room.
+    /// True if the disk rejects puts until space is freed.
     pub(crate) full: bool,
-    /// How slow it is now, as [`Journal::delay`] says.
+    /// Current I/O latency; see [`Journal::delay`].
     pub(crate) delay: Duration,
-    /// How slow it has been all the time, as [`Journal::lasting_delay`] says.
+    /// Sustained I/O latency; see [`Journal::lasting_delay`].
     pub(crate) lasting_delay: Duration,
 }
 
-/// A disk in use.
+/// An open disk: its journal, index and background threads.
 pub(crate) struct DiskStore {
     pub(crate) name: String,
     pub(crate) config: DiskConfig,
     pub(crate) superblock: Superblock,
     signer: Arc<DiskSigner>,
-    /// How often it has been opened, this time included.
+    /// Number of times the disk has been opened, including this one.
     starts: AtomicU64,
     reader: IndexReader,
     stats: Arc<DiskStats>,
     work: mpsc::Sender<IndexOp>,
     journal: Arc<Journal>,
-    /// Milliseconds by which the scrub of this disk is overdue, as it says itself.
+    /// Milliseconds by which this disk's scrub is overdue. Set by the scrubber.
     pub(crate) scrub_late_ms: AtomicU64,
-    /// Turns of those who look at a piece before they promise it again.
+    /// Limits how many puts may verify an existing piece concurrently.
     turns: Arc<Semaphore>,
     /// Dropped to stop the compactor.
     compacting: Option<mpsc::Sender<()>>,
@@ -96,26 +97,26 @@ pub(crate) struct DiskStore {
     _lock: Option<FolderLock>,
 }
 
-/// The parts that a disk is opened with.
+/// The components from which a `DiskStore` is assembled. Tests supply simulated ones.
 struct DiskParts {
     superblock: Superblock,
     cluster: ClusterId,
     disk: Arc<dyn Disk>,
     index: Index,
-    /// How far the index covers the journal.
+    /// Journal position up to which the index is current.
     replay_from: Option<Position>,
     segment_bytes: u64,
-    /// Draws the nonce of a segment.
+    /// Generates the nonce of each segment.
     nonce: Nonces,
 }
 
-/// Bytes of a segment of this disk.
+/// Returns the segment size for this disk, in bytes.
 fn segment_size(config: &DiskConfig) -> u64 {
     (config.max_bytes / 64).clamp(MIN_SEGMENT, MAX_SEGMENT)
 }
 
-/// Files that a disk may have open: its segments, as many as its file system can have, those that are made or
-/// compacted, and its index.
+/// Returns the maximum number of files that a disk may have open: as many segments as can fit, plus a margin
+/// for the index and for segments being created or compacted.
 pub(crate) fn open_files(config: &DiskConfig) -> u64 {
     const BESIDE_SEGMENTS: u64 = 32;
     let can_have = volume::size(&config.path).unwrap_or(u64::MAX);
@@ -123,7 +124,7 @@ pub(crate) fn open_files(config: &DiskConfig) -> u64 {
 }
 
 impl DiskStore {
-    /// Opens a formatted disk and replays what its index lacks.
+    /// Opens a formatted disk and replays the journal records that are not indexed yet.
     pub(crate) fn open(config: &DiskConfig, cluster: ClusterId) -> Result<Self, DiskError> {
         let superblock = Superblock::load(&config.path)?;
         let lock = FolderLock::acquire(&config.path)?;
@@ -209,17 +210,18 @@ impl DiskStore {
         Ok(())
     }
 
-    /// Its number, if it is registered.
+    /// Returns the disk's id, or `None` until the disk is registered.
     pub(crate) fn id(&self) -> Option<DiskId> {
         self.signer.id()
     }
 
-    /// How often it has been opened, or the number that the metadata nodes had it go on with.
+    /// Returns the start counter: the number of times the disk has been opened, unless the metadata nodes
+    /// raised it.
     pub(crate) fn starts(&self) -> u64 {
         self.starts.load(Ordering::Acquire)
     }
 
-    /// Goes on with a number of starts that no copy of the disk has had. Blocking.
+    /// Durably raises the start counter to `starts`, a value that no clone of the disk has used. Blocking.
     pub(crate) fn raise_starts(&self, starts: u64) -> std::io::Result<()> {
         if starts > self.starts() {
             starts::set(&self.config.path, starts)?;
@@ -232,13 +234,13 @@ impl DiskStore {
         self.signer.set_id(id);
     }
 
-    /// Its usage.
+    /// Returns the disk's current usage and health.
     pub(crate) fn usage(&self) -> Usage {
         let Counts { pieces, bytes } = self.stats.counts();
         let of = |n: &u64| self.journal.segment_bytes(*n).unwrap_or(0);
         let (segments, live) = (self.journal.segments(), self.stats.live_bytes());
         let segment_bytes = segments.iter().map(of).sum();
-        // The last one is being filled; what is dead in it shows when it is full.
+        // Skip the active segment: its dead bytes count only once it is sealed.
         let full = segments.split_last().map_or(&[][..], |(_, full)| full);
         let dead = |n: &u64| of(n).saturating_sub(live.get(n).copied().unwrap_or(0));
         let dead_bytes = full.iter().map(dead).sum();
@@ -258,14 +260,15 @@ impl DiskStore {
         }
     }
 
-    /// Asks the file system for the room of its folder. Blocking: a disk that hangs does not answer.
+    /// Measures the disk's ballast file and the free space of its file system. Blocks indefinitely if the
+    /// disk hangs.
     pub(crate) fn on_file_system(&self) -> OnFileSystem {
         let path = &self.config.path;
         OnFileSystem { ballast_bytes: ballast::held_in(path), file_system: volume::of(path).ok() }
     }
 
-    /// An index that can't be read is of no more use: the disk fails, and the next start builds the index
-    /// anew.
+    /// Passes an index result through. On error, marks the disk as failed and the index for rebuilding at the
+    /// next start.
     fn indexed<T>(&self, outcome: Result<T, StoreError>) -> Result<T, StoreError> {
         outcome.inspect_err(|error| {
             tracing::error!(%error, disk = %self.name, "cannot read the index; restart the node to rebuild it");
@@ -274,41 +277,44 @@ impl DiskStore {
         })
     }
 
-    /// No upload that began before this time may bring anything.
+    /// Returns the upload fence. Puts of uploads that started before this time are rejected.
     pub(crate) fn fenced_before_ms(&self) -> u64 {
         self.stats.fenced_before_ms()
     }
 
-    /// Takes items of the feed, and how far it has been read. Takes effect in order, soon.
+    /// Queues commit feed items for the index writer, with the feed position and epoch if given. They are
+    /// applied asynchronously, in order.
     pub(crate) fn follow(&self, mut items: Vec<FeedItem>, position: Option<(u64, u64)>) {
-        // A disk without a number has no place in any row.
+        // An unregistered disk is not in any replica set.
         let Some(own) = self.id() else { return };
         items.retain(|item| !matches!(item, FeedItem::Released { disk, .. } if *disk != own));
         let _ = self.work.send(IndexOp::Feed(own, items, position));
     }
 
-    /// Takes the metadata nodes' answer about these pieces. Takes effect in order, soon.
+    /// Queues the commit status that the metadata nodes reported for the pieces in `asked`. It is applied
+    /// asynchronously, in order.
     pub(crate) fn reconcile(&self, asked: Vec<PoolChunk>, known: PiecesKnown) {
         let _ = self.work.send(IndexOp::Known(asked, known));
     }
 
-    /// How far the feed has been read, and in which life of the metadata; none if it never was.
+    /// Returns the commit feed position and epoch, or `None` if the index has never followed the feed.
     pub(crate) fn feed(&self) -> Result<Option<(u64, u64)>, StoreError> {
         self.indexed(self.reader.feed())
     }
 
-    /// Whether what the metadata nodes knew at this index is known here too: the feed has been read up to it,
-    /// and no walk over all pieces is under way.
+    /// Returns whether the disk has applied the commit feed up to `index`, and no full reconciliation scan is
+    /// in progress.
     pub(crate) fn is_abreast(&self, index: u64) -> bool {
         !self.stats.walking() && matches!(self.reader.feed(), Ok(Some((position, _))) if position >= index)
     }
 
-    /// A walk over all pieces begins, or has ended.
+    /// Records whether a full reconciliation scan is in progress.
     pub(crate) fn set_walking(&self, walking: bool) {
         self.stats.set_walking(walking);
     }
 
-    /// How far the feed has been read; none while that is not the whole of it.
+    /// Returns the commit feed position, or `None` if it is unknown or a full reconciliation scan is in
+    /// progress.
     pub(crate) fn feed_position(&self) -> Option<u64> {
         if self.stats.walking() {
             return None;
@@ -322,8 +328,8 @@ impl DiskStore {
 }
 
 impl Drop for DiskStore {
-    /// The compactor first, then the index writer that it talks to; the journal's writer goes with the
-    /// journal.
+    /// Stops the compactor first, because it depends on the index writer. The journal's writer thread stops
+    /// when the journal is dropped.
     fn drop(&mut self) {
         drop(self.compacting.take());
         if let Some(thread) = self.compactor.take() {

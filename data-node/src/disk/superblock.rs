@@ -1,5 +1,6 @@
-//! The file that makes a folder a disk of the cluster: a random incarnation and a key, drawn when it is
-//! formatted. A wiped disk is another disk, and what the old one promised is void.
+//! The superblock: the file that identifies a directory as a disk of the cluster. It holds a random
+//! incarnation and a signing key, generated when the disk is formatted. A wiped disk gets a new incarnation,
+//! which invalidates its earlier receipts.
 
 use std::fs;
 use std::io;
@@ -16,53 +17,53 @@ use crate::config::DiskConfig;
 use crate::topology_file;
 
 const FILE: &str = "disk.json";
-/// Left behind by a format that was cut short.
+/// Temporary file that an interrupted format leaves behind.
 const UNFINISHED: &str = "disk.json.new";
 const VERSION: u32 = 1;
 
-/// Why a folder is no disk, or can't be made one.
+/// Error from formatting a disk or loading its superblock.
 #[derive(Debug, thiserror::Error)]
 pub enum FormatError {
-    /// It was never formatted.
+    /// The directory was never formatted.
     #[error("{0} is not formatted; format it with `wmall data-node init --config FILE`")]
     NotFormatted(String),
-    /// It was formatted, and holds no disk now.
+    /// The directory held a disk before, but has no superblock now.
     #[error(
         "{disk} was last seen in {path}, but that directory now holds no disk: is its file system mounted? \
          If the disk is lost, format a replacement with `wmall data-node init --replace {name} --config \
          FILE`"
     )]
     Absent {
-        /// The name that the configuration gives to the disk in this folder.
+        /// Configured name of the disk in this directory.
         name: NodeName,
-        /// The folder.
+        /// Path of the directory.
         path: String,
-        /// The disk that was there.
+        /// Name and incarnation of the disk that was last seen there.
         disk: String,
     },
-    /// There is something in it that is not ours.
+    /// The directory cannot be formatted because it contains other files.
     #[error("cannot format {0}: the directory is not empty; nothing was changed")]
     NotEmpty(String),
-    /// The superblock is damaged.
+    /// The superblock is damaged or has an unsupported version.
     #[error("{path} is damaged: {why}; restore the file, or wipe the disk and let the cluster backfill it")]
     Damaged {
-        /// The file.
+        /// Path of the superblock file.
         path: String,
-        /// The fault.
+        /// What is wrong with the file.
         why: String,
     },
-    /// The file system's error.
+    /// A file system operation failed.
     #[error("cannot access {path}: {source}")]
     Io {
-        /// The file or folder.
+        /// Path of the file or directory.
         path: String,
-        /// The system's error.
+        /// The underlying I/O error.
         source: io::Error,
     },
 }
 
 impl FormatError {
-    /// A folder in which there was a disk holds none.
+    /// Builds the error for a directory whose disk has disappeared.
     pub(crate) fn absent(disk: &DiskConfig, before: &KnownFolder) -> Self {
         let (name, path) = (disk.name.clone(), disk.path.display().to_string());
         Self::Absent { name, path, disk: before.to_string() }
@@ -72,9 +73,9 @@ impl FormatError {
 /// A disk's identity.
 #[derive(Clone)]
 pub struct Superblock {
-    /// Its present life.
+    /// Random id that changes each time the disk is formatted.
     pub incarnation: Incarnation,
-    /// Signs its receipts.
+    /// Key that signs the disk's receipts and attestations.
     pub key: SigningKey,
 }
 
@@ -84,7 +85,7 @@ struct OnDisk {
     version: u32,
     incarnation: Incarnation,
     signing_key: String,
-    /// Over the two, so that a changed digit does not make another disk of it.
+    /// Checksum of the incarnation and key, so that corruption cannot silently change the disk's identity.
     check: String,
 }
 
@@ -97,13 +98,13 @@ impl OnDisk {
 }
 
 impl Superblock {
-    /// Whether this folder has a format.
+    /// Returns whether the directory contains a superblock.
     pub fn exists(folder: &Path) -> bool {
         folder.join(FILE).exists()
     }
 
-    /// Formats an empty folder, durably. A format that was cut short is begun again, and a copy of the map is
-    /// no disk.
+    /// Formats an empty directory, durably. The directory may contain `lost+found`, a copy of the cluster
+    /// map, and the remains of an interrupted format.
     pub fn format(folder: &Path) -> Result<Self, FormatError> {
         let failed = |source| FormatError::Io { path: folder.display().to_string(), source };
         fs::create_dir_all(folder).map_err(failed)?;
@@ -127,7 +128,7 @@ impl Superblock {
         Ok(Self { incarnation, key: SigningKey::from(seed) })
     }
 
-    /// Reads the format of a folder.
+    /// Reads and validates the superblock in a directory.
     pub fn load(folder: &Path) -> Result<Self, FormatError> {
         let path = folder.join(FILE);
         let shown = path.display().to_string();
@@ -179,13 +180,13 @@ mod tests {
         fs::write(folder.path().join(UNFINISHED), "").unwrap();
         fs::write(folder.path().join("thesis.txt"), "mine").unwrap();
         assert!(matches!(Superblock::format(folder.path()), Err(FormatError::NotEmpty(_))));
-        // A copy of the map that was left in an empty mount point stands in no format's way.
+        // A leftover copy of the cluster map in an empty mount point does not prevent formatting.
         let mount_point = tempfile::tempdir().unwrap();
         for file in topology_file::FILES {
             fs::write(mount_point.path().join(file), "any").unwrap();
         }
         Superblock::format(mount_point.path()).unwrap();
-        // A folder of that name is none of ours.
+        // A directory with the temporary file's name counts as foreign content.
         let foreign = tempfile::tempdir().unwrap();
         fs::create_dir(foreign.path().join(UNFINISHED)).unwrap();
         assert!(matches!(Superblock::format(foreign.path()), Err(FormatError::NotEmpty(_))));

@@ -1,4 +1,4 @@
-//! A segment of a disk with any bytes in it, for fuzzing: the scan of it by a start.
+//! Fuzzing support: runs the startup replay over a segment that contains arbitrary bytes.
 
 use std::sync::Arc;
 
@@ -37,7 +37,7 @@ fn record(kind: u8, meta: Vec<u8>, payload: Vec<u8>) -> Record {
     Record { kind, meta, payload: vec![payload.into()], ..Record::default() }
 }
 
-/// Pieces, a claim, a copy and a tombstone.
+/// Returns a simulated disk with some pieces, a stamp, a compaction copy and a tombstone.
 fn written() -> Arc<SimDisk> {
     let disk = Arc::new(SimDisk::new());
     let Ok(journal) = Journal::open(disk.clone(), options(), |_| Ok(())) else { return disk };
@@ -54,7 +54,7 @@ fn written() -> Arc<SimDisk> {
     disk
 }
 
-/// The result of a start: the pieces that the index has then, or a refusal.
+/// Replays the journal into a new index. Returns the indexed pieces, or `None` if the journal is rejected.
 fn started(disk: Arc<SimDisk>) -> Option<Vec<String>> {
     let (mut index, covered) = Index::load(Arc::new(MemoryStore::default())).ok()?;
     let journal = replay(disk, options(), &mut index, covered, &DiskStats::default()).ok()?;
@@ -65,8 +65,8 @@ fn started(disk: Arc<SimDisk>) -> Option<Vec<String>> {
     Some(shown.collect())
 }
 
-/// Lays `junk` over the segment at `at` and starts, twice: without a panic, and with the same outcome both
-/// times.
+/// Overwrites a segment with `junk` at offset `at`, then replays it twice. Asserts that both replays give the
+/// same result.
 pub fn scan_any_segment(at: u16, junk: &[u8]) {
     let disk = written();
     let at = u64::from(at) % SEGMENT;
@@ -81,7 +81,7 @@ pub fn scan_any_segment(at: u16, junk: &[u8]) {
         // Chunk 1 has a tombstone; the others are there.
         assert_eq!(first.map(|pieces| pieces.len()), Some(7), "an undamaged segment must replay completely");
     } else if let Some(pieces) = first {
-        // The first piece ends before this; whatever comes behind, it stays.
+        // The first piece ends before this offset, so later damage must not affect it.
         const FIRST_PIECE_ENDS: u64 = 400;
         let key = format!("{:?}", header(0, 1).key());
         assert!(

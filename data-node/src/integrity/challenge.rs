@@ -1,5 +1,6 @@
-//! Answering challenges: a leaf of a piece, its way up, and the disk's signature over a nonce. The whole
-//! piece is read and hashed for it; a disk that finds its own piece rotten says so instead.
+//! Responds to proof-of-storage challenges with one leaf of a piece, its Merkle path, and the disk's
+//! signature over a nonce. The whole piece is read and hashed first; if it is corrupt, the disk returns an
+//! error instead.
 
 use std::sync::Arc;
 
@@ -11,14 +12,14 @@ use wmall_proto::{ErrorCode, RpcError};
 
 use crate::disk::{DiskStore, MAX_RELOCATION_RETRIES, starved};
 
-/// Blocking.
+/// Builds the response to a challenge. Blocking.
 pub(crate) fn answer(disk: &Arc<DiskStore>, challenge: &Challenge) -> Result<ChallengeAnswer, RpcError> {
     let key = PoolChunk { pool: challenge.pool, chunk: challenge.chunk };
     let missing = || RpcError::not_found(format!("piece of chunk {} on disk {}", key.chunk, disk.name));
     let mut before = None;
     for _ in 0..MAX_RELOCATION_RETRIES {
         let located = disk.locate(&key)?.ok_or_else(missing)?;
-        // Copies are the same in every slot, and are kept when a slot goes to another one.
+        // A replica is valid for any slot, and is kept when its disk changes slots. A shard must match.
         if !located.fits(challenge.slot) {
             return Err(missing());
         }

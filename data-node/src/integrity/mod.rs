@@ -1,5 +1,5 @@
-//! Compares a disk's content with its duty: reading everything again, comparing groups with the metadata, and
-//! answering challenges.
+//! Integrity checks: scrubbing pieces, comparing placement groups with the metadata, and responding to
+//! challenges.
 
 pub(crate) mod challenge;
 pub(crate) mod ranges;

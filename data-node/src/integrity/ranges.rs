@@ -1,14 +1,15 @@
-//! Finds out whether this node's disks have what they should have, without reading a piece: group after
-//! group, a fingerprint over the live pieces is held against one that a metadata node takes over its records.
-//! Where they differ the range is cut, until it is short enough to be listed; what is missing then becomes
-//! tickets, and what should not be there is asked about like any piece whose place in the feed was missed.
+//! Checks that this node's disks hold the pieces they should, without reading any piece data.
 //!
-//! A disk may come back as an older copy of itself, and nothing else tells that before a reader does. So
-//! after a start all its groups are compared at once, those whose rows changed last first, for a part of the
-//! time; then one every now and then.
+//! For each placement group, a fingerprint of the disk's live pieces is compared with one that a metadata
+//! node computes from its records. A range that differs is split until it is small enough to list. Missing
+//! pieces then become repair tickets, and surplus pieces are reconciled with the metadata nodes.
 //!
-//! A task for each disk, one question at a time. Presence is all that this shows; `scrub.rs` and challenges
-//! read.
+//! A disk may have been restored from an older copy, which could otherwise go unnoticed until a read fails.
+//! After a start, all its groups are therefore compared in one fast but throttled pass, most recently changed
+//! replica sets first. After that, one group is compared per configured interval.
+//!
+//! Each disk has one task, with one request in flight. This checks presence only; `scrub.rs` and challenges
+//! verify the data.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -26,59 +27,60 @@ use wmall_transport::Members;
 use crate::disk::DiskStore;
 use crate::topology_cache::TopologyCache;
 
-/// Questions about one group: a range is cut into sixteen, of which few differ.
+/// Maximum number of range requests per placement group. A differing range is split into sixteen, of which
+/// usually few differ.
 const MAX_QUESTIONS: usize = 512;
-/// After a start, the rest between two groups: so many times what the one before took, and this at least, so
-/// that a thousand groups are through in some minutes, and the metadata nodes serve others meanwhile.
+/// In the startup pass, the pause after a placement group is this multiple of the time it took, and at least
+/// `LEAST_REST`. A thousand groups then take a few minutes, without overloading the metadata nodes.
 const REST_FACTOR: u32 = 4;
 const LEAST_REST: Duration = Duration::from_millis(50);
-/// Until the feed has been followed, and until a group that has just changed is quiet.
+/// Retry delay while the disk catches up with the commit feed, or while a placement group is changing.
 const SETTLING: Duration = Duration::from_millis(500);
-/// So often a group is tried in the pass after a start; one that changes all the time is left to the usual
-/// pace.
+/// Maximum number of attempts per placement group in the startup pass. A group that keeps changing is left to
+/// the periodic comparison.
 const MAX_TRIES: u32 = 5;
 
-/// The comparer.
+/// Background service that compares each disk's placement groups with the metadata.
 pub(crate) struct Ranges {
     pub(crate) metadata: Arc<Members>,
     pub(crate) disks: Arc<Vec<Arc<DiskStore>>>,
     pub(crate) map: Arc<TopologyCache>,
-    /// Between two groups of a disk.
+    /// Interval between two placement group comparisons on a disk.
     pub(crate) every: Duration,
 }
 
-/// The outcome of comparing a group.
+/// Outcome of comparing a placement group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Compared {
-    /// It is known what the disk has of it.
+    /// The comparison completed.
     Checked,
-    /// It has changed meanwhile.
+    /// The group changed during the comparison.
     NotNow,
-    /// The disk can't say what it has: it has yet to follow the feed.
+    /// The comparison could not run, for example because the disk has not caught up with the commit feed.
     Unready,
 }
 
-/// A group of a disk, and the disk's slot in it.
+/// A placement group's chunk id range, and the disk's slot in that group.
 type Group = (Range, u8);
 
-/// The pass after a start: each group of a disk until it has been judged.
+/// Queue of the startup pass: the placement groups still to compare, each with its number of attempts.
 #[derive(Debug)]
 struct Pass(VecDeque<(Group, u32)>);
 
 impl Pass {
-    /// All groups, those whose rows changed last first.
+    /// Queues the disk's placement groups, most recently changed replica sets first.
     fn new(topology: &Topology, disk: DiskId) -> Self {
         let mut groups: Vec<(u64, Group)> = groups_of(topology, disk).collect();
         groups.sort_by_key(|(version, _)| std::cmp::Reverse(*version));
         Self(groups.into_iter().map(|(_, group)| (group, 0)).collect())
     }
 
-    /// The next one; none at the end.
+    /// Returns the next group to compare, or `None` when the pass is complete.
     fn next(&self) -> Option<&Group> {
         self.0.front().map(|(group, _)| group)
     }
 
-    /// Notes the outcome. A group that could not be judged comes again behind the others.
+    /// Records the outcome for the current group. A group that changed moves to the back of the queue.
     fn record(&mut self, compared: Compared) {
         if compared == Compared::Unready {
             return;
@@ -91,14 +93,14 @@ impl Pass {
 }
 
 impl Ranges {
-    /// Runs until a stop is asked for.
+    /// Runs until shutdown is requested.
     pub(crate) async fn run(self, shutdown: Shutdown) {
         let this = Arc::new(self);
         let mut running = tokio::task::JoinSet::new();
         for disk in this.disks.iter() {
             let (this, disk, shutdown) = (this.clone(), disk.clone(), shutdown.clone());
             running.spawn(async move {
-                // A stop may come in the middle of a question.
+                // Shutdown may cancel a request in flight.
                 let _ = shutdown.or(this.keep_compared(&disk)).await;
             });
         }
@@ -120,11 +122,11 @@ impl Ranges {
         }
     }
 
-    /// The pass after a start.
+    /// Runs the startup pass over all placement groups of a disk.
     async fn compare_all(&self, disk: &Arc<DiskStore>) {
         let _frame = Frame::enter("comparing groups");
         let id = loop {
-            // A map from before the start may be long past.
+            // Wait for a current cluster map: the one loaded from disk may be long out of date.
             match disk.id().filter(|_| self.map.version() > 0 && disk.feed_position().is_some()) {
                 Some(id) => break id,
                 None => tokio::time::sleep(SETTLING).await,
@@ -165,7 +167,7 @@ impl Ranges {
                 Response::Range(RangeVerdict::NotNow) => outcome = Compared::NotNow,
                 Response::Range(RangeVerdict::Differs) => {
                     let parts = range.cut();
-                    // A range that can't be cut any more is listed by its reader.
+                    // A range that cannot be split further is not requeued.
                     if parts.len() > 1 {
                         open.extend(parts);
                     }
@@ -179,7 +181,8 @@ impl Ranges {
         Ok(outcome)
     }
 
-    /// Reports missing pieces, and asks about those that the metadata lacks.
+    /// Reports the pieces of `wanted` that the disk lacks, and reconciles the live pieces that are not in
+    /// `wanted`.
     async fn resolve(
         &self,
         disk: &DiskStore,
@@ -211,7 +214,8 @@ impl Ranges {
     }
 }
 
-/// A disk's fingerprint of a range, at a place in the feed; none if it can't be told now.
+/// Computes a disk's fingerprint of a range at its current feed position, and returns it with the live
+/// chunks. Returns `None` if the position is unknown or changed during the scan.
 async fn take(
     disk: &Arc<DiskStore>,
     (id, slot): (DiskId, u8),
@@ -222,7 +226,7 @@ async fn take(
         let before = store.feed_position();
         let live =
             store.live_between(range.pool, (range.low, range.high), slot).map_err(RpcError::internal)?;
-        // The feed went on meanwhile: some of it is of before, and some of after.
+        // If the feed advanced during the scan, the result mixes old and new state.
         let Some(feed) = before.filter(|_| before == store.feed_position()) else { return Ok(None) };
         let mut sum = RangeSum::default();
         live.iter().for_each(|chunk| sum.add(chunk));
@@ -231,8 +235,8 @@ async fn take(
     tokio::task::spawn_blocking(taking).await.map_err(RpcError::internal)?
 }
 
-/// The groups that a disk has a slot of and is vouched for, with the versions of their rows and its slot in
-/// each.
+/// Returns the placement groups in which `disk` has a clean (not dirty) slot, each with its replica set
+/// version.
 fn groups_of(topology: &Topology, disk: DiskId) -> impl Iterator<Item = (u64, Group)> {
     topology.pools.iter().flat_map(move |(&pool, table)| {
         let bits = table.pool.pg_bits;
@@ -244,7 +248,7 @@ fn groups_of(topology: &Topology, disk: DiskId) -> impl Iterator<Item = (u64, Gr
     })
 }
 
-/// The group behind this one, going round.
+/// Returns the disk's next placement group after `after`, wrapping around at the end.
 fn next_group(topology: &Topology, disk: DiskId, after: Option<&Range>) -> Option<Group> {
     let mut first = None;
     for (_, group) in groups_of(topology, disk) {
@@ -263,7 +267,8 @@ mod tests {
     use wmall_proto::topology::PoolTable;
     use wmall_proto::{PgRow, Pool, PoolId};
 
-    /// Four groups of two copies; disk 1 has a slot of three, and is not vouched for in one of these.
+    /// Returns a map with four placement groups of two replicas. Disk 1 has a slot in three, one of them
+    /// dirty.
     fn topology() -> Topology {
         let row = |version, slots: [u32; 2], dirty| {
             let slots = slots.map(DiskId).to_vec();
@@ -278,7 +283,7 @@ mod tests {
         Topology { pools, ..Topology::empty() }
     }
 
-    /// The number of a group.
+    /// Returns a placement group's number.
     fn number(group: &Group) -> u8 {
         group.0.low.0[0] >> 6
     }

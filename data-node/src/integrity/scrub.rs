@@ -1,12 +1,11 @@
-//! Scrub: reads everything again, so that rot is found while there are other pieces to heal it from.
+//! Scrub: rereads all pieces, to find corruption while other pieces are still available to repair it from.
 //!
-//! One task. A pass over all disks takes about as long as it may
-//! ([`RawConfig::scrub_pass_ms`](crate::RawConfig), 14 days unless told otherwise), steps back for clients,
-//! and goes on after a restart where it was: its place is in a file beside each disk. It reads from the disk,
-//! not from the page cache. A bad piece is reported with the next heartbeat, becomes a ticket, and is fetched
-//! anew.
+//! Each disk has one task. A pass is paced to take about [`RawConfig::scrub_pass_ms`](crate::RawConfig) (14
+//! days by default), yields to clients, and resumes after a restart from a cursor file in the disk's
+//! directory. Reads bypass the page cache.
 //!
-//! Deliberately absent: any repair. A disk that finds its own rot is no judge of what is right.
+//! The scrub repairs nothing itself. A bad piece is reported with the next heartbeat and becomes a repair
+//! ticket, and backfill fetches it again.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -25,17 +24,18 @@ use crate::disk::{DiskStore, Look};
 use crate::foreground::ForegroundLoad;
 use crate::metrics::ScrubMetrics;
 
-/// Pieces between two notes of the place.
+/// Number of pieces scrubbed between saves of the cursor.
 const PAGE: usize = 256;
-/// The longest pause between two pieces, and between two looks at an empty disk.
+/// Maximum pause between two pieces, and before retrying after an error.
 const LONGEST_PAUSE: Duration = Duration::from_secs(60);
-/// A pass is overdue when it takes twice as long as it may, and a day at least.
+/// Minimum age of an overdue pass. A pass is overdue once it has taken both this long and twice its target
+/// duration.
 const PATIENCE: Duration = Duration::from_secs(86_400);
-/// The shortest pass: one that has nothing to read must not spin.
+/// Minimum duration of a pass, so that scrubbing an empty disk does not busy-loop.
 const SHORTEST_PASS: Duration = Duration::from_secs(1);
 const VERSION: u32 = 1;
 
-/// The scrubber.
+/// Background service that scrubs all disks of the node.
 pub(crate) struct Scrubber {
     pub(crate) disks: Arc<Vec<Arc<DiskStore>>>,
     pub(crate) load: Arc<ForegroundLoad>,
@@ -43,18 +43,18 @@ pub(crate) struct Scrubber {
     pub(crate) metrics: ScrubMetrics,
 }
 
-/// Where a pass over a disk is.
+/// Saved progress of a disk's scrub pass.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 struct ScrubCursor {
     version: u32,
     /// When the pass began, in milliseconds since the Unix epoch.
     begun_ms: u64,
-    /// The last piece that was read; none at the beginning.
+    /// Pool and chunk id of the last scrubbed piece; `None` at the start of a pass.
     after: Option<(u16, ChunkId)>,
 }
 
 impl Scrubber {
-    /// Runs until a stop is asked for.
+    /// Runs until shutdown is requested.
     pub(crate) async fn run(self, shutdown: Shutdown) {
         let this = Arc::new(self);
         let mut running = tokio::task::JoinSet::new();
@@ -100,13 +100,14 @@ impl Scrubber {
         }
     }
 
-    /// By how much a pass is overdue that began then.
+    /// Returns the milliseconds by which a pass that started at `begun_ms` is overdue.
     fn late_ms(&self, begun_ms: u64) -> u64 {
         let patience = (2 * self.pass).max(PATIENCE).as_millis() as u64;
         now_ms().saturating_sub(begun_ms).saturating_sub(patience)
     }
 
-    /// Reads the next pieces. False at the end of the disk; none if its index can't be read.
+    /// Scrubs the next page of pieces. Returns whether the pass has more pages, or `None` on an error such as
+    /// an unreadable index.
     async fn page(
         &self,
         disk: &Arc<DiskStore>,
@@ -116,7 +117,7 @@ impl Scrubber {
         let _frame = Frame::enter("reading pieces");
         let after = place.after.map(|(pool, chunk)| PoolChunk { pool: PoolId(pool), chunk });
         let keys = disk.pieces(after.as_ref(), PAGE).ok()?;
-        // The time for each piece, so that the pass ends when it should.
+        // Spread the pieces evenly over the target duration of the pass.
         let all = disk.usage().pieces.max(1);
         let share = self.pass.div_f64(all as f64).min(LONGEST_PAUSE);
         for key in &keys {
@@ -128,7 +129,7 @@ impl Scrubber {
                     self.metrics.bad.inc();
                     disk.found_bad(key, at);
                 }
-                // One that was deleted meanwhile is no finding.
+                // A piece that was deleted meanwhile is not an error.
                 Ok(Ok(_)) => self.metrics.pieces.inc(),
                 Ok(Err(_)) | Err(_) => return None,
             }
@@ -149,14 +150,14 @@ fn place_file(folder: &Path) -> PathBuf {
     folder.join("scrub.json")
 }
 
-/// A place that can't be read costs one pass from the beginning.
+/// Loads the scrub cursor. If the file is missing or invalid, starts a new pass.
 fn load(path: &Path) -> ScrubCursor {
     let read = std::fs::read(path).ok().and_then(|bytes| serde_json::from_slice::<ScrubCursor>(&bytes).ok());
     let fresh = ScrubCursor { version: VERSION, begun_ms: now_ms(), after: None };
     read.filter(|place| place.version == VERSION).unwrap_or(fresh)
 }
 
-/// Its durability is not needed.
+/// Saves the scrub cursor without syncing it; losing it only repeats work.
 fn save(path: &Path, place: &ScrubCursor) {
     let temporary = path.with_extension("new");
     let written = serde_json::to_vec(place).map_err(std::io::Error::other);

@@ -1,15 +1,16 @@
-//! Compaction: what is still wanted of a segment of which enough is dead (`compaction/policy.rs`) is copied
-//! to the tail, and the segment goes.
+//! Compaction: reclaims a segment with enough dead space (`compaction/policy.rs`) by copying its live records
+//! to the end of the journal and deleting it.
 //!
-//! Order: the copies are durable; the index points to them; the index is written out; the segment is listed
-//! as retired; it is unlinked. A tombstone is carried along as long as an older segment is there that may
-//! hold what it ended. A piece that turns out rotten or unreadable is not copied but reported. If its chunk
-//! is committed it stays, and its segment with it, until another takes its place: it may be the last one, and
-//! a disk may read a sector at a later try. Where records can't be made out, the index says which pieces are
-//! there.
+//! The steps run in this order: make the copies durable, point the index at them, flush the index, list the
+//! segment as retired, unlink it. A tombstone is copied as long as an older segment may hold a record that it
+//! deletes.
 //!
-//! One thread a disk. At most [`BATCH_BYTES`] are in memory. Between batches it rests as long as the last one
-//! took, unless the disk is short of room: foreground requests go first.
+//! A corrupt or unreadable piece is reported instead of copied. If its chunk is committed, the piece and its
+//! segment are kept until the piece is replaced: it may be the last one left, and a later read of the sector
+//! may succeed. Where record headers are unreadable, the index identifies the pieces.
+//!
+//! Each disk has one compaction thread, which holds at most [`BATCH_BYTES`] in memory. To give client
+//! requests priority, it pauses after each batch for as long as the batch took, unless the disk is full.
 
 pub(super) mod policy;
 
@@ -29,21 +30,22 @@ use super::index_writer::{IndexOp, Move};
 use super::piece::{Entry, KIND_COPY, KIND_STAMP, KIND_TOMBSTONE, PieceHeader, Tombstone, header_length};
 use super::stats::DiskStats;
 
-/// Bytes that are copied together.
+/// Maximum number of bytes copied in one batch.
 const BATCH_BYTES: u64 = 8 << 20;
-/// Records that are copied together: fewer than the journal's queue takes.
+/// Maximum number of records in one batch. Must be below the capacity of the journal's queue.
 const BATCH_RECORDS: usize = 1024;
-/// A segment that could not be compacted is left alone for so long.
+/// Delay before retrying a segment that could not be compacted.
 const GIVE_UP_FOR: Duration = Duration::from_secs(60);
-/// And one with a bad piece that has to stay: another takes that one's place soon, or none can.
+/// Retry delay for a segment with a bad piece that must be kept. Such a piece is either repaired soon or
+/// cannot be repaired.
 const KEEP_BAD_FOR: Duration = Duration::from_secs(600);
-/// A disk that was found full is given a try after so long: room may have come from elsewhere.
+/// Time after which a full disk accepts puts again on trial, since space may have been freed externally.
 const FULL_FOR: Duration = Duration::from_secs(30);
-/// Pieces that are looked through at once for those of a damaged place.
+/// Index entries read per page when searching for the pieces in a damaged region.
 const PAGE: usize = 4096;
-/// Bytes that a tombstone takes in a segment.
+/// Size of a tombstone record in a segment, in bytes.
 const TOMBSTONE_BYTES: u64 = 96;
-/// Between looks.
+/// Interval between checks for segments to compact.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
 
 pub(super) struct Compactor {
@@ -51,20 +53,20 @@ pub(super) struct Compactor {
     pub(super) reader: IndexReader,
     pub(super) stats: Arc<DiskStats>,
     pub(super) work: mpsc::Sender<IndexOp>,
-    /// Makes room for copies when the file system itself is full.
+    /// Ballast file, deleted to free space for copies when the file system itself is full.
     pub(super) ballast: wmall_runtime::ballast::Ballast,
     pub(super) name: String,
-    /// Bytes that the segments may take, but for those that are kept for compaction.
+    /// Bytes available for segments, excluding the compaction reserve.
     pub(super) room: u64,
     /// Segments with too little garbage.
     pub(super) unprofitable: Unprofitable,
-    /// Segments that could not be compacted, and until when they are left alone.
+    /// Segments that could not be compacted, each with the time of its next attempt.
     pub(super) given_up: Vec<(u64, Instant)>,
-    /// The segment that must go first, since it keeps too many tombstones alive.
+    /// Segment to compact next regardless of policy, because it keeps too many tombstones alive.
     pub(super) first: Option<u64>,
 }
 
-/// Why a segment was left as it is.
+/// Reason why a segment was not compacted.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Left {
     #[error("cannot read the segment")]
@@ -89,7 +91,7 @@ pub(super) enum Left {
     Closing,
 }
 
-/// A record to carry over.
+/// A live record that must be copied out of a segment before the segment is deleted.
 pub(super) enum Carried {
     Piece(PieceHeader, Position, u32),
     Stamp(PieceHeader),
@@ -117,7 +119,7 @@ impl Compactor {
         }
     }
 
-    /// Compacts as long as something is worth it. Breaks if the disk is being closed.
+    /// Compacts segments until none qualifies. Returns `Break` if the disk is being closed.
     pub(super) fn sweep(&mut self, stop: &mpsc::Receiver<()>) -> ControlFlow<()> {
         while let Some((victim, least)) = self.pick_segment() {
             let segment = victim.number;
@@ -128,7 +130,7 @@ impl Compactor {
                     tracing::info!(disk = %self.name, segment, "compacted a segment");
                 }
                 Err(Left::Closing) => return ControlFlow::Break(()),
-                // If that one can't go, neither can this.
+                // This segment has to wait for the oldest one, which cannot be compacted right now.
                 Err(Left::OldestFirst(oldest)) if self.is_given_up(oldest) => {
                     self.given_up.push((segment, Instant::now() + GIVE_UP_FOR));
                 }
@@ -144,7 +146,7 @@ impl Compactor {
         ControlFlow::Continue(())
     }
 
-    /// Picks the next segment to compact, and the part of it that has to be garbage.
+    /// Picks the next segment to compact, with the minimum garbage ratio that it must have.
     fn pick_segment(&mut self) -> Option<(Sealed, f64)> {
         if self.stats.failed() || self.journal.fenced().is_some() {
             return None;
@@ -176,18 +178,19 @@ impl Compactor {
         self.journal.segments().first().copied().unwrap_or_default()
     }
 
-    /// Carries over what is wanted of a segment and removes it, if at least this part of it is garbage.
+    /// Copies a segment's live records and deletes the segment, if its garbage ratio is at least `least`.
     pub(super) fn compact(&self, segment: u64, least: f64, stop: &mpsc::Receiver<()>) -> Result<(), Left> {
-        // Records of a segment that was sealed a moment ago may still be on their way into the index.
+        // Records of a recently sealed segment may not be indexed yet.
         self.catch_up()?;
         let (mut carried, garbage) = self.wanted_of(segment)?;
-        // Pieces first: where one has to stay, nothing else is written in vain at each try.
+        // Copy pieces first: if a bad piece aborts the compaction, no stamps or tombstones have been written
+        // needlessly.
         carried.sort_by_key(|carried| !matches!(carried, Carried::Piece(..)));
         let oldest = self.oldest();
         let stones = carried.iter().filter(|c| matches!(c, Carried::Tombstone(_))).count() as u64;
         let size = self.journal.segment_bytes(segment).unwrap_or(u64::MAX) as f64;
         let (garbage, stones) = (garbage as f64 / size, (stones * TOMBSTONE_BYTES) as f64 / size);
-        // Others are moved for the sake of tombstones only where much would go with these.
+        // Compact the oldest segment just to drop tombstones only if that frees much of this segment.
         if segment != oldest && stones > 0.25 && garbage + stones >= least.max(AT_EASE) {
             return Err(Left::OldestFirst(oldest));
         }
@@ -195,7 +198,8 @@ impl Compactor {
             return Err(Left::Unprofitable(garbage));
         }
         if self.stats.full() {
-            // The room for copies is all there is, and it comes back only if the whole segment can go.
+            // Only the compaction reserve is left, and it is regained only if the whole segment can be
+            // deleted. Verify before copying.
             self.check(&carried)?;
         }
         let mut rest = carried.as_slice();
@@ -212,7 +216,7 @@ impl Compactor {
         self.finish(segment)
     }
 
-    /// Reads all pieces that are to be carried over.
+    /// Reads and verifies all pieces that are to be copied, and reports the bad ones.
     fn check(&self, carried: &[Carried]) -> Result<(), Left> {
         for carried in carried {
             if let Carried::Piece(header, position, length) = carried
@@ -224,7 +228,7 @@ impl Compactor {
         Ok(())
     }
 
-    /// Lists the records of a segment that must be carried over, and its bytes of garbage.
+    /// Returns the records of a segment that must be copied, and the size of its garbage in bytes.
     pub(super) fn wanted_of(&self, segment: u64) -> Result<(Vec<Carried>, u64), Left> {
         let (mut carried, mut garbage, mut gaps) = (Vec::new(), 0, Vec::new());
         let (oldest, mut failed) = (self.oldest(), None);
@@ -255,9 +259,12 @@ impl Compactor {
         Ok((carried, garbage))
     }
 
-    /// Pieces whose headers can't be made out any more, and marks whose records may have been there. The
-    /// index knows all that a copy or a stamp needs but the upload; one that began at the mark holds them as
-    /// long.
+    /// Recovers from the index what a damaged region may have held, and adds it to `carried`: the pieces at
+    /// positions matching `there`, and a stamp for every other piece whose retention timestamp has not
+    /// expired.
+    ///
+    /// The index lacks only the upload id. A synthetic id that starts at the retention timestamp retains the
+    /// piece equally long.
     fn pieces_at(
         &self,
         there: impl Fn(&Position) -> bool,
@@ -283,7 +290,7 @@ impl Compactor {
                 };
                 carried.push(match is_there {
                     true => Carried::Piece(header, located.position, located.length),
-                    // A promise that is known from elsewhere too is made once more, which changes nothing.
+                    // The stamp may also exist elsewhere in the journal; a duplicate is harmless.
                     false => Carried::Stamp(header),
                 });
             }
@@ -294,14 +301,14 @@ impl Compactor {
         }
     }
 
-    /// Waits until all that the index writer has been told is in the index.
+    /// Waits until the index writer has applied all operations queued so far.
     fn catch_up(&self) -> Result<(), Left> {
         let (sender, done) = mpsc::channel();
         self.send(IndexOp::EndMoves(Vec::new(), sender))?;
         done.recv().map_err(|_| Left::Closing)
     }
 
-    /// Returns the part of a record that must be carried over, if there is one.
+    /// Returns what must be copied of a record, or `None` if the record is garbage.
     fn if_live(
         &self,
         entry: &Entry,
@@ -318,7 +325,7 @@ impl Compactor {
                 if held.located.position == position {
                     return Ok(Some(Carried::Piece(*header, position, length)));
                 }
-                // A later piece has replaced it, and its upload may still commit.
+                // A newer record replaced this piece, but this record's upload may still commit.
                 self.marks(&held, header).then_some(Carried::Stamp(*header))
             }
             Entry::Stamp(header) => {
@@ -326,8 +333,8 @@ impl Compactor {
                 marks.then_some(Carried::Stamp(*header))
             }
             Entry::Tombstone(tombstone) => {
-                // A piece that is there now replaces what was, on every replay; else the end must stand as
-                // long as there is something before it.
+                // If the piece was stored again, the newer record wins on every replay. Otherwise the
+                // tombstone is needed as long as an older segment may hold the piece.
                 let absent = self.reader.get(&tombstone.key)?.is_none();
                 let needed = absent && oldest < position.segment && oldest <= tombstone.up_to.segment;
                 needed.then_some(Carried::Tombstone(*tombstone))
@@ -335,8 +342,8 @@ impl Compactor {
         })
     }
 
-    /// Whether a record is what a piece's mark is known from. A later one than the mark is on its way into
-    /// the index.
+    /// Returns whether a record is needed to restore the piece's unexpired retention timestamp on replay. A
+    /// record newer than that timestamp counts too: it is about to be indexed.
     fn marks(&self, held: &IndexEntry, header: &PieceHeader) -> bool {
         let started = header.upload.started_ms();
         started >= held.held_until_ms.max(self.stats.fenced_before_ms())
@@ -359,7 +366,8 @@ impl Compactor {
             match carried {
                 Carried::Piece(header, position, length) => {
                     if !still.next().unwrap_or(false) {
-                        // A piece that came meanwhile has its place; what this one was promised for stands.
+                        // The piece was replaced or deleted meanwhile. Preserve its retention timestamp if
+                        // that is still needed.
                         let held = self.reader.held(&header.key());
                         match held.map(|held| held.is_some_and(|held| self.marks(&held, header))) {
                             Ok(true) => records.push((None, stamp(header))),
@@ -386,14 +394,14 @@ impl Compactor {
             Some(io_fault) => Err(io_fault),
             None => self.append(records, &mut moves),
         };
-        // The pieces are not being moved any more, whatever the outcome.
+        // End the moves even if copying failed.
         let (sender, ended) = mpsc::channel();
         self.send(IndexOp::EndMoves(moves, sender))?;
         let _ = ended.recv();
         outcome
     }
 
-    /// Appends the copies, one record after another, and notes where they went.
+    /// Appends the copied records and stores their new positions in `moves`.
     fn append(&self, records: Vec<(Option<usize>, Record)>, moves: &mut [Move]) -> Result<(), Left> {
         let (of, mut records): (Vec<_>, Vec<_>) = records.into_iter().unzip();
         if records.is_empty() {
@@ -412,7 +420,7 @@ impl Compactor {
     }
 
     fn append_once(&self, records: Vec<Record>) -> Result<Vec<Position>, wmall_journal::AppendError> {
-        // Each record is an append of its own, so that none needs a segment for all of them.
+        // Append each record separately, so that the batch need not fit into one segment.
         let mut waiting = Vec::with_capacity(records.len());
         for record in records {
             let (sender, receiver) = mpsc::channel();
@@ -428,7 +436,8 @@ impl Compactor {
         Ok(positions)
     }
 
-    /// A piece's copy; none if its bytes are not what they should be, or can't be read.
+    /// Reads a piece and builds its copy record. Returns `None` if the piece is corrupt or its sectors are
+    /// unreadable.
     fn read(&self, header: &PieceHeader, position: Position, length: u32) -> std::io::Result<Option<Record>> {
         let start = Journal::payload_offset(position, header_length(header.shard.as_ref()));
         let bytes = match self.journal.read_vec(position.segment, start, length as usize) {
@@ -442,11 +451,12 @@ impl Compactor {
         Ok(Some(Record { kind: KIND_COPY, meta: header.encode(), payload, payload_crc: None, cold: true }))
     }
 
-    /// Has a bad piece replaced. One that has to stay until then is an error.
+    /// Reports a bad piece for repair. Fails with `Left::Bad` if the piece must be kept until it is replaced;
+    /// otherwise discards it.
     fn report(&self, header: &PieceHeader, position: Position) -> Result<(), Left> {
         tracing::error!(disk = %self.name, chunk = %header.chunk, "compaction found a corrupt piece");
         let held = self.reader.held(&header.key())?.filter(|held| held.located.position == position);
-        // Another has taken its place.
+        // The piece has already been replaced.
         let Some(IndexEntry { located, .. }) = held else { return Ok(()) };
         if must_stay(&located, &self.reader, &self.stats)? {
             self.stats.add_corrupt(header.key());
@@ -455,7 +465,7 @@ impl Compactor {
         self.send(IndexOp::Rotten(header.key(), position))
     }
 
-    /// Everything is carried over: the index is written out, then the segment goes.
+    /// Flushes the index, then deletes the segment. All its live records must have been copied.
     pub(super) fn finish(&self, segment: u64) -> Result<(), Left> {
         let (sender, written) = mpsc::channel();
         self.send(IndexOp::Barrier(sender))?;
@@ -478,7 +488,7 @@ fn stamp(header: &PieceHeader) -> Record {
     Record { kind: KIND_STAMP, meta: header.encode(), ..Record::default() }
 }
 
-/// How many records are carried together.
+/// Returns how many of the leading records in `carried` form the next batch; at least one.
 fn batch_length(carried: &[Carried]) -> usize {
     let mut bytes = 0;
     let fits = |c: &&Carried| {

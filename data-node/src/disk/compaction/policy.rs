@@ -1,33 +1,33 @@
-//! Which segment compaction takes next, as a function of values.
+//! Chooses the next segment to compact. Does no I/O.
 //!
-//! Copying costs in proportion to what is still wanted of a segment and gains what is not. On a roomy disk a
-//! segment has to be half dead to be worth it. The fuller the disk, the less must be dead: dead bytes count
-//! in the completeness ratio, and the alarm at 0.70 should tell of what is needed, not of what nobody has
-//! swept up. Put the other way, of a disk at or above the alarm at most [`KEEN`] is dead for longer than
+//! Compaction costs in proportion to a segment's live data and reclaims its dead data. While the disk has
+//! ample free space, a segment must be half dead to qualify. The threshold drops as the disk fills, because
+//! dead bytes count towards the completeness ratio and the capacity warning at 0.70 should reflect live data.
+//! At or above the warning level, at most a fraction [`KEEN`] of the disk stays dead for longer than
 //! compaction takes.
 //!
-//! A full segment ends where the next piece did not fit. The rest is no garbage: moving the same pieces
-//! elsewhere leaves as much there. So what was looked at in vain is not looked at again before something has
-//! changed.
+//! A sealed segment has unused space at its end, where the next piece did not fit. That is not garbage:
+//! copying the same pieces would leave the same gap. A segment found to have too little garbage is therefore
+//! skipped until something changes.
 
 use std::collections::BTreeMap;
 
 use wmall_proto::capacity::CapacityLevel;
 
-/// The part of a segment that has to be dead as long as there is room.
+/// Minimum dead ratio of a segment while the disk has ample free space.
 pub(in crate::disk) const AT_EASE: f64 = 0.5;
-/// Fill up to which there is.
+/// Disk fill ratio up to which free space counts as ample.
 const ROOMY: f64 = 0.5;
-/// Dead part of a segment that is worth moving the rest, from the alarm on.
+/// Minimum dead ratio of a segment once the disk has reached the capacity warning level.
 const KEEN: f64 = 0.1;
-/// And when puts are refused.
+/// Minimum dead ratio of a segment while the disk is full and rejects puts.
 const FULL: f64 = 0.05;
 
-/// A full segment.
+/// A segment that no longer receives appends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(in crate::disk) struct Sealed {
     pub(in crate::disk) number: u64,
-    /// Bytes that it takes.
+    /// Size of the segment file, in bytes.
     pub(in crate::disk) size: u64,
     /// Bytes of records that the index points to.
     pub(in crate::disk) live_bytes: u64,
@@ -39,8 +39,7 @@ impl Sealed {
     }
 }
 
-/// The part of a segment that has to be garbage to be worth it, on a disk that is filled to this part of its
-/// room.
+/// Returns the minimum dead ratio at which a segment is worth compacting, given the disk's fill ratio.
 pub(in crate::disk) fn min_dead_ratio(fill: f64, full: bool) -> f64 {
     const ALARM: f64 = CapacityLevel::WARNING_PPM as f64 / 1e6;
     if full {
@@ -50,13 +49,13 @@ pub(in crate::disk) fn min_dead_ratio(fill: f64, full: bool) -> f64 {
     AT_EASE + (KEEN - AT_EASE) * way
 }
 
-/// Segments that turned out to have too little garbage: what was wanted of them then, and the oldest segment,
-/// which decides over tombstones.
+/// Segments found to have too little garbage. Maps each to its live bytes, the oldest segment (which
+/// determines the tombstones that are still needed) and its garbage ratio at that time.
 #[derive(Debug, Default)]
 pub(in crate::disk) struct Unprofitable(BTreeMap<u64, (u64, u64, f64)>);
 
 impl Unprofitable {
-    /// This segment has only this part of garbage.
+    /// Records the garbage ratio that was measured for `segment`.
     pub(in crate::disk) fn record(&mut self, segment: Sealed, oldest: u64, garbage: f64) {
         self.0.insert(segment.number, (segment.live_bytes, oldest, garbage));
     }
@@ -72,7 +71,8 @@ impl Unprofitable {
     }
 }
 
-/// Of these segments the one with the most that is dead, if that is enough.
+/// Returns the segment with the highest dead ratio, if that ratio is at least `least`. The oldest segment
+/// wins a tie.
 pub(in crate::disk) fn pick_segment(
     segments: &[Sealed],
     oldest: u64,

@@ -1,7 +1,7 @@
-//! A batch of the index's changes.
+//! Write batches for the index.
 
 use wmall_kv::Changes;
 
-/// Changes that become visible together.
+/// Index changes that are applied atomically.
 #[derive(Default)]
 pub(crate) struct IndexBatch(pub(super) Changes);

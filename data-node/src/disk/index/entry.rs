@@ -1,4 +1,4 @@
-//! Entries of the index: place and state of a piece, and the reason that holds it.
+//! Index entries: the location, state and retention timestamp of a piece.
 
 use wmall_journal::{Journal, Position};
 use wmall_proto::chunk::Shard;
@@ -9,50 +9,50 @@ use crate::disk::piece::{PieceHeader, header_length};
 /// The state of a piece on its disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum PieceState {
-    /// Received, not known to be committed, or not any more.
+    /// Stored, but its chunk is not known to be committed, or has been deleted.
     Staged,
-    /// Committed.
+    /// Its chunk is committed.
     Live,
-    /// Dead: its tombstone is on its way.
+    /// Deleted; its tombstone is not durable yet.
     Trash,
 }
 
-/// Where a piece is.
+/// Journal location and attributes of a stored piece.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct PieceLocation {
     pub(crate) position: Position,
     pub(crate) length: u32,
     pub(crate) slot: u8,
-    /// None for a copy.
+    /// Shard details; `None` for a replica.
     pub(crate) shard: Option<Shard>,
-    /// Version of the row that a shard was put by; 0 for a copy, which fits every slot.
+    /// Replica set version under which a shard was written; 0 for a replica, which is valid in any slot.
     pub(crate) row_version: u64,
     pub(crate) state: PieceState,
 }
 
 impl PieceLocation {
-    /// Whether it serves a slot: a copy is as good in any, a shard only in its own.
+    /// Returns whether the piece can serve `slot`. A replica can serve any slot, a shard only its own.
     pub(crate) fn fits(&self, slot: u8) -> bool {
         self.shard.is_none() || self.slot == slot
     }
 
-    /// Whether a piece that comes now is of another slot, by a row of before: a write that was under way for
-    /// long while the slot moved.
+    /// Returns whether this shard supersedes an incoming one, which is for another slot and an older replica
+    /// set version. This happens when a slot moves during a slow write.
     pub(super) fn is_later_than(&self, header: &PieceHeader) -> bool {
         self.shard.is_some() && self.slot != header.slot && self.row_version > header.row_version
     }
 
-    /// Whether it is the very piece, of a chunk of the same length.
+    /// Returns whether this piece has the digest and shard details given in `header`.
     pub(crate) fn is_what(&self, header: &PieceHeader) -> bool {
         self.digest(&header.key()) == header.digest() && self.shard == header.shard
     }
 
-    /// Where its bytes begin in its segment.
+    /// Returns the offset of the piece's data within its segment.
     pub(crate) fn payload_offset(&self) -> u64 {
         Journal::payload_offset(self.position, header_length(self.shard.as_ref()))
     }
 
-    /// The digest of its bytes.
+    /// Returns the expected digest of the piece's data.
     pub(crate) fn digest(&self, key: &PoolChunk) -> [u8; 32] {
         self.shard.map_or(key.chunk.0, |s| s.digest)
     }
@@ -62,11 +62,11 @@ impl PieceLocation {
     }
 }
 
-/// A piece with its mark.
+/// A piece's location and retention timestamp.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct IndexEntry {
     pub(crate) located: PieceLocation,
-    /// Latest start of any upload that was promised the piece, in milliseconds since the Unix epoch: the
-    /// piece stays until the fence has passed that.
+    /// Retention timestamp: the latest start of any upload that got a receipt for the piece, in milliseconds
+    /// since the Unix epoch. The piece is kept until the upload fence passes it.
     pub(crate) held_until_ms: u64,
 }

@@ -1,5 +1,5 @@
-//! The index's keys and values, in its view. Only the view depends on them: an index that can't be read is
-//! built anew from the journal.
+//! Encoding of the index's keys and values. Nothing else depends on it: an unreadable index is rebuilt from
+//! the journal.
 
 use wmall_journal::Position;
 use wmall_proto::chunk::Shard;
@@ -8,22 +8,22 @@ use wmall_proto::{ChunkId, PoolId};
 
 use super::{IndexEntry, PieceLocation, PieceState};
 
-/// How far the journal is in the index.
+/// Key of the journal position up to which records are indexed.
 pub(super) const POSITION_KEY: &[u8] = b"\x01position";
-/// How far the feed has been read.
+/// Key of the commit feed position and epoch.
 pub(super) const FEED_KEY: &[u8] = b"\x01feed";
-/// Before which time uploads are fenced.
+/// Key of the upload fence.
 pub(super) const FENCE_KEY: &[u8] = b"\x01fence";
-/// Something was lost that can't be named, and the metadata nodes have not been told yet.
+/// Key that is present while a loss of unidentified data has not been reported to the metadata nodes.
 pub(super) const LOSS_KEY: &[u8] = b"\x01loss";
 pub(super) const COUNTS_KEY: &[u8] = b"\x01usage";
-/// Pieces.
+/// Key prefix of piece entries.
 pub(super) const PIECES: u8 = b'p';
-/// Pieces that are staged, so that they are found without a walk over all.
+/// Key prefix that lists staged pieces, so that they can be found without a full scan.
 pub(super) const STAGED: u8 = b's';
-/// Pieces that are trash, likewise.
+/// Key prefix that lists trash pieces, so that they can be found without a full scan.
 pub(super) const TRASH: u8 = b't';
-/// Bytes of records that are wanted, by segment.
+/// Key prefix of the live byte count of each segment.
 pub(super) const SEGMENTS: u8 = b'u';
 
 pub(super) fn kind_key(kind: u8, key: &PoolChunk) -> Vec<u8> {
@@ -56,8 +56,8 @@ pub(super) fn decode_pair(bytes: &[u8]) -> Option<(u64, u64)> {
     Some((u64::from_le_bytes(*a), u64::from_le_bytes(rest.try_into().ok()?)))
 }
 
-/// In the byte of the state: the piece is a shard, and its digest, its chunk's length and its row's version
-/// stand before the mark.
+/// Flag in the state byte: the piece is a shard. Its digest, chunk length and replica set version then
+/// precede the retention timestamp.
 const IS_SHARD: u8 = 0x80;
 
 pub(super) fn encode_held(held: &IndexEntry) -> Vec<u8> {

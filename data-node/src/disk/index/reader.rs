@@ -1,4 +1,4 @@
-//! The reader's side of the index. It changes nothing, and never waits.
+//! Read-only access to the index. Reads do not wait for the index writer.
 
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ use super::layout::{
 };
 use super::{IndexEntry, PieceLocation, PieceState};
 
-/// Looks things up; clones share the view, and no lock is between them and the writer.
+/// Read handle of the index. Clones share the same store, and take no lock against the index writer.
 #[derive(Clone)]
 pub(crate) struct IndexReader(pub(super) Arc<dyn Store>);
 
@@ -21,7 +21,7 @@ impl IndexReader {
         decode_held(&bytes).map(Some).ok_or_else(|| StoreError("an index entry is damaged".into()))
     }
 
-    /// A piece that is not trash.
+    /// Returns a piece's location, unless the piece is absent or trash.
     pub(crate) fn get(&self, key: &PoolChunk) -> Result<Option<PieceLocation>, StoreError> {
         Ok(self.held(key)?.map(|h| h.located).filter(|l| l.state != PieceState::Trash))
     }
@@ -32,7 +32,7 @@ impl IndexReader {
         Ok(pairs.iter().filter_map(|(key, _)| parse_key(key)).collect())
     }
 
-    /// The staged pieces behind this one, at most `limit`.
+    /// Returns up to `limit` keys of staged pieces that sort after `after`.
     pub(crate) fn staged(
         &self,
         after: Option<&PoolChunk>,
@@ -41,7 +41,7 @@ impl IndexReader {
         self.keys(STAGED, after, limit)
     }
 
-    /// All pieces behind this one, at most `limit`.
+    /// Returns up to `limit` keys of pieces, in any state, that sort after `after`.
     pub(crate) fn pieces(
         &self,
         after: Option<&PoolChunk>,
@@ -50,7 +50,7 @@ impl IndexReader {
         self.keys(PIECES, after, limit)
     }
 
-    /// The pieces of a pool from one chunk id to another, both inclusive, behind this one, at most `limit`.
+    /// Returns up to `limit` keys of pieces of `pool` in an inclusive chunk id range, starting after `after`.
     pub(crate) fn pieces_between(
         &self,
         pool: PoolId,
@@ -58,7 +58,8 @@ impl IndexReader {
         after: Option<&PoolChunk>,
         limit: usize,
     ) -> Result<Vec<PoolChunk>, StoreError> {
-        // The greatest key below the lowest: one byte shorter, and so before all that begin like it.
+        // The scan's start is exclusive. Dropping the last byte gives a key that sorts just before the lowest
+        // one.
         let mut first = piece_key(&PoolChunk { pool, chunk: low });
         first.pop();
         let after = after.map_or(first, piece_key);
@@ -67,12 +68,13 @@ impl IndexReader {
         Ok(keys.take_while(|key| key.pool == pool && key.chunk <= high).collect())
     }
 
-    /// Pieces whose tombstones are missing, because the process ended before they were written.
+    /// Returns up to `limit` trash pieces. At startup, these are the pieces whose tombstones may not have
+    /// been written.
     pub(crate) fn trash(&self, limit: usize) -> Result<Vec<PoolChunk>, StoreError> {
         self.keys(TRASH, None, limit)
     }
 
-    /// How far the feed has been read, and in which life of the metadata; none if it never was.
+    /// Returns the commit feed position and epoch, or `None` if this index has never followed the feed.
     pub(crate) fn feed(&self) -> Result<Option<(u64, u64)>, StoreError> {
         Ok(self.0.get(FEED_KEY)?.and_then(|b| decode_pair(&b)))
     }
@@ -81,12 +83,12 @@ impl IndexReader {
         self.0.flush();
     }
 
-    /// The view has failed: the next start builds it anew.
+    /// Marks the index as untrusted, so that the next start rebuilds it.
     pub(crate) fn distrust(&self) {
         self.0.distrust();
     }
 
-    /// Whether something was lost that can't be named.
+    /// Returns whether a loss of unidentified data is waiting to be reported.
     pub(crate) fn lost(&self) -> Result<bool, StoreError> {
         Ok(self.0.get(LOSS_KEY)?.is_some())
     }

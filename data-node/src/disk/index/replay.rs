@@ -1,4 +1,4 @@
-//! Entries that only a replay of the journal meets.
+//! Indexing of compaction copies, which is only needed during journal replay.
 
 use wmall_journal::Position;
 use wmall_kv::StoreError;
@@ -7,9 +7,10 @@ use super::{Index, IndexBatch, IndexEntry, PieceLocation, PieceState};
 use crate::disk::piece::PieceHeader;
 
 impl Index {
-    /// Enters a copy that compaction made, when the journal is replayed. The original record may be gone. The
-    /// piece's mark becomes at least as late as the copy's. A shard takes its slot from the copy: an older
-    /// record of another slot may still be in the journal, without its tombstone.
+    /// Indexes a compaction copy during replay. The original record may be gone.
+    ///
+    /// The piece's retention timestamp is raised to at least that of the copy. A shard takes its slot from
+    /// the copy, since an older record for another slot may still be in the journal without its tombstone.
     pub(super) fn replay_copy(
         &mut self,
         batch: &mut IndexBatch,
@@ -27,12 +28,13 @@ impl Index {
             }
             Some(held) if header.shard.is_some() => self.replace(batch, header, held, position, length),
             Some(held) => self.relocate(batch, &header.key(), held, position),
-            // Where the original is gone with its segment, its upload is the best that is known.
+            // The original's segment was deleted, so take the retention timestamp from the copy's upload.
             None => self.insert(batch, header, position, length).map(drop),
         }
     }
 
-    /// Puts a copied shard in the place of what was there; what held that holds it.
+    /// Replaces an entry's location and shard details with those of a copied shard, keeping its state and
+    /// retention timestamp.
     fn replace(
         &mut self,
         batch: &mut IndexBatch,

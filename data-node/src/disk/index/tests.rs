@@ -21,7 +21,7 @@ fn at(segment: u64, offset: u64) -> Position {
     Position { segment, offset }
 }
 
-/// One change, applied.
+/// Runs `f` on a new batch and applies the batch.
 fn change<T>(index: &mut Index, f: impl FnOnce(&mut Index, &mut IndexBatch) -> T) -> T {
     let mut batch = IndexBatch::default();
     let out = f(index, &mut batch);
@@ -74,13 +74,13 @@ fn a_piece_is_held_until_the_fence_passes_its_mark_whatever_is_committed_and_del
     let (_folder, mut index) = open();
     insert(&mut index, 1, 5, at(1, 64));
     assert!(change(&mut index, |i, b| i.mark_committed(b, &key(1))).unwrap());
-    // Another upload of the same bytes, and an older one that does not lower the mark.
+    // A newer upload of the same bytes raises the retention timestamp; an older one does not lower it.
     assert!(change(&mut index, |i, b| i.promise(b, &header(1, 9), at(1, 90))).unwrap());
     assert!(change(&mut index, |i, b| i.promise(b, &header(1, 4), at(1, 91))).unwrap());
     let release = |index: &mut Index| change(index, |i, b| i.release(b, &key(1))).unwrap();
     assert_eq!(release(&mut index), None);
     assert_eq!(index.reader().get(&key(1)).unwrap().unwrap().state, PieceState::Staged);
-    // It commits, and is deleted: its receipt is good all the same, as long as the fence has not passed it.
+    // The chunk is committed and deleted. Its receipt stays valid until the fence passes the upload.
     assert!(change(&mut index, |i, b| i.mark_committed(b, &key(1))).unwrap());
     change(&mut index, |i, b| i.set_fence(b, 9));
     assert_eq!(release(&mut index), None, "the upload of 9 may still commit");
@@ -93,7 +93,7 @@ fn a_piece_is_held_until_the_fence_passes_its_mark_whatever_is_committed_and_del
     assert_eq!((index.counts, index.live_bytes[&1]), (Counts::default(), 0));
     assert!(!change(&mut index, |i, b| i.promise(b, &header(1, 11), at(1, 92))).unwrap(), "nor promised");
     assert!(!change(&mut index, |i, b| i.mark_committed(b, &key(1))).unwrap(), "nor committed");
-    // A new piece before the tombstone is durable outlives it.
+    // A piece stored again before the tombstone is durable survives that tombstone.
     insert(&mut index, 1, 12, at(1, 200));
     change(&mut index, |i, b| i.apply_tombstone(b, &key(1), at(1, 64))).unwrap();
     assert_eq!(index.reader().get(&key(1)).unwrap().unwrap().position, at(1, 200));
@@ -125,7 +125,7 @@ fn a_moved_piece_is_where_it_was_moved_to_and_dead_where_it_was() {
         (at(4, 64), PieceState::Live, 5)
     );
     assert_eq!((index.live_bytes[&1], index.counts.pieces), (0, 1));
-    // On replay the copy changes the place and nothing else; an older one does not even that.
+    // On replay, a copy changes only the position, and an older copy changes nothing.
     let copy = Entry::Copy(header(1, 5));
     change(&mut index, |i, b| i.enter(b, &copy, at(6, 64), 10)).unwrap();
     change(&mut index, |i, b| i.enter(b, &copy, at(5, 64), 10)).unwrap();
@@ -140,20 +140,20 @@ fn a_moved_piece_is_where_it_was_moved_to_and_dead_where_it_was() {
 #[test]
 fn a_mark_whose_piece_was_moved_behind_it_outlives_a_rebuild() {
     let (_folder, mut index) = open();
-    // The stamp at 7 was given for a piece at 3, which is at 9 now; segment 3 is gone.
+    // The stamp in segment 7 is for a piece that compaction has since moved from segment 3 to segment 9.
     change(&mut index, |i, b| i.enter(b, &Entry::Stamp(header(1, 50)), at(7, 64), 0)).unwrap();
-    // A tombstone of the piece that was there before comes late.
+    // A tombstone for an earlier record of the piece follows the stamp.
     change(&mut index, |i, b| i.apply_tombstone(b, &key(1), at(2, 64))).unwrap();
     change(&mut index, |i, b| i.enter(b, &Entry::Copy(header(1, 5)), at(9, 64), 10)).unwrap();
     index.replayed();
     assert_eq!(index.reader().held(&key(1)).unwrap().unwrap().held_until_ms, 50);
-    // Once the journal is replayed, a promise of nothing is nothing.
+    // After replay, a stamp for an absent piece has no effect.
     assert!(!change(&mut index, |i, b| i.promise(b, &header(2, 90), at(9, 99))).unwrap());
     insert(&mut index, 2, 70, at(9, 128));
     assert_eq!(index.reader().held(&key(2)).unwrap().unwrap().held_until_ms, 70);
 }
 
-/// A piece was put again while compaction copied the one of before, whose own record is gone.
+/// A piece was put again while compaction copied its earlier record, which has since been deleted.
 #[test]
 fn a_copy_keeps_the_mark_of_what_it_was_copied_from() {
     let (_folder, mut index) = open();

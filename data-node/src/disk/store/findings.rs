@@ -1,5 +1,5 @@
-//! Findings that wait to be reported: pieces that are rotten, absent or doubted, and losses that can't be
-//! named. The disk's books own the lists; each heartbeat takes a part of them.
+//! Access to a disk's problems that are waiting to be reported: corrupt, missing or disputed pieces, and the
+//! loss of unidentified data. `DiskStats` owns the queues, and each heartbeat drains part of them.
 
 use wmall_proto::NodeName;
 use wmall_proto::feed::PoolChunk;
@@ -8,43 +8,43 @@ use wmall_proto::rpc::DoubtedPiece;
 use super::{DiskStore, IndexOp};
 
 impl DiskStore {
-    /// Whether something was lost that can't be named, and is not reported yet.
+    /// Returns whether a loss of unidentified data is waiting to be reported.
     pub(crate) fn lost(&self) -> bool {
         self.stats.lost()
     }
 
-    /// The metadata nodes know of it now.
+    /// Clears the data loss flag, once the loss has been reported to the metadata nodes.
     pub(crate) fn loss_reported(&self) {
         let _ = self.work.send(IndexOp::LossReported);
     }
 
-    /// A piece is not here that this disk should have, by its map, and that a caller asked for. Whether the
-    /// chunk is committed at all, the metadata nodes know.
+    /// Queues a report that a requested piece is missing, although the cluster map assigns it to this disk.
+    /// The metadata nodes check whether the chunk is committed at all.
     pub(crate) fn lacks(&self, key: PoolChunk, asked_by: &NodeName) {
         self.stats.add_asked(key, asked_by);
     }
 
-    /// Pieces that callers asked for and that are not here, since the last call.
+    /// Removes and returns the missing pieces that callers have requested since the last call.
     pub(crate) fn take_asked(&self) -> Vec<PoolChunk> {
         self.stats.take_asked()
     }
 
-    /// Pieces that turned out rotten or absent since the last call; each is handed out once.
+    /// Removes and returns up to `limit` pieces that were found corrupt or missing.
     pub(crate) fn take_corrupt(&self, limit: usize) -> Vec<PoolChunk> {
         self.stats.take_corrupt(limit)
     }
 
-    /// Another shard is about to take the place of one that was promised.
+    /// Records that a shard with a receipt is about to be replaced by a different one.
     pub(crate) fn record_replaced(&self, key: PoolChunk) {
         self.stats.record_replaced(key);
     }
 
-    /// Pieces that may be others than were committed; each is handed out once.
+    /// Removes and returns up to `limit` shards that may differ from the committed ones.
     pub(crate) fn take_doubted(&self, limit: usize) -> Vec<DoubtedPiece> {
         self.stats.take_doubted(limit)
     }
 
-    /// Gives back what could not be reported.
+    /// Requeues problems that could not be reported.
     pub(crate) fn report_later(&self, corrupt: Vec<PoolChunk>, doubted: Vec<DoubtedPiece>) {
         corrupt.into_iter().for_each(|key| self.stats.add_corrupt(key));
         doubted.into_iter().for_each(|piece| self.stats.add_doubted(piece));

@@ -1,10 +1,10 @@
-//! Looks at pieces: reads the bytes that the index points to and hashes them. Owns nothing but the turns.
+//! Verifies pieces by reading and hashing the bytes that the index points to.
 //!
-//! A finding is of the place that was looked at. A piece may be replaced while its former bytes are read, and
-//! what was found of those says nothing about the new ones.
+//! A result applies only to the journal position that was read. A piece may be replaced during the read, and
+//! the result then says nothing about the new record.
 //!
-//! Deliberately absent: any repair. The index writer takes away what is bad, and the metadata nodes have it
-//! made anew.
+//! This module repairs nothing: the index writer discards bad pieces, and the metadata nodes schedule their
+//! repair.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,26 +18,26 @@ use super::{DiskStore, IndexOp, PieceLocation};
 use crate::disk::bad_piece::must_stay;
 use crate::disk::error::starved;
 
-/// Looks at a piece that is moved between finding and reading it.
+/// Maximum number of attempts to read a piece that may be moved between lookup and read.
 pub(crate) const MAX_RELOCATION_RETRIES: usize = 3;
-/// Threads that may look at pieces of this disk for puts. A disk that hangs keeps so many, and no more.
+/// Maximum number of threads per disk that verify pieces for puts. A hung disk blocks no more than this many.
 pub(super) const TURNS: usize = 16;
-/// How long a put waits for its turn.
+/// How long a put waits for a verification permit.
 const TURN: Duration = Duration::from_secs(5);
 
-/// A finding about a piece.
+/// Result of verifying a piece.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Look {
-    /// It is what it should be, here.
+    /// The piece at this location is intact.
     Good(PieceLocation),
-    /// The bytes at this place are not what they should be, or can't be read.
+    /// The piece at this position is corrupt or unreadable.
     Bad(Position),
-    /// It is not on this disk.
+    /// The piece is not on this disk.
     Absent,
 }
 
 impl DiskStore {
-    /// Reads a whole piece and hashes it. Blocking. One that is moved meanwhile is looked for again.
+    /// Reads a whole piece and verifies its hash, retrying if the piece is moved meanwhile. Blocking.
     pub(crate) fn look(&self, key: &PoolChunk) -> Result<Look, RpcError> {
         let mut before = None;
         for _ in 0..MAX_RELOCATION_RETRIES {
@@ -52,14 +52,14 @@ impl DiskStore {
         Ok(before.map_or(Look::Absent, Look::Bad))
     }
 
-    /// Reads and hashes a piece from the disk itself, past the page cache. Blocking.
+    /// Verifies a piece after evicting it from the page cache, so that it is read from the device. Blocking.
     pub(crate) fn look_cold(&self, key: &PoolChunk) -> Result<Look, RpcError> {
         self.forget_cached(key)?;
         self.look(key)
     }
 
-    /// Looks at a piece for a put, after those before it. The turn ends when the disk has answered, even if
-    /// the caller has given up before that.
+    /// Verifies a piece for a put, waiting for a permit in FIFO order. The permit is held until the read
+    /// finishes, even if the caller is cancelled.
     pub(crate) async fn look_in_turn(self: &Arc<Self>, key: PoolChunk) -> Result<Look, RpcError> {
         let busy = || {
             let reason = format!("disk {} is busy with {TURNS} concurrent piece verifications", self.name);
@@ -76,7 +76,7 @@ impl DiskStore {
         tokio::task::spawn_blocking(looking).await.map_err(RpcError::internal)?
     }
 
-    /// Tells if a piece is good. Blocking.
+    /// Verifies a piece and returns whether it is good, bad or absent. Blocking.
     pub(crate) fn check(&self, key: &PoolChunk) -> Result<PieceCheck, RpcError> {
         self.look(key).map(|look| match look {
             Look::Good(_) => PieceCheck::Good,
@@ -85,7 +85,7 @@ impl DiskStore {
         })
     }
 
-    /// Lets the page cache have the room of a piece that is unlikely to be read soon.
+    /// Evicts a piece from the page cache.
     fn forget_cached(&self, key: &PoolChunk) -> Result<(), RpcError> {
         if let Some(located) = self.locate(key)? {
             let (segment, length) = (located.position.segment, located.length as usize);
@@ -94,7 +94,7 @@ impl DiskStore {
         Ok(())
     }
 
-    /// Whether a piece is what it should be; it is not, if it can't be read.
+    /// Returns whether the piece's data matches its digest. An unreadable piece does not match.
     fn hashes_to(&self, key: &PoolChunk, located: &PieceLocation) -> Result<bool, RpcError> {
         let mut hasher = blake3::Hasher::new();
         let mut at = 0;
@@ -113,8 +113,8 @@ impl DiskStore {
         Ok(*hasher.finalize().as_bytes() == located.digest(key))
     }
 
-    /// Looks at a piece that is said to be bad, and takes care of it if that is so and its chunk is not known
-    /// to be committed. False if it is to be reported as it is. Blocking.
+    /// Verifies a piece that is suspected to be bad, and discards it if it is bad and not committed. Returns
+    /// false if nothing was discarded; the caller should then report the piece. Blocking.
     pub(crate) fn drops_bad(&self, key: &PoolChunk) -> Result<bool, RpcError> {
         let Some(located) = self.locate(key)? else { return Ok(false) };
         if must_stay(&located, &self.reader, &self.stats).map_err(RpcError::internal)? {
@@ -125,9 +125,12 @@ impl DiskStore {
         Ok(true)
     }
 
-    /// A piece was found bad at this place. One whose chunk is committed is reported, and stays until another
-    /// takes its place. Any other goes, and its absence is reported when a commit counts on it: the metadata
-    /// nodes don't know its chunk yet. One that is elsewhere by now, or gone, is not what was looked at.
+    /// Handles a piece that was found bad at position `at`. Does nothing if the piece has since moved or been
+    /// deleted.
+    ///
+    /// A piece that may be committed is reported, and kept until it is replaced. Any other piece is
+    /// discarded. The metadata nodes do not know its chunk yet, so it is reported as missing if a commit
+    /// later relies on it.
     pub(crate) fn found_bad(&self, key: PoolChunk, at: Position) {
         match self.locate(&key) {
             Ok(Some(located)) if located.position != at => {}
@@ -136,7 +139,7 @@ impl DiskStore {
                 Ok(false) => drop(self.work.send(IndexOp::Rotten(key, at))),
                 Err(_) => {}
             },
-            // An index that can't be read has failed its disk.
+            // An index read error has already marked the disk as failed.
             Ok(None) | Err(_) => {}
         }
     }

@@ -1,4 +1,4 @@
-//! Reading pieces, and listing them.
+//! Reads and lists the pieces of a disk.
 
 use wmall_kv::StoreError;
 use wmall_proto::attestation::SignedAttestation;
@@ -9,12 +9,13 @@ use super::DiskStore;
 use crate::disk::index::{PieceLocation, PieceState};
 
 impl DiskStore {
-    /// Where a piece is.
+    /// Returns a piece's location, or `None` if the disk does not hold it.
     pub(crate) fn locate(&self, key: &PoolChunk) -> Result<Option<PieceLocation>, RpcError> {
         self.indexed(self.reader.get(key)).map_err(RpcError::internal)
     }
 
-    /// Signs that a piece is here now for a slot, by the index: a copy is as good in any, a shard in its own.
+    /// Signs an attestation that the disk holds a piece for `slot`, based on the index alone. A replica is
+    /// valid for any slot, a shard only for its own.
     pub(crate) fn attest(
         &self,
         key: &PoolChunk,
@@ -25,7 +26,7 @@ impl DiskStore {
         Ok(fitting.and_then(|located| self.signer.attest(key, slot, located.length, nonce)))
     }
 
-    /// Reads a range of a piece. Blocking; the reader of the bytes hashes them.
+    /// Reads a byte range of a piece. Blocking. The data is not verified; its recipient must hash it.
     pub(crate) fn read(
         &self,
         located: &PieceLocation,
@@ -36,14 +37,14 @@ impl DiskStore {
         self.journal.read_vec(located.position.segment, start, length)
     }
 
-    /// Fills the buffer with a range of a piece, if the page cache has it.
+    /// Fills `buffer` with a byte range of a piece from the page cache. Returns false on a cache miss.
     pub(crate) fn read_cached(&self, located: &PieceLocation, offset: u32, buffer: &mut [u8]) -> bool {
         let start = located.payload_offset() + u64::from(offset);
         self.journal.read_cached(located.position.segment, start, buffer)
     }
 
-    /// Chunks of which this slot's piece is here and committed, from one id to another, both inclusive.
-    /// Copies are as good in any slot. Blocking.
+    /// Returns the committed chunks in an inclusive id range for which this disk holds the piece of `slot`. A
+    /// replica is valid for any slot. Blocking.
     pub(crate) fn live_between(
         &self,
         pool: PoolId,
@@ -67,7 +68,7 @@ impl DiskStore {
         }
     }
 
-    /// Pieces that are not known to be committed.
+    /// Returns a page of the pieces that are not known to be committed.
     pub(crate) fn staged(
         &self,
         after: Option<&PoolChunk>,
@@ -76,7 +77,7 @@ impl DiskStore {
         self.indexed(self.reader.staged(after, limit))
     }
 
-    /// All pieces.
+    /// Returns a page of all pieces, in any state.
     pub(crate) fn pieces(
         &self,
         after: Option<&PoolChunk>,

@@ -56,7 +56,7 @@ fn content_of(disk: &DiskStore, content: &[u8]) -> Vec<u8> {
     disk.read(&located, 0, located.length as usize).unwrap()
 }
 
-/// Waits until the index writer has done what it was told, tombstones included.
+/// Waits until the index writer has finished all queued work, including tombstones.
 fn wait_idle(disk: &DiskStore) {
     for _ in 0..3 {
         let (sender, receiver) = mpsc::channel();
@@ -88,7 +88,7 @@ async fn a_piece_outlives_its_index() {
         assert_eq!(receipt.receipt.length as usize, content.len());
     }
     drop(disk);
-    // The journal has everything, whatever part of the index survives.
+    // All pieces are recovered from the journal, with or without the index.
     for wipe in [false, true] {
         if wipe {
             std::fs::remove_dir_all(folder.path().join("index")).unwrap();
@@ -125,7 +125,7 @@ async fn a_full_disk_says_so_reads_on_and_deletes_its_way_out() {
     let folder = tempfile::tempdir().unwrap();
     Superblock::format(folder.path()).unwrap();
     let mut small = config(folder.path());
-    // Two segments and the reserve; two pieces of 12 MiB in each.
+    // Space for two segments, each with two 12 MiB pieces, plus the compaction reserve.
     small.max_bytes = 100 << 20;
     let disk = DiskStore::open(&small, CLUSTER).unwrap();
     disk.set_id(DiskId(1));
@@ -137,7 +137,7 @@ async fn a_full_disk_says_so_reads_on_and_deletes_its_way_out() {
     assert_eq!(refused.unwrap_err().code, ErrorCode::DiskFull);
     assert!(disk.usage().full && !disk.usage().failed);
     assert_eq!(content_of(&disk, &contents[0]), contents[0]);
-    // Three of four go. Compaction needs the reserve for the last of its segment, and makes room.
+    // Delete three of the four. Compaction copies the survivor into the reserve and frees space.
     let mut items: Vec<FeedItem> = contents.iter().map(|c| committed(c)).collect();
     items.push(fenced(2));
     items.extend(contents[1..].iter().map(|c| FeedItem::Deleted(key(c))));
@@ -179,7 +179,7 @@ async fn a_deleted_piece_stays_gone_and_one_that_is_promised_stays() {
     for content in [&gone, &claimed, &again] {
         put(&disk, content).await;
     }
-    // Another upload finds the piece here and is promised that it stays.
+    // A second upload gets a receipt for the stored piece, which retains it.
     assert!(disk.stamp(header(&claimed, 5)).await.unwrap().is_some());
     let all = [&gone, &claimed, &again];
     let mut items: Vec<FeedItem> = all.iter().map(|c| committed(c)).collect();
@@ -203,7 +203,7 @@ async fn a_deleted_piece_stays_gone_and_one_that_is_promised_stays() {
         }
         check(&open(folder.path()));
     }
-    // The uploads are fenced without having committed: what they were promised holds nothing any more.
+    // The fence passes the uncommitted uploads, so their receipts no longer retain the pieces.
     let disk = open(folder.path());
     disk.follow(vec![FeedItem::Fenced { before_ms: 7 }], Some((11, 0)));
     wait_idle(&disk);
@@ -215,7 +215,7 @@ async fn a_deleted_piece_stays_gone_and_one_that_is_promised_stays() {
     assert_eq!(content_of(&disk, &again), again);
 }
 
-/// Deleted, put again and promised, all while compaction moves the first piece.
+/// A piece is deleted and put again while compaction is moving its first record.
 #[tokio::test]
 async fn a_piece_that_comes_again_while_it_is_moved_outlives_the_tombstone_of_the_first() {
     let disk = SimDisk::new();
@@ -274,7 +274,7 @@ async fn what_the_metadata_nodes_do_not_know_goes_unless_deletion_is_held() {
     assert_eq!(state(&young), Some(PieceState::Staged), "its upload may still commit");
 }
 
-/// A disk without a file system and without a compactor of its own.
+/// Opens a store on a simulated disk, without a compaction thread.
 fn simulated(disk: &SimDisk, index: Arc<MemoryStore>) -> Result<Arc<DiskStore>, DiskError> {
     let (index, replay_from) = Index::load(index).unwrap();
     let superblock = Superblock { incarnation: wmall_proto::Incarnation([7; 16]), key: [7u8; 32].into() };
@@ -293,18 +293,18 @@ fn bytes(n: u8) -> Vec<u8> {
     vec![n; 900 + usize::from(n)]
 }
 
-/// The answers that a history was given.
+/// Outcomes that the store confirmed during `history`.
 #[derive(Default)]
 struct Told {
-    /// Promised and not deleted.
+    /// Pieces that got a receipt and were not deleted.
     promised: Vec<u8>,
-    /// Gone from the index, so its tombstone is durable.
+    /// Pieces that were removed from the index, so their tombstones are durable.
     buried: Vec<u8>,
-    /// Segments that were compacted away.
+    /// Segments that compaction deleted.
     retired: Vec<u64>,
 }
 
-/// Pieces come, are committed, claimed, deleted, put again; segments are compacted.
+/// Runs a fixed workload that puts, commits, stamps, deletes and rewrites pieces, then compacts segments.
 async fn history(disk: &SimDisk, view: Arc<MemoryStore>) -> Told {
     let mut told = Told::default();
     let Ok(store) = simulated(disk, view) else { return told };
@@ -315,7 +315,7 @@ async fn history(disk: &SimDisk, view: Arc<MemoryStore>) -> Told {
     }
     store.follow((0..14u8).map(|n| committed(&bytes(n))).chain([fenced(2)]).collect(), Some((5, 0)));
     let claimed = matches!(store.stamp(header(&bytes(4), 9)).await, Ok(Some(_)));
-    // 4 is claimed by another upload and outlives its deletion; 5 comes again after it.
+    // Piece 4 survives deletion because another upload stamped it. Piece 5 is put again afterwards.
     let deleted = [0u8, 1, 4, 5, 8, 9, 10];
     store.follow(deleted.iter().map(|&n| FeedItem::Deleted(key(&bytes(n)))).collect(), Some((6, 0)));
     wait_idle(&store);
@@ -336,8 +336,8 @@ async fn history(disk: &SimDisk, view: Arc<MemoryStore>) -> Told {
     told
 }
 
-/// Of three pieces a segment two are wanted, and no piece fits behind them: nearly a third of each segment is
-/// dead, and of the full ones that are not touched as much is their end.
+/// Each segment fits three pieces, one of which is deleted, so nearly a third is dead. After compaction, the
+/// unusable space at the end of each segment must not trigger further compaction.
 #[tokio::test]
 async fn a_disk_that_is_filled_beyond_the_alarm_is_swept_of_what_is_dead_and_then_left_alone() {
     let store = simulated(&SimDisk::new(), Arc::default()).unwrap();
@@ -368,7 +368,7 @@ async fn a_disk_that_is_filled_beyond_the_alarm_is_swept_of_what_is_dead_and_the
     );
 }
 
-/// Everything that a disk says it has, read and hashed.
+/// Returns all pieces in the index, asserting that each is intact.
 fn inventory(store: &DiskStore) -> Vec<PoolChunk> {
     let keys = store.pieces(None, 1000).unwrap();
     for key in &keys {
@@ -391,7 +391,7 @@ async fn a_power_cut_at_any_operation_of_compaction_loses_nothing_and_brings_not
             let told = history(&disk, Arc::default()).await;
             let after = disk.crash(how, at);
             let context = format!("power cut at {at}, {how:?}");
-            // After a power cut no view is trusted.
+            // The index is never trusted after a power cut.
             let store = simulated(&after, Arc::default()).unwrap_or_else(|e| panic!("{context}: {e:?}"));
             let there = inventory(&store);
             for n in &told.promised {
@@ -400,7 +400,7 @@ async fn a_power_cut_at_any_operation_of_compaction_loses_nothing_and_brings_not
             for n in &told.buried {
                 assert!(!there.contains(&key(&bytes(*n))), "{context}: {n} was deleted and is back");
             }
-            // Recovery is idempotent, and the disk goes on from there.
+            // Recovery is idempotent, and the disk accepts writes afterwards.
             let counts = (store.usage().pieces, store.usage().bytes, store.stats.live_bytes());
             drop(store);
             let store = simulated(&after, Arc::default()).unwrap();
@@ -467,7 +467,7 @@ fn a_flipped_byte_in_the_superblock_is_refused() {
             let mut flipped = content.clone();
             flipped[at] ^= bit;
             std::fs::write(&path, &flipped).unwrap();
-            // White space may become other white space, and a digit another case of the same.
+            // Harmless flips may still load, such as changed whitespace or the case of a hex digit.
             if let Ok(read) = Superblock::load(folder.path()) {
                 assert_eq!(read.incarnation, made.incarnation, "byte {at}");
                 assert_eq!(<[u8; 32]>::from(read.key), <[u8; 32]>::from(made.key), "byte {at}");
@@ -476,14 +476,14 @@ fn a_flipped_byte_in_the_superblock_is_refused() {
     }
 }
 
-/// Where the index says that each piece is.
+/// Returns the indexed position of every piece.
 fn places(store: &DiskStore) -> Vec<(PoolChunk, Position)> {
     let place = |key: PoolChunk| (key, store.locate(&key).unwrap().unwrap().position);
     store.pieces(None, 1000).unwrap().into_iter().map(place).collect()
 }
 
-/// A process that is killed leaves what it has written of its view, or what it had when it was flushed last,
-/// which may be behind segments that are gone; the journal goes on from there.
+/// After a kill, the index is either complete or as last flushed, and may then refer to deleted segments.
+/// Journal replay must recover from both.
 #[tokio::test]
 async fn a_kill_at_any_operation_of_compaction_leaves_index_and_segments_in_step() {
     let whole = SimDisk::new();
@@ -504,7 +504,7 @@ async fn a_kill_at_any_operation_of_compaction_leaves_index_and_segments_in_step
             for n in &told.buried {
                 assert!(!there.contains(&key(&bytes(*n))), "{context}: {n} was deleted and is back");
             }
-            // The index says of each segment what a recount of the pieces says.
+            // The live bytes of each segment match a recount of the pieces.
             let mut recount = std::collections::BTreeMap::new();
             for key in &there {
                 let located = store.locate(key).unwrap().unwrap();
@@ -515,7 +515,7 @@ async fn a_kill_at_any_operation_of_compaction_leaves_index_and_segments_in_step
             let wanted: std::collections::BTreeMap<u64, u64> =
                 wanted.into_iter().filter(|(_, n)| *n > 0).collect();
             assert_eq!(wanted, recount, "{context}");
-            // And it is what the segments say by themselves.
+            // The index matches one that is rebuilt from the segments alone.
             let before = places(&store);
             drop(store);
             let anew = simulated(&after.killed(), Arc::default()).unwrap();
@@ -539,8 +539,8 @@ async fn put_shard(disk: &DiskStore, header: PieceHeader, shard: &[u8]) -> Resul
     disk.put(header, vec![Bytes::copy_from_slice(shard)], crc32c::crc32c(shard), false).await
 }
 
-/// A disk that had one slot of a row, lost it, and got another; the first piece is still in its journal, and
-/// the second was moved by compaction.
+/// A disk held one slot of a replica set, then another. The first shard is still in its journal, and
+/// compaction has moved the second.
 #[tokio::test]
 async fn a_shard_that_compaction_moved_is_what_a_rebuild_finds_whatever_was_before() {
     let disk = SimDisk::new();

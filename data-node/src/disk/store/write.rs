@@ -1,4 +1,4 @@
-//! Writing pieces: appended, durable, entered, and only then promised.
+//! Writes pieces. A receipt is signed only after the record is durable and indexed.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,7 +18,7 @@ use crate::disk::piece::{KIND_PIECE, KIND_STAMP, PieceHeader};
 use crate::disk::sign::{DueReceipt, ReceiptSender};
 
 impl DiskStore {
-    /// Refuses what can't be taken in now.
+    /// Fails if the disk cannot accept writes because it has failed, is stalled or is full.
     pub(crate) fn check_room(&self) -> Result<(), RpcError> {
         if let Some(why) = self.journal.fenced() {
             return Err(fenced(&self.name, &why));
@@ -26,7 +26,7 @@ impl DiskStore {
         if self.stats.failed() {
             return Err(fenced(&self.name, "its index failed"));
         }
-        // A caller that waits for a hung disk takes room of others until its deadline.
+        // Fail fast: a put that waits for a hung disk ties up shared memory until its deadline.
         let under_way = self.journal.write_under_way();
         if under_way >= Duration::from_millis(SLOW_DISK_MS) {
             return Err(stalled(&self.name, under_way));
@@ -34,7 +34,7 @@ impl DiskStore {
         if self.stats.full() { Err(full(&self.name)) } else { Ok(()) }
     }
 
-    /// Makes a piece durable, enters it in the index and promises to keep it. The caller has hashed it.
+    /// Stores a piece durably, indexes it and returns its receipt. The caller must have verified its hash.
     pub(crate) async fn put(
         &self,
         header: PieceHeader,
@@ -59,13 +59,13 @@ impl DiskStore {
         })
     }
 
-    /// Promises an upload to keep a piece that is here, durably. None if the piece is not here any more, or
-    /// is not what it should be.
+    /// Durably retains an already stored piece for another upload, and returns a receipt. Returns `None` if
+    /// the piece is gone, is corrupt or does not match `header`.
     pub(crate) async fn stamp(
         self: &Arc<Self>,
         header: PieceHeader,
     ) -> Result<Option<SignedReceipt>, RpcError> {
-        // A promise is for bytes that were seen, not for an entry of an index.
+        // Verify the data first: an index entry alone does not justify a receipt.
         let Look::Good(located) = self.look_in_turn(header.key()).await? else { return Ok(None) };
         if located.slot != header.slot || !located.is_what(&header) {
             return Ok(None);
@@ -75,7 +75,7 @@ impl DiskStore {
         self.append(record, move |at, sender| IndexOp::Stamp(DueReceipt { header, length, sender }, at)).await
     }
 
-    /// Appends a record, and waits until the index writer has entered it and a receipt is signed.
+    /// Appends a record, and waits until the index writer has indexed it and signed the receipt.
     async fn append(
         &self,
         record: Record,
@@ -85,7 +85,7 @@ impl DiskStore {
         let (sender, receiver) = oneshot::channel();
         let (work, name, stats) = (self.work.clone(), self.name.clone(), self.stats.clone());
         self.journal.append(vec![record], move |outcome| match outcome {
-            // One record, one position. Without the index writer nothing is promised.
+            // One record gives one position. If the index writer has stopped, no receipt is issued.
             Ok(positions) => {
                 if let Some(&at) = positions.first() {
                     let _ = work.send(entered(at, sender));
@@ -102,7 +102,7 @@ impl DiskStore {
         receiver.await.map_err(stopped)?
     }
 
-    /// Signs a receipt for a piece of a committed chunk, if it is here and good. Blocking.
+    /// Signs a receipt for a piece of a committed chunk, if the piece is stored and intact. Blocking.
     pub(crate) fn vouch(&self, header: PieceHeader) -> Result<Option<SignedReceipt>, RpcError> {
         let key = header.key();
         let there = self.locate(&key)?;

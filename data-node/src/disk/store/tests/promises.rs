@@ -1,9 +1,9 @@
-//! The promises of a disk, and its answers where it can't keep one.
+//! Tests that a disk honours its receipts, and reports the pieces for which it cannot.
 
 use super::*;
 
-/// One piece a thousand times, in puts whose commits are refused, with restarts that build the index
-/// anew between them: the piece is there for each, and its mark is that of the latest.
+/// One piece gets a thousand receipts for uploads that never commit, with restarts and index rebuilds in
+/// between. The piece survives, with the retention timestamp of the latest upload.
 #[tokio::test]
 async fn a_piece_may_be_promised_any_number_of_times() {
     let (mut disk, content) = (SimDisk::new(), bytes(1));
@@ -37,7 +37,7 @@ async fn a_piece_may_be_promised_any_number_of_times() {
     assert_eq!(content_of(&store, &content), content, "the last upload may still commit");
 }
 
-/// A commit counts on a piece that is gone: its disk says so.
+/// A disk reports a missing piece if a commit relies on its receipt.
 #[tokio::test]
 async fn a_commit_of_a_piece_that_is_absent_is_reported() {
     let store = simulated(&SimDisk::new(), Arc::default()).unwrap();
@@ -50,8 +50,8 @@ async fn a_commit_of_a_piece_that_is_absent_is_reported() {
     assert_eq!(store.take_corrupt(10), [key(&gone)]);
 }
 
-/// A slot has moved away: its pieces go, but for those that an upload may still commit; those of other groups
-/// stay.
+/// When a slot moves away, its pieces are deleted unless an upload may still commit them. Other placement
+/// groups are unaffected.
 #[tokio::test]
 async fn a_released_group_goes_and_what_uploads_are_promised_stays() {
     let folder = tempfile::tempdir().unwrap();
@@ -69,7 +69,7 @@ async fn a_released_group_goes_and_what_uploads_are_promised_stays() {
     disk.follow(vec![released(DiskId(77))], Some((6, 0)));
     wait_idle(&disk);
     assert_eq!(disk.usage().pieces, 40, "that was another disk");
-    // Committed and released in one stretch of the feed, as a disk that was off hears it.
+    // The commit and the release arrive in one page of the feed, as they would for a disk that was offline.
     let young = vec![200u8; 300];
     try_put(&disk, &young, 2).await.unwrap();
     disk.follow(vec![committed(&young), released(DiskId(4))], Some((7, 0)));

@@ -1,8 +1,8 @@
-//! Findings about bytes that another put has replaced meanwhile.
+//! Tests for corruption that is detected in a record which another put has since replaced.
 
 use super::*;
 
-/// Rots the bytes of a piece that is in the first segment, and returns where they are as a look at them says.
+/// Flips a byte of a piece, checks that verification fails, and returns the piece's position.
 fn corrupt(disk: &SimDisk, store: &DiskStore, content: &[u8]) -> Position {
     let located = store.locate(&key(content)).unwrap().unwrap();
     disk.flip(&format!("{:010}.seg", located.position.segment), located.payload_offset() as usize + 10);
@@ -10,13 +10,13 @@ fn corrupt(disk: &SimDisk, store: &DiskStore, content: &[u8]) -> Position {
     located.position
 }
 
-/// A staged piece that is found bad goes, but for one that took its place while the other was looked at: that
-/// one is promised.
+/// A bad staged piece is discarded, but a replacement written during verification has a receipt and must
+/// survive.
 #[tokio::test]
 async fn a_piece_that_was_put_again_outlives_what_was_found_of_the_former_one() {
     let disk = SimDisk::new();
     let store = simulated(&disk, Arc::default()).unwrap();
-    // It knows of all commits.
+    // Give the disk a feed position, so that it knows the piece is not committed.
     store.follow(Vec::new(), Some((1, 0)));
     let content = bytes(1);
     try_put(&store, &content, 1).await.unwrap();
@@ -28,13 +28,13 @@ async fn a_piece_that_was_put_again_outlives_what_was_found_of_the_former_one() 
     assert!(now.position != at && now.state == PieceState::Staged);
     assert_eq!(store.look(&key(&content)).unwrap(), Look::Good(now));
     assert!(store.take_corrupt(9).is_empty(), "there is nothing to tell");
-    // A put that comes between the finding and what the index writer makes of it is spared as well.
+    // A put between the detection and the index writer's discard survives too.
     let at = corrupt(&disk, &store, &content);
     try_put(&store, &content, 3).await.unwrap();
     store.work.send(IndexOp::Rotten(key(&content), at)).unwrap();
     wait_idle(&store);
     assert_eq!(store.check(&key(&content)).unwrap(), PieceCheck::Good);
-    // One that is still where it was found bad goes.
+    // A piece that is still at the bad position is discarded.
     let at = corrupt(&disk, &store, &content);
     store.found_bad(key(&content), at);
     wait_idle(&store);
@@ -42,7 +42,7 @@ async fn a_piece_that_was_put_again_outlives_what_was_found_of_the_former_one() 
     assert_eq!(store.take_corrupt(9), [key(&content)]);
 }
 
-/// A committed piece that took the place of a rotten one makes no ticket.
+/// A corrupt committed piece that has already been replaced is not reported for repair.
 #[tokio::test]
 async fn a_committed_piece_that_was_healed_is_not_reported_for_what_it_was() {
     let disk = SimDisk::new();

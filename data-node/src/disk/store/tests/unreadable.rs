@@ -1,12 +1,12 @@
-//! Sectors that can't be read, and pieces that turn out bad at awkward moments: only what was hit is lost,
-//! all of it is told, and no promise is forgotten.
+//! Tests for unreadable sectors and for corruption found during other operations. Only the affected pieces
+//! are lost, every loss is reported, and retention timestamps survive.
 
 use std::collections::BTreeSet;
 
 use super::*;
 use wmall_journal::sim::SECTOR;
 
-/// Segments of many pieces of 4 KiB.
+/// Segment size, large enough for many 4 KiB blocks.
 const LONG: u64 = 64 << 10;
 const PIECE: u64 = 4096;
 
@@ -31,7 +31,8 @@ fn compact(store: &Arc<DiskStore>, segment: u64) -> bool {
     store.compactor(Ballast::new("/nowhere".into(), 0, 0)).compact(segment, 0.0, &stop).is_ok()
 }
 
-/// Pieces over some segments, committed, a few deleted, one segment compacted. Returns those that are kept.
+/// Commits pieces across several segments, deletes a few and compacts one segment. Returns the remaining
+/// pieces.
 async fn written(disk: &SimDisk, view: Arc<MemoryStore>) -> Vec<u8> {
     let store = large(disk, view);
     for n in 0..60u8 {
@@ -48,7 +49,7 @@ async fn written(disk: &SimDisk, view: Arc<MemoryStore>) -> Vec<u8> {
     (0..60u8).filter(|n| !deleted(n)).collect()
 }
 
-/// Where the bytes of each piece are: segment, first byte of its record, first byte behind it.
+/// Returns each piece's number, segment, and the start and (exclusive) end offsets of its record.
 fn spans(store: &DiskStore, kept: &[u8]) -> Vec<(u8, u64, u64, u64)> {
     let span = |n: &u8| {
         let located = store.locate(&key(&piece(*n))).unwrap().unwrap();
@@ -58,7 +59,7 @@ fn spans(store: &DiskStore, kept: &[u8]) -> Vec<(u8, u64, u64, u64)> {
     kept.iter().map(span).collect()
 }
 
-/// Holds what a disk has against what it should have: every piece is good, or was hit and is told of.
+/// Asserts that every piece in `kept` is either intact, or is in `hit` and has been reported.
 fn hold_against(
     store: &Arc<DiskStore>,
     kept: &[u8],
@@ -96,7 +97,7 @@ async fn an_unreadable_sector_anywhere_costs_a_disk_what_it_hits_and_no_more() {
             let from = (sector * SECTOR) as u64 / PIECE * PIECE;
             let touches = |s: &&(u8, u64, u64, u64)| s.1 == segment && s.2 < from + PIECE && s.3 > from;
             let hit: BTreeSet<u8> = spans.iter().filter(touches).map(|s| s.0).collect();
-            // With an index that is built anew, and with the one that was there.
+            // Test with both a rebuilt index and the existing one.
             for view in [Arc::default(), Arc::new(view.as_flushed())] {
                 let context = format!("segment {segment}, sector {sector}");
                 let disk = whole.killed();
@@ -105,11 +106,11 @@ async fn an_unreadable_sector_anywhere_costs_a_disk_what_it_hits_and_no_more() {
                 wait_idle(&store);
                 let mut told = BTreeSet::new();
                 hold_against(&store, &kept, &hit, &mut told, &context);
-                // The disk takes puts, and compaction takes the segment away.
+                // The disk still accepts puts, and compaction can delete the damaged segment.
                 try_put(&store, &vec![200; 3000], 20).await.unwrap_or_else(|e| panic!("{context}: {e}"));
                 if segment != *store.journal.segments().last().unwrap() {
                     if !compact(&store, segment) {
-                        // A committed piece that was hit keeps it until another takes its place.
+                        // A damaged committed piece pins the segment until the piece is replaced.
                         assert!(!hit.is_empty(), "{context}");
                         for n in &hit {
                             try_put(&store, &piece(*n), 20).await.unwrap();
@@ -126,7 +127,7 @@ async fn an_unreadable_sector_anywhere_costs_a_disk_what_it_hits_and_no_more() {
     }
 }
 
-/// The index knows the pieces whose headers compaction can't make out.
+/// Compaction uses the index to find pieces whose headers are unreadable.
 #[tokio::test]
 async fn a_piece_whose_header_is_unreadable_survives_compaction() {
     let (disk, view) = (SimDisk::new(), Arc::new(MemoryStore::default()));
@@ -135,11 +136,11 @@ async fn a_piece_whose_header_is_unreadable_survives_compaction() {
     for content in &long {
         try_put(&store, content, 30).await.unwrap();
     }
-    // The disk knows of all commits, and these are not among them.
+    // Give the disk a feed position, so that it knows these pieces are not committed.
     store.follow(Vec::new(), Some((1, 0)));
     wait_idle(&store);
     let header = store.locate(&key(&long[1])).unwrap().unwrap().position.offset;
-    // In the piece of 4 KiB that the second header is in, and in the first one's bytes.
+    // Lose a sector in the 4 KiB block that holds the second header and the end of the first piece.
     disk.lose_sector("0000000000.seg", (header / PIECE * PIECE) as usize / SECTOR);
     assert!(compact(&store, 0));
     assert_eq!(store.check(&key(&long[0])).unwrap(), PieceCheck::Absent);
@@ -153,7 +154,7 @@ async fn a_piece_whose_header_is_unreadable_survives_compaction() {
     assert_eq!(store.reader.held(&key(&long[1])).unwrap().unwrap().held_until_ms, 30);
 }
 
-/// The only record of a promise is in a place that can't be read; its piece is elsewhere and good.
+/// The only stamp of an upload is in an unreadable region, while its piece is intact in another segment.
 #[tokio::test]
 async fn a_promise_whose_record_is_unreadable_survives_compaction() {
     let (disk, view) = (SimDisk::new(), Arc::new(MemoryStore::default()));
@@ -179,8 +180,8 @@ async fn a_promise_whose_record_is_unreadable_survives_compaction() {
     assert_eq!(store.reader.held(&key(&content)).unwrap().unwrap().held_until_ms, 40);
 }
 
-/// A piece is put again while compaction carries its segment, which alone has the promise to the first
-/// upload.
+/// A piece is put again while compaction copies the only segment that records the first upload's retention
+/// timestamp.
 #[tokio::test]
 async fn a_promise_of_a_piece_that_was_replaced_while_it_was_carried_outlives_its_segment() {
     let disk = SimDisk::new();
@@ -203,7 +204,8 @@ async fn a_promise_of_a_piece_that_was_replaced_while_it_was_carried_outlives_it
     assert_eq!(mark(&store), 30, "an index that is built anew knows it too");
 }
 
-/// A piece rots before its chunk is committed. A report would be of no use, since the chunk is not known yet.
+/// A piece becomes corrupt before its chunk is committed. Reporting it then is useless, since the metadata
+/// nodes do not know the chunk yet.
 #[tokio::test]
 async fn a_piece_that_is_found_bad_before_its_commit_is_reported_with_the_commit() {
     let disk = SimDisk::new();
@@ -223,7 +225,7 @@ async fn a_piece_that_is_found_bad_before_its_commit_is_reported_with_the_commit
     store.follow(vec![counted(&bad), counted(&good)], Some((5, 0)));
     wait_idle(&store);
     assert_eq!(store.take_corrupt(10), [key(&bad)]);
-    // One that is committed stays until another takes its place, and is reported at once.
+    // A committed piece is reported immediately, and kept until it is replaced.
     let located = store.locate(&key(&good)).unwrap().unwrap();
     disk.flip("0000000000.seg", located.payload_offset() as usize + 10);
     assert!(!store.drops_bad(&key(&good)).unwrap());
