@@ -123,7 +123,7 @@ pub(crate) async fn wait_until_active(client: &Path, deadline: Instant) -> Resul
             return Ok(());
         }
         if Instant::now() >= deadline {
-            return Err(format!("only {count} of {} validators take part", all.len()));
+            return Err(format!("only {count} of {} validators became active", all.len()));
         }
         tokio::time::sleep(POLL).await;
     }

@@ -264,9 +264,9 @@ impl Devnet {
             let child = self.tied.iter_mut().find(|c| c.id() == node.pid);
             let ended = child.and_then(|c| c.try_wait().ok().flatten());
             let what = if let Some(status) = ended {
-                format!("{} ended at once ({status}) instead of coming up", node.name)
+                format!("{} exited during startup with {status}", node.name)
             } else if Instant::now() >= deadline {
-                format!("{} did not come up", node.name)
+                format!("{} did not start in time", node.name)
             } else {
                 std::thread::sleep(POLL);
                 continue;
@@ -378,7 +378,8 @@ impl Devnet {
     fn pause_or_fail(&mut self) -> Result<(), DevnetError> {
         for child in &mut self.tied {
             if let Ok(Some(status)) = child.try_wait() {
-                let what = format!("process {} ended with {status}; the cluster did not come up", child.id());
+                let what =
+                    format!("the cluster failed to start: process {} exited with {status}", child.id());
                 return Err(self.not_ready(what));
             }
         }
@@ -402,7 +403,7 @@ pub(crate) async fn wait_for_nodes(store: &Client, data: usize, deadline: Instan
             return Ok(());
         }
         if Instant::now() >= deadline {
-            return Err(format!("only {seen} of {data} data nodes came up"));
+            return Err(format!("only {seen} of {data} data nodes started"));
         }
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
@@ -436,19 +437,23 @@ pub(crate) async fn make_pools(store: &Client, options: &UpOptions) -> Result<()
 /// Names, zones and free ports.
 pub(crate) fn plan(options: &UpOptions) -> Result<Vec<NodePlan>, DevnetError> {
     if !matches!(options.metadata, 1 | 3 | 5) {
-        let why = format!("a cluster has 1, 3 or 5 metadata nodes, not {}", options.metadata);
+        let why = format!("a devnet needs 1, 3 or 5 metadata nodes, not {}", options.metadata);
         return Err(DevnetError::Plan(why));
     }
     if !matches!(options.validators, 0 | 4..=21) {
-        let why = format!("a devnet has 4 to 21 validators, or none, and not {}", options.validators);
+        let why = format!("a devnet needs either no validators or 4 to 21, not {}", options.validators);
         return Err(DevnetError::Plan(why));
     }
     if options.data == 0 || options.data > 64 {
-        return Err(DevnetError::Plan(format!("a devnet has 1 to 64 data nodes, not {}", options.data)));
+        return Err(DevnetError::Plan(format!("a devnet needs 1 to 64 data nodes, not {}", options.data)));
     }
     let zones = options.zones.unwrap_or(options.data);
     if zones == 0 || zones > options.data {
-        return Err(DevnetError::Plan(format!("{} data nodes do not fill {zones} zones", options.data)));
+        return Err(DevnetError::Plan(format!(
+            "cannot spread {} data nodes over {zones} zones; use at least one zone, and no more zones than \
+             data nodes",
+            options.data
+        )));
     }
     let mut ports = Ports::new(options.ip);
     let mut port = || {

@@ -30,17 +30,23 @@ pub async fn run(folder: &Path, binary: &Path, files: &[PathBuf], say: Say<'_>) 
     let started = Instant::now();
     fs::create_dir_all(folder).map_err(at(folder))?;
     let files = if files.is_empty() { generate(folder)? } else { files.to_vec() };
-    say("1. A cluster comes up: 3 metadata nodes, 5 data nodes, 4 validators, each a process of its own.");
+    say("1. Starting a local cluster: 3 metadata nodes, 5 data nodes and 4 validators, each in its own \
+         process.");
     let mut options = UpOptions { validators: 4, detach: false, ..UpOptions::default() };
     options.settings.segment_blocks = demo_chain::SEGMENT_BLOCKS;
     let up = Devnet::up(folder, binary, &options).await;
-    let mut devnet = up.inspect_err(|_| say(&format!("   It did not come up; see {}.", folder.display())))?;
+    let mut devnet = up.inspect_err(|_| {
+        say(&format!("   The cluster failed to start. Its logs are under {}.", folder.display()))
+    })?;
     let outcome = scenes(&mut devnet, &files, say).await;
     let down = devnet.down();
     let _ = fs::remove_dir_all(folder);
     outcome?;
     down?;
-    say(&format!("Done in {:.1} s; nothing is left running.", started.elapsed().as_secs_f64()));
+    say(&format!(
+        "Demo finished in {:.1} s. All nodes are stopped and the demo's data is deleted.",
+        started.elapsed().as_secs_f64()
+    ));
     Ok(())
 }
 
@@ -60,25 +66,26 @@ fn generate(folder: &Path) -> Result<Vec<PathBuf>, DevnetError> {
 async fn scenes(devnet: &mut Devnet, files: &[PathBuf], say: Say<'_>) -> Result<(), DevnetError> {
     let store = devnet.connect().await?;
     say(&format!("   {}", store.status().await?.summary));
-    say("2. Files go in, three copies of every chunk on disk before the answer.");
+    say("2. Uploading files. Each is split into chunks, and every chunk is stored on three nodes:");
     let bucket = BucketName::new("blocks").map_err(|e| DevnetError::Plan(e.to_string()))?;
     store.create_bucket(bucket.clone(), None, wmall_proto::pool::BucketRules::default()).await?;
     let mut stored = Vec::new();
     for path in files {
         stored.push(put(&store, &bucket, path, say).await?);
     }
-    say("3. What went where:");
+    say("3. Listing the nodes that hold each chunk, and its redundancy grade (up to 3 chunks per file):");
     show_places(&store, &stored, say).await?;
     let victim = first_primary(&store, &stored).await?;
-    say(&format!("4. {victim} is killed with SIGKILL."));
+    say(&format!("4. Killing {victim} with SIGKILL to simulate a crash."));
     devnet.kill(&victim)?;
-    say("5. Every file is read back, every byte hashed:");
+    say("5. Downloading every file while that node is down, and comparing it with the original:");
     for file in &stored {
         read_back(&store, file, say).await?;
     }
-    say("6. A proof that a chunk belongs to its file, checked with nothing but the file's CID:");
+    say("6. Verifying a Merkle proof that a chunk belongs to a file, using only the file's content ID \
+         (CID):");
     prove(&store, &stored, say).await?;
-    say("7. Meanwhile the cluster has noticed:");
+    say("7. Waiting for the cluster to detect the crashed node:");
     let deadline = Instant::now() + Duration::from_secs(15);
     let status = loop {
         let status = store.status().await?;
@@ -101,7 +108,7 @@ async fn put(store: &Client, bucket: &BucketName, path: &Path, say: Say<'_>) -> 
     let mut file = File::open(path).await.map_err(at(path))?;
     let summary = store.put(&mut file, &options).await?;
     say(&format!(
-        "   {name}: {} bytes, {} chunks, {:.0} ms\n     {}",
+        "   {name}: {} bytes in {} chunk(s), uploaded in {:.0} ms\n     content ID: {}",
         summary.size,
         summary.chunks,
         started.elapsed().as_secs_f64() * 1e3,
@@ -117,7 +124,11 @@ async fn show_places(store: &Client, stored: &[Stored], say: Say<'_>) -> Result<
             for view in store.chunk(*chunk).await? {
                 let nodes: Vec<&str> = view.pieces.iter().map(|p| p.node.as_str()).collect();
                 let name = file.path.file_name().unwrap_or_default().to_string_lossy();
-                say(&format!("   {name} chunk {number}: {} ({})", nodes.join(", "), view.grade.as_str()));
+                say(&format!(
+                    "   {name} chunk {number}: {} (grade: {})",
+                    nodes.join(", "),
+                    view.grade.as_str()
+                ));
             }
         }
     }
@@ -147,11 +158,14 @@ async fn read_back(store: &Client, file: &Stored, say: Say<'_>) -> Result<(), De
     }
     let original = fs::read(&file.path).map_err(at(&file.path))?;
     if hasher.finalize() != blake3::hash(&original) {
-        return Err(DevnetError::Node(format!("{} came back changed", file.path.display())));
+        return Err(DevnetError::Node(format!(
+            "the download of {} differs from the original",
+            file.path.display()
+        )));
     }
     let name = file.path.file_name().unwrap_or_default().to_string_lossy();
     let ms = started.elapsed().as_secs_f64() * 1e3;
-    say(&format!("   {name}: {length} bytes, identical, {ms:.0} ms"));
+    say(&format!("   {name}: {length} bytes, identical to the original ({ms:.0} ms)"));
     Ok(())
 }
 
@@ -161,6 +175,10 @@ async fn prove(store: &Client, stored: &[Stored], say: Say<'_>) -> Result<(), De
     let number = manifest.chunks().len().saturating_sub(1);
     let Some(proof) = manifest.prove(number) else { return Ok(()) };
     proof.verify(file.id).map_err(|e| DevnetError::Node(e.to_string()))?;
-    say(&format!("   chunk {number} of {} is part of {}", proof.count(), file.id));
+    say(&format!(
+        "   verified: chunk {number} (of {}, counted from 0) belongs to file {}",
+        proof.count(),
+        file.id
+    ));
     Ok(())
 }

@@ -39,7 +39,7 @@ async fn wait_for(
             return Ok(found);
         }
         if Instant::now() >= deadline {
-            return Err(failed(format!("not within {} s: {what}", LIMIT.as_secs())));
+            return Err(failed(format!("timed out after {} s waiting for {what}", LIMIT.as_secs())));
         }
         tokio::time::sleep(POLL).await;
     }
@@ -53,36 +53,47 @@ pub(crate) async fn scenes(devnet: &mut Devnet, files: &[PathBuf], say: Say<'_>)
     let config = config.chain.ok_or_else(|| failed("the devnet has no chain"))?;
     let chain = ChainClient::new(&config, LIMIT).map_err(failed)?;
     let key = KeyFile::load(&root.join("accounts/operator.key")).map_err(failed)?;
-    say("8. Four validators agree on blocks, and archive them in that cluster. The files go in as records:");
+    say("8. Writing the files to the ledger. Four validators agree on blocks and archive them in the \
+         cluster:");
     let last = ingest(&chain, &key, files, say).await?;
-    let status = wait_for(&chain, "the archive has these blocks", |s| s.persisted_height >= last).await?;
+    let status = wait_for(&chain, "the blocks to be archived", |s| s.persisted_height >= last).await?;
     let StatusView { height, persisted_height, view, validators, .. } = status;
-    say(&format!("   block {height}; the store has all up to block {persisted_height}"));
+    say(&format!("   the ledger is at block {height}; blocks up to {persisted_height} are archived"));
 
     let primary = |s: &StatusView| s.seat.map(u64::from) == Some(view % validators);
-    let name = wait_for(&chain, "there is a primary", primary).await?.name;
-    say(&format!("9. The primary, {name}, is killed with SIGKILL. The others elect the next one:"));
+    let name = wait_for(&chain, "the primary validator to respond", primary).await?.name;
+    say(&format!(
+        "9. Killing the primary (leading) validator, {name}, with SIGKILL. Another validator takes over:"
+    ));
     devnet.kill(&name)?;
     let begun = Instant::now();
     let body = Record { topic: "demo".into(), data: b"still here".to_vec() }.body();
     let height = chain.act(&key, body).await.map_err(failed)?.header.sequence.0;
-    let now = wait_for(&chain, "a view has begun", |s| s.view > view).await?.view;
+    let now = wait_for(&chain, "a new primary to take over", |s| s.view > view).await?.view;
     let ms = begun.elapsed().as_millis();
-    say(&format!("   view {now}; the next transaction is final in block {height}, after {ms} ms"));
+    say(&format!(
+        "   a new primary took over (view {now}); the next transaction was final in block {height} after \
+         {ms} ms"
+    ));
 
-    say("10. It comes back with nothing but its key, and has the blocks from the store and the others:");
+    say("10. Restarting the killed validator with only its key. It recovers from the archive and its \
+         peers:");
     let begun = Instant::now();
     devnet.start(&name, true).await?;
-    let back = wait_for(&chain, "it is back", |s| s.name == name && s.height >= height).await?;
+    let back =
+        wait_for(&chain, "the restarted validator to catch up", |s| s.name == name && s.height >= height)
+            .await?;
     let ms = begun.elapsed().as_millis();
     // A starting validator adopts the archive's history before it turns to its peers.
     let archived = Some(back.height_from_archive).filter(|height| *height > 0);
-    let archived = archived.ok_or_else(|| failed("no block came from the archive"))?;
+    let archived =
+        archived.ok_or_else(|| failed("the restarted validator recovered no blocks from the archive"))?;
     say(&format!(
-        "   {name} is at block {height} again, after {ms} ms; the store had those up to block {archived}"
+        "   {name} caught up to block {height} in {ms} ms; blocks up to {archived} came from the archive"
     ));
 
-    say("11. A block proves itself without any of them, by the genesis alone:");
+    say("11. Verifying a block as a light client, trusting only the ledger's genesis (its initial \
+         configuration):");
     let (block, ends) = chain.export(height).await.map_err(failed)?;
     let mut light = LightClient::new(chain.genesis()).map_err(failed)?;
     let follow = |end: &CertifiedCheckpoint| light.follow(end, &Zip215);
@@ -90,7 +101,8 @@ pub(crate) async fn scenes(devnet: &mut Devnet, files: &[PathBuf], say: Say<'_>)
     block.check(&light, &Zip215).map_err(failed)?;
     let signers = block.checkpoint.certificate.signatures.len();
     say(&format!(
-        "   block {height}, its records and receipts: signed for by {signers} of {validators} validators"
+        "   verified: block {height} with its records and receipts, certified by {signers} of {validators} \
+         validators"
     ));
     Ok(())
 }
@@ -106,7 +118,7 @@ async fn ingest(
     for path in files {
         let bytes = std::fs::metadata(path).map_or(0, |file| file.len());
         if total + bytes > MOST_BYTES {
-            say(&format!("   {}: left out, for time's sake", name_of(path)));
+            say(&format!("   {}: skipped to keep the demo short", name_of(path)));
             continue;
         }
         total += bytes;
@@ -116,7 +128,7 @@ async fn ingest(
         last = last.max(end);
         let ms = begun.elapsed().as_millis();
         say(&format!(
-            "   {}: {} records, in blocks {first} to {end}, {ms} ms",
+            "   {}: {} record(s) in blocks {first} to {end} ({ms} ms)",
             name_of(path),
             ingested.parts
         ));

@@ -7,13 +7,13 @@ use std::path::Path;
 #[derive(Debug, thiserror::Error)]
 pub enum DevnetError {
     /// There is a devnet in the folder already.
-    #[error("{0} holds a devnet already; `wmall devnet down --dir {0}` deletes it with all its data")]
+    #[error("{0} already contains a devnet; `wmall devnet down --dir {0}` deletes it and all its data")]
     Exists(String),
     /// There is none.
-    #[error("{0} holds no devnet; `wmall devnet up --dir {0}` makes one")]
+    #[error("{0} contains no devnet; create one with `wmall devnet up --dir {0}`")]
     Missing(String),
     /// No node of that name.
-    #[error("there is no node named {name}; there are {known}")]
+    #[error("there is no node named {name}; the devnet's nodes are {known}")]
     UnknownNode {
         /// The requested value.
         name: String,
@@ -21,10 +21,10 @@ pub enum DevnetError {
         known: String,
     },
     /// It runs, and should not.
-    #[error("{0} is running already")]
+    #[error("{0} is already running")]
     Running(String),
     /// It did not come up.
-    #[error("{what} within {seconds} s; the logs are in {logs}")]
+    #[error("{what} (the startup timeout is {seconds} s); see the logs in {logs}")]
     NotReady {
         /// The missing event.
         what: String,
@@ -57,7 +57,7 @@ pub enum DevnetError {
 
 /// Puts a place to an I/O error.
 pub(crate) fn at(path: &Path) -> impl FnOnce(io::Error) -> DevnetError {
-    let what = format!("cannot use {}", path.display());
+    let what = format!("cannot access {}", path.display());
     move |source| DevnetError::Io { what, source }
 }
 

@@ -87,7 +87,10 @@ impl StateLock {
                 Ok(()) => continue,
                 Err(Errno::WOULDBLOCK | Errno::INTR) if Instant::now() < deadline => {}
                 Err(Errno::WOULDBLOCK) => {
-                    let why = format!("another command has held {} for a minute", path.display());
+                    let why = format!(
+                        "timed out after a minute waiting for another devnet command to release {}",
+                        path.display()
+                    );
                     return Err(DevnetError::Plan(why));
                 }
                 Err(error) => return Err(at(&path)(error.into())),
