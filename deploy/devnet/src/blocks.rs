@@ -1,12 +1,13 @@
-//! Block files that look like the real thing: compressible headers, incompressible signatures, sizes all
-//! over the place. The same seed makes the same bytes on every machine.
+//! Generates realistic blockchain files for the demo, with compressible headers and incompressible
+//! signatures. The same seed gives the same bytes on every machine.
 
 use std::io::{self, Write};
 
-/// Bytes of a block's header.
+/// Size of a block header, in bytes.
 const HEADER: usize = 80;
 
-/// Writes one file of about `size` bytes: blocks behind one another, each with its magic and its length.
+/// Writes about `size` bytes of consecutive blocks, each prefixed with a magic number and its length. Returns
+/// the number of bytes written.
 pub fn write_file(out: &mut impl Write, seed: u64, size: u64) -> io::Result<u64> {
     let mut written = 0;
     let mut number = 0u64;
@@ -19,7 +20,8 @@ pub fn write_file(out: &mut impl Write, seed: u64, size: u64) -> io::Result<u64>
     Ok(written)
 }
 
-/// A block: magic, length, header with its parent's hash, then transactions.
+/// Generates a block of about `room` bytes: magic number, length, header with a mock parent hash, then
+/// transactions.
 fn block(seed: u64, number: u64, room: usize) -> Vec<u8> {
     let mut random = blake3::Hasher::new()
         .update(b"wmall.demo.block")
@@ -31,7 +33,7 @@ fn block(seed: u64, number: u64, room: usize) -> Vec<u8> {
     body.extend_from_slice(blake3::hash(&number.to_le_bytes()).as_bytes());
     body.resize(HEADER, 0);
     while body.len() + 8 < room {
-        // A transaction: what repeats (version, script prefix), then what does not (hash, signature).
+        // A transaction mixes constant bytes (version, script prefix) with random ones (hash, signature).
         body.extend_from_slice(&[1, 0, 0, 0, 1]);
         let mut unique = [0u8; 180];
         random.fill(&mut unique);

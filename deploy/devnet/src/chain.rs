@@ -1,4 +1,4 @@
-//! The chain of a devnet: its genesis, its validators, and an account that has units to spend.
+//! Sets up a devnet's chain: its genesis, its validators and a funded account.
 
 use std::fs;
 use std::net::SocketAddr;
@@ -22,12 +22,12 @@ use crate::layout::{Layout, NodeKind, NodePlan, write};
 use crate::settings::Settings;
 use crate::state::NodeEntry;
 
-/// Between looks at validators that are about to come up.
+/// Polling interval while waiting for validators to start.
 const POLL: Duration = Duration::from_millis(50);
-/// Units of the first asset that the devnet's account begins with.
+/// Initial balance of the operator account, in units of the first asset.
 const UNITS: u64 = 1_000_000_000;
 
-/// The validators, each with the address at which it answers users.
+/// Returns the validators among `nodes`, each with its RPC address.
 fn validators(nodes: &[NodePlan]) -> impl Iterator<Item = (&NodePlan, SocketAddr)> {
     nodes.iter().filter_map(|node| match node.kind {
         NodeKind::Validator { rpc } => Some((node, rpc)),
@@ -35,14 +35,15 @@ fn validators(nodes: &[NodePlan]) -> impl Iterator<Item = (&NodePlan, SocketAddr
     })
 }
 
-/// The chain for a configuration from which the genesis is at this path. None if there are no validators.
+/// Builds the chain section of a configuration file, with `genesis` as the path from that file to the
+/// genesis. Returns `None` if there are no validators.
 pub(crate) fn chain_config(nodes: &[NodePlan], genesis: &str) -> Option<ChainConfig> {
     let validators: Vec<_> = validators(nodes).map(|(_, rpc)| rpc.into()).collect();
     (!validators.is_empty()).then(|| ChainConfig { validators, genesis: genesis.into(), access: None })
 }
 
-/// Makes keys, folders and configurations of all validators, and the genesis that names them. None if there
-/// are none.
+/// Creates the genesis, and the key, directories and configuration of each validator. Returns the client's
+/// chain configuration, or `None` if there are no validators.
 pub(crate) fn write_chain(
     layout: &Layout,
     nodes: &[NodePlan],
@@ -95,7 +96,7 @@ pub(crate) fn write_chain(
     Ok(Some(chain_config))
 }
 
-/// Makes the buckets of the chain's archive, and lets its validators write to these and to no others.
+/// Creates the buckets of the chain's archive, and restricts the validators' write access to them.
 pub(crate) async fn make_archive(
     store: &Client,
     layout: &Layout,
@@ -109,7 +110,7 @@ pub(crate) async fn make_archive(
     Ok(())
 }
 
-/// Waits until every validator of a devnet takes part.
+/// Waits until every validator of the devnet is active.
 pub(crate) async fn wait_until_active(client: &Path, deadline: Instant) -> Result<(), String> {
     let config = ClientConfig::load(client).map_err(|e| e.to_string())?;
     let Some(chain) = &config.chain else { return Ok(()) };
@@ -129,7 +130,7 @@ pub(crate) async fn wait_until_active(client: &Path, deadline: Instant) -> Resul
     }
 }
 
-/// Removes all that a validator has but its key.
+/// Deletes a validator's data directory and reinitializes it, keeping the key.
 pub(crate) fn wipe(layout: &Layout, name: &NodeName, config: &Path) -> Result<(), DevnetError> {
     let data = layout.node(name).join("data");
     fs::remove_dir_all(&data).map_err(at(&data))?;

@@ -1,4 +1,4 @@
-//! A devnet: made, started, prodded and removed.
+//! Creates, starts, controls and removes a devnet whose nodes run as separate processes.
 
 use std::fs;
 use std::net::{IpAddr, Ipv4Addr, TcpStream};
@@ -23,33 +23,34 @@ use crate::prometheus;
 use crate::settings::Settings;
 use crate::state::{NodeEntry, State, StateLock};
 
-/// How long a cluster may take to come up.
+/// Timeout for a cluster or a node to start.
 const READY: Duration = Duration::from_secs(60);
-/// Between looks at something that is about to happen.
+/// Polling interval while waiting for a node to start.
 const POLL: Duration = Duration::from_millis(20);
-/// How long a node may take to stop by itself.
+/// How long a node gets to stop before it is killed.
 const STOP: Duration = Duration::from_secs(15);
 
-/// The shape of a devnet.
+/// Options for creating a devnet.
 #[derive(Debug, Clone)]
 pub struct UpOptions {
-    /// Metadata nodes: 1, 3 or 5.
+    /// Number of metadata nodes: 1, 3 or 5.
     pub metadata: u32,
-    /// Data nodes.
+    /// Number of data nodes: 1 to 64.
     pub data: u32,
-    /// Validators of a chain: none, or 4 at least.
+    /// Number of validators: 4 to 21, or 0 for no chain.
     pub validators: u32,
-    /// Zones that the data nodes are spread over; each its own if none.
+    /// Number of zones to spread the data nodes over. `None` gives each node its own zone.
     pub zones: Option<u32>,
     /// Settings that the nodes share.
     pub settings: Settings,
-    /// Pools to make; if none, `3x`, and `rs-4-2` where there are six data nodes.
+    /// Schemes of the pools to create. If empty, creates `3x` given at least three data nodes, and also
+    /// `rs-4-2` given at least six.
     pub schemes: Vec<Scheme>,
-    /// Groups of each pool, as a power of two.
+    /// Base-2 logarithm of the number of placement groups per pool.
     pub pg_bits: u8,
-    /// The IP address that all nodes have, one of this machine.
+    /// IP address that all nodes listen on. It must belong to this machine.
     pub ip: IpAddr,
-    /// Whether the nodes outlive the caller.
+    /// Whether the nodes keep running after the calling process exits.
     pub detach: bool,
 }
 
@@ -69,29 +70,30 @@ impl Default for UpOptions {
     }
 }
 
-/// A node of a devnet, as it is now.
+/// Current status of a devnet node.
 #[derive(Debug, Clone, Serialize, JsonSchema)]
 pub struct NodeView {
-    /// The contents of the state file.
+    /// The node's entry in the state file.
     #[serde(flatten)]
     pub entry: NodeEntry,
-    /// Whether its process runs.
+    /// Whether the node's process is running.
     pub running: bool,
 }
 
-/// A devnet in a folder.
+/// Handle to the devnet in a directory.
 pub struct Devnet {
     layout: Layout,
     binary: PathBuf,
     state: State,
-    /// Children that end with this value; empty when detached.
+    /// Child processes started through this handle. Unless detached, they exit when it is dropped.
     tied: Vec<Child>,
     detach: bool,
 }
 
 impl Devnet {
-    /// Makes a cluster in this folder and starts it: `binary` is the `wmall` that the nodes run. Returns
-    /// once every node is up and the pool `3x` is there, if there are nodes enough for it.
+    /// Creates a cluster in `folder` and starts it. `binary` is the `wmall` executable that the nodes run.
+    ///
+    /// Returns once every node is up and the initial pools exist.
     pub async fn up(folder: &Path, binary: &Path, options: &UpOptions) -> Result<Self, DevnetError> {
         let plans = plan(options)?;
         fs::create_dir_all(folder).map_err(at(folder))?;
@@ -122,14 +124,14 @@ impl Devnet {
             return Err(error);
         }
         if let Err(error) = devnet.wait_ready(options).await {
-            // Half a cluster is none: nothing is left running, and the folder stays for its logs.
+            // Do not leave a partial cluster running. Keep the directory for its logs.
             devnet.stop_all();
             return Err(error);
         }
         Ok(devnet)
     }
 
-    /// Opens the devnet of a folder.
+    /// Opens the existing devnet in `folder`.
     pub fn open(folder: &Path, binary: &Path) -> Result<Self, DevnetError> {
         let state = State::read(folder)?;
         let folder = folder.canonicalize().map_err(at(folder))?;
@@ -137,19 +139,19 @@ impl Devnet {
         Ok(Self { layout, binary: binary.to_path_buf(), state, tied: Vec::new(), detach: true })
     }
 
-    /// Where its files are.
+    /// Returns the paths of the devnet's files.
     pub fn layout(&self) -> &Layout {
         &self.layout
     }
 
-    /// A client of it.
+    /// Connects a client to the devnet.
     pub async fn connect(&self) -> Result<Client, DevnetError> {
         let config =
             ClientConfig::load(&self.layout.client()).map_err(|e| DevnetError::Plan(e.to_string()))?;
         Ok(Client::connect(&config).await?)
     }
 
-    /// Its nodes.
+    /// Returns the current status of each node.
     pub fn nodes(&self) -> Vec<NodeView> {
         let view = |entry: &NodeEntry| {
             let running = is_running(entry.pid, &self.layout.config(&entry.name, &entry.kind));
@@ -165,18 +167,18 @@ impl Devnet {
         })
     }
 
-    /// Ends a node at once, as a power cut would: SIGKILL. Returns once it is gone.
+    /// Kills a node with SIGKILL to simulate a crash, and waits until its process is gone.
     pub fn kill(&mut self, name: &str) -> Result<(), DevnetError> {
         self.end(name, Signal::KILL)
     }
 
-    /// Asks a node to stop, and waits for it.
+    /// Stops a node with SIGTERM and waits for it to exit. Sends SIGKILL if that takes too long.
     pub fn stop(&mut self, name: &str) -> Result<(), DevnetError> {
         self.end(name, Signal::TERM)
     }
 
     fn end(&mut self, name: &str, with: Signal) -> Result<(), DevnetError> {
-        // Another process may have started it anew.
+        // Reload the state: another command may have restarted the node.
         self.state = State::read(self.layout.root())?;
         let node = self.state.nodes[self.find(name)?].clone();
         let config = self.layout.config(&node.name, &node.kind);
@@ -189,10 +191,12 @@ impl Devnet {
         Ok(())
     }
 
-    /// Starts a node that does not run; with `wipe`, with nothing left of what it had: a data node on an
-    /// empty disk, a metadata node as a new member.
+    /// Starts a stopped node.
+    ///
+    /// With `wipe`, deletes the node's data first: a data node starts with an empty disk, a metadata node
+    /// joins as a new member, and a validator keeps only its key.
     pub async fn start(&mut self, name: &str, wipe: bool) -> Result<(), DevnetError> {
-        // Another command may start the same node now, or end all of them.
+        // Another command may be starting the same node or stopping the devnet.
         let lock = StateLock::take(self.layout.root())?;
         self.state = lock.read()?;
         let i = self.find(name)?;
@@ -202,7 +206,8 @@ impl Devnet {
             return Err(DevnetError::Running(name.to_string()));
         }
         if wipe && matches!(node.kind, NodeKind::MetadataNode { .. }) {
-            // It asks the cluster, which may wait for a node that another command starts.
+            // Release the lock: rejoining needs the cluster, which may be waiting for a node that another
+            // command is starting.
             drop(lock);
             return self.rejoin(i).await;
         }
@@ -220,8 +225,8 @@ impl Devnet {
         self.wait_started(i)
     }
 
-    /// A metadata node that lost its memory must not come back under its old id: the others let that go, and
-    /// take the node in under a new one.
+    /// Wipes a metadata node and adds it back as a new member. A node that has lost its Raft state must not
+    /// reuse its id, so the old member is removed first.
     async fn rejoin(&mut self, i: usize) -> Result<(), DevnetError> {
         let node = self.state.nodes[i].clone();
         let store = self.connect().await?;
@@ -252,7 +257,8 @@ impl Devnet {
         Ok(())
     }
 
-    /// Waits until a node answers on its operations port, or has ended instead.
+    /// Waits until a node accepts connections on its operations port. Fails if the node exits or the wait
+    /// times out.
     fn wait_started(&mut self, i: usize) -> Result<(), DevnetError> {
         let node = self.state.nodes[i].clone();
         let deadline = Instant::now() + READY;
@@ -260,7 +266,7 @@ impl Devnet {
             if TcpStream::connect_timeout(&node.ops, POLL).is_ok() {
                 return Ok(());
             }
-            // Not by its command line, which it has only some time after it has begun.
+            // Use the child handle: a new process's command line appears in `/proc` only after a delay.
             let child = self.tied.iter_mut().find(|c| c.id() == node.pid);
             let ended = child.and_then(|c| c.try_wait().ok().flatten());
             let what = if let Some(status) = ended {
@@ -275,7 +281,7 @@ impl Devnet {
         }
     }
 
-    /// Stops every node and removes the folder.
+    /// Stops every node and deletes the devnet's files, including all stored data.
     pub fn down(mut self) -> Result<(), DevnetError> {
         let root = self.layout.root().to_path_buf();
         let lock = StateLock::take(&root)?;
@@ -290,14 +296,14 @@ impl Devnet {
         }
         let _ = fs::remove_file(self.layout.client());
         lock.remove();
-        // Other files there are the user's.
+        // Remove the directory only if it is empty: any remaining files belong to the user.
         let _ = fs::remove_dir(&root);
         Ok(())
     }
 
     /// Stops every node.
     pub fn stop_all(&mut self) {
-        // Another process may have started nodes since, and none may start now.
+        // Lock and reload the state: another command may have started nodes, and must not start more now.
         let lock = StateLock::take(self.layout.root());
         if let Ok(now) = State::read(self.layout.root()) {
             self.state = now;
@@ -321,13 +327,13 @@ impl Devnet {
         self.reap();
     }
 
-    /// Collects the exit codes of children that have ended.
+    /// Reaps child processes that have exited.
     fn reap(&mut self) {
         self.tied.retain_mut(|child| !matches!(child.try_wait(), Ok(Some(_))));
     }
 
-    /// Starts a node's process and notes it down. Ends the process if that fails, since it could not be found
-    /// again.
+    /// Starts a node's process and records its pid in the state file. Kills the process if the pid cannot be
+    /// recorded, since later commands could not find it.
     fn launch(&mut self, lock: &StateLock, i: usize) -> Result<(), DevnetError> {
         let mut node = self.state.nodes[i].clone();
         let launch = Launch {
@@ -353,7 +359,8 @@ impl Devnet {
         }
     }
 
-    /// Waits until a leader answers and every data node is heard of, and makes the first pool.
+    /// Waits for the metadata leader and all data nodes, creates the initial pools and archive buckets, then
+    /// waits for the validators.
     async fn wait_ready(&mut self, options: &UpOptions) -> Result<(), DevnetError> {
         let data = self.state.nodes.iter().filter(|n| matches!(n.kind, NodeKind::DataNode { .. })).count();
         let deadline = Instant::now() + READY;
@@ -374,7 +381,7 @@ impl Devnet {
         active.map_err(|what| self.not_ready(what))
     }
 
-    /// A node that ended while the cluster comes up will not come up by itself.
+    /// Fails if a node's process has exited during startup, since it will not restart by itself.
     fn pause_or_fail(&mut self) -> Result<(), DevnetError> {
         for child in &mut self.tied {
             if let Ok(Some(status)) = child.try_wait() {
@@ -392,7 +399,7 @@ impl Devnet {
     }
 }
 
-/// Waits until this many data nodes are up.
+/// Waits until `data` data nodes are up.
 pub(crate) async fn wait_for_nodes(store: &Client, data: usize, deadline: Instant) -> Result<(), String> {
     loop {
         let seen = match store.status().await {
@@ -413,8 +420,8 @@ fn heard(node: &wmall_proto::status::NodeStatus) -> bool {
     node.state == NodeState::Up && node.silent_ms.is_some()
 }
 
-/// Makes the pools that a new cluster is to have: those that were asked for, or as many of the usual ones as
-/// there are nodes for.
+/// Creates the initial pools, unless the cluster already has one. Uses the requested schemes, or else each
+/// default scheme for which there are enough data nodes.
 pub(crate) async fn make_pools(store: &Client, options: &UpOptions) -> Result<(), DevnetError> {
     let status = store.status().await?;
     if !status.pools.is_empty() {
@@ -434,7 +441,7 @@ pub(crate) async fn make_pools(store: &Client, options: &UpOptions) -> Result<()
     Ok(())
 }
 
-/// Names, zones and free ports.
+/// Validates `options`, and assigns names, zones and free ports to the nodes.
 pub(crate) fn plan(options: &UpOptions) -> Result<Vec<NodePlan>, DevnetError> {
     if !matches!(options.metadata, 1 | 3 | 5) {
         let why = format!("a devnet needs 1, 3 or 5 metadata nodes, not {}", options.metadata);
@@ -467,7 +474,7 @@ pub(crate) fn plan(options: &UpOptions) -> Result<Vec<NodePlan>, DevnetError> {
     for i in 1..=options.metadata {
         let (address, ops) = (port()?, port()?);
         let join = port()?;
-        // In the clear it is for this machine alone.
+        // The dashboard uses plain HTTP, so enable it only on a loopback address.
         let dashboard = options.ip.is_loopback().then(&mut port).transpose()?;
         let kind = NodeKind::MetadataNode { id: u64::from(i), join: join.into(), dashboard };
         plans.push(NodePlan { name: name("metadata", i)?, kind, address: address.into(), ops: Some(ops) });
@@ -487,7 +494,7 @@ pub(crate) fn plan(options: &UpOptions) -> Result<Vec<NodePlan>, DevnetError> {
     Ok(plans)
 }
 
-/// Makes a node's folders, as its operator would.
+/// Initializes a node's data directories, as an operator would before the first start.
 pub(crate) fn init_node(layout: &Layout, plan: &NodePlan) -> Result<(), DevnetError> {
     let config = layout.config(&plan.name, &plan.kind);
     let failed = |e: &dyn std::fmt::Display| DevnetError::Node(format!("{}: {e}", plan.name));
@@ -500,7 +507,7 @@ pub(crate) fn init_node(layout: &Layout, plan: &NodePlan) -> Result<(), DevnetEr
             let config = wmall_data_node::Config::load(&config).map_err(|e| failed(&e))?;
             wmall_data_node::init(&config, false).map(|_| ()).map_err(|e| failed(&e))
         }
-        // Its folder was made with its key, which the genesis names.
+        // A validator was already initialized when its key was generated for the genesis.
         NodeKind::Validator { .. } => Ok(()),
     }
 }

@@ -1,4 +1,4 @@
-//! `wmall devnet demo`: a cluster comes up, files go in, a node dies, the files come out proven.
+//! `wmall devnet demo`: starts a cluster, uploads files, kills a node, then downloads and verifies the files.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -16,7 +16,7 @@ use crate::demo_chain;
 pub use crate::demo_chain::Say;
 use crate::error::{DevnetError, at};
 
-/// Files that are made when none are given: seed and size.
+/// Seed and size in bytes of the sample files that are generated if the user supplies none.
 const GENERATED: [(u64, u64); 5] = [(1, 80), (2, 215_000), (3, 1_250_000), (4, 9_000_000), (5, 24_000_000)];
 
 struct Stored {
@@ -24,8 +24,8 @@ struct Stored {
     id: FileId,
 }
 
-/// Runs the demonstration in this folder, which is removed at the end, unless the cluster does not even
-/// come up: then its logs are what one needs.
+/// Runs the demo in `folder`, and deletes that directory afterwards. If the cluster fails to start, the
+/// directory is kept for its logs.
 pub async fn run(folder: &Path, binary: &Path, files: &[PathBuf], say: Say<'_>) -> Result<(), DevnetError> {
     let started = Instant::now();
     fs::create_dir_all(folder).map_err(at(folder))?;

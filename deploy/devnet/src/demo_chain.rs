@@ -1,4 +1,4 @@
-//! The second half of the demonstration: a chain whose blocks are archived in the cluster.
+//! The second half of the demo: a chain that archives its blocks in the storage cluster.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -14,18 +14,19 @@ use wmall_rbft::Zip215;
 use crate::cluster::Devnet;
 use crate::error::{DevnetError, failed};
 
-/// The lines of the demonstration go here.
+/// Callback that receives each line of the demo's output.
 pub type Say<'a> = &'a mut dyn FnMut(&str);
 
-/// Blocks of a segment. A validator that lacks as many asks the archive for them.
+/// Blocks per archive segment. A validator that lags by this many blocks fetches them from the archive.
 pub(crate) const SEGMENT_BLOCKS: u64 = 20;
-/// How long each step may take.
+/// Timeout for each step of the demo.
 const LIMIT: Duration = Duration::from_secs(60);
 const POLL: Duration = Duration::from_millis(100);
-/// Bytes of files that go into blocks: enough to see, and done soon.
+/// Maximum total size of the files written to the chain, which keeps the demo short.
 const MOST_BYTES: u64 = 12 << 20;
 
-/// The states of the validators that answer, once one of them fits.
+/// Polls the validators until the status of one satisfies `fits`, and returns that status. `what` names the
+/// awaited event in the timeout error.
 async fn wait_for(
     chain: &ChainClient,
     what: &str,
@@ -45,8 +46,8 @@ async fn wait_for(
     }
 }
 
-/// Files go into blocks, the primary dies, a validator loses everything and comes back from the archive, and
-/// a block is proven without any of them.
+/// Runs the chain part of the demo: writes files to the chain, kills the primary, wipes it and restores it
+/// from the archive, then verifies a block with a light client.
 pub(crate) async fn scenes(devnet: &mut Devnet, files: &[PathBuf], say: Say<'_>) -> Result<(), DevnetError> {
     let root = devnet.layout().root().to_path_buf();
     let config = ClientConfig::load(&devnet.layout().client()).map_err(failed)?;
@@ -107,7 +108,7 @@ pub(crate) async fn scenes(devnet: &mut Devnet, files: &[PathBuf], say: Say<'_>)
     Ok(())
 }
 
-/// Brings files into blocks. Returns the last of these.
+/// Writes files to the chain as records. Returns the height of the last block that holds one.
 async fn ingest(
     chain: &ChainClient,
     key: &KeyFile,

@@ -1,67 +1,67 @@
-//! Errors of a devnet.
+//! Errors from devnet operations.
 
 use std::io;
 use std::path::Path;
 
-/// Why a devnet's command failed.
+/// Error from a devnet operation.
 #[derive(Debug, thiserror::Error)]
 pub enum DevnetError {
-    /// There is a devnet in the folder already.
+    /// The directory already contains a devnet.
     #[error("{0} already contains a devnet; `wmall devnet down --dir {0}` deletes it and all its data")]
     Exists(String),
-    /// There is none.
+    /// The directory contains no devnet.
     #[error("{0} contains no devnet; create one with `wmall devnet up --dir {0}`")]
     Missing(String),
-    /// No node of that name.
+    /// The devnet has no node with the requested name.
     #[error("there is no node named {name}; the devnet's nodes are {known}")]
     UnknownNode {
-        /// The requested value.
+        /// The requested node name.
         name: String,
-        /// The present value.
+        /// Names of the devnet's nodes, separated by commas.
         known: String,
     },
-    /// It runs, and should not.
+    /// The node to be started is already running.
     #[error("{0} is already running")]
     Running(String),
-    /// It did not come up.
+    /// A node or the whole cluster failed to start.
     #[error("{what} (the startup timeout is {seconds} s); see the logs in {logs}")]
     NotReady {
-        /// The missing event.
+        /// Description of the failure.
         what: String,
-        /// How long it was waited for.
+        /// The startup timeout, in seconds.
         seconds: u64,
-        /// Where to look.
+        /// Directory that holds the nodes' logs.
         logs: String,
     },
-    /// The numbers make no cluster.
+    /// The options, a configuration file or the state file are invalid, or the state lock timed out.
     #[error("{0}")]
     Plan(String),
-    /// The file system's or the process table's error.
+    /// A file, socket or process operation failed.
     #[error("{what}: {source}")]
     Io {
-        /// The step that was under way.
+        /// The operation that failed.
         what: String,
-        /// Why it failed.
+        /// The underlying I/O error.
         source: io::Error,
     },
-    /// The cluster's own error.
+    /// A request to the cluster failed.
     #[error(transparent)]
     Client(#[from] wmall_client::ClientError),
-    /// The certificates could not be made.
+    /// The certificates could not be created.
     #[error(transparent)]
     Authority(#[from] wmall_transport::AuthorityError),
-    /// A node's own error.
+    /// A node or a step of the demo failed, with this message.
     #[error("{0}")]
     Node(String),
 }
 
-/// Puts a place to an I/O error.
+/// Returns a closure that adds `path` to an I/O error as context.
 pub(crate) fn at(path: &Path) -> impl FnOnce(io::Error) -> DevnetError {
     let what = format!("cannot access {}", path.display());
     move |source| DevnetError::Io { what, source }
 }
 
-/// A node's own error.
+/// Converts any error into `DevnetError::Node`.
 pub(crate) fn failed(error: impl ToString) -> DevnetError {
     DevnetError::Node(error.to_string())
 }

@@ -1,4 +1,4 @@
-//! The files of a cluster: CA, identities, configurations.
+//! Generates a cluster's files: the CA, identities and configurations.
 
 use std::fs;
 use std::path::Path;
@@ -15,10 +15,10 @@ use crate::error::{DevnetError, at};
 use crate::layout::{Layout, NodeKind, NodePlan, write};
 use crate::settings::{NODE_LIFETIME, Settings};
 
-/// How long the first certificates of users are valid.
+/// Validity period of the initial user certificates.
 const USER_LIFETIME: Duration = Duration::from_secs(365 * 86_400);
 
-/// Makes the CA, every identity and every configuration of a cluster.
+/// Creates the cluster CA and all identities and configuration files under `root`.
 pub fn write_cluster(root: &Path, nodes: &[NodePlan], settings: &Settings) -> Result<Layout, DevnetError> {
     fs::create_dir_all(root).map_err(at(root))?;
     let root = root.canonicalize().map_err(at(root))?;
@@ -32,7 +32,7 @@ pub fn write_cluster(root: &Path, nodes: &[NodePlan], settings: &Settings) -> Re
         let config = layout.config(&node.name, &node.kind);
         let issue = |role| issuer.issue(&identity, role, &node.name, NODE_LIFETIME);
         match &node.kind {
-            // By this it archives blocks.
+            // A validator uses this identity to archive blocks in the store.
             NodeKind::Validator { .. } => issue(Role::Validator)?,
             NodeKind::MetadataNode { .. } => {
                 issue(Role::Metadata)?;
@@ -54,7 +54,7 @@ pub fn write_cluster(root: &Path, nodes: &[NodePlan], settings: &Settings) -> Re
         let name = NodeName::new(name).map_err(|e| DevnetError::Plan(e.to_string()))?;
         issuer.issue(&root.join("identities").join(role.as_str()), role, &name, USER_LIFETIME)?;
     }
-    // Relative to the file: a copied folder runs where it is copied to.
+    // Use relative paths, so that the directory still works after it is copied.
     let mut client = wmall_client::ClientConfig::new("identities/admin".into(), addresses(&metadata));
     client.chain = write_chain(&layout, nodes, (settings, &addresses(&metadata)))?;
     write(&layout.client(), client.to_text())?;
@@ -79,7 +79,7 @@ fn metadata_config(
         NodeKind::DataNode { .. } | NodeKind::Validator { .. } => (None, None),
     };
     let defaults = wmall_metadata_node::RawConfig::new(node.name.clone(), node.address.to_bind(), members);
-    // Users have theirs for longer, unless somebody asked for another life of all.
+    // User certificates keep their longer default validity, unless a custom validity period was requested.
     let user_ms =
         if settings.certificate_life == NODE_LIFETIME { defaults.user_certificate_ms } else { life_ms };
     wmall_metadata_node::RawConfig {
@@ -114,7 +114,7 @@ fn data_config(
     });
     let (listen, disks) = (node.address.to_bind(), disk.into_iter().collect());
     wmall_data_node::RawConfig {
-        // A bound address tells the others no more than a name does.
+        // Set `advertise` only if the node's address differs from the bound one, as a host name does.
         advertise: (Address::from(listen) != node.address).then(|| node.address.clone()),
         scrub_pass_ms: settings.scrub_pass.as_millis() as u64,
         ops: node.ops.map(OpsConfig::at),
@@ -122,7 +122,8 @@ fn data_config(
     }
 }
 
-/// Gives a metadata node another Raft id, under which it waits to be taken in.
+/// Rewrites a metadata node's configuration with a new Raft id, and sets it to wait until it is added to the
+/// cluster.
 pub(crate) fn rejoin_config(layout: &Layout, name: &NodeName, kind: &NodeKind) -> Result<(), DevnetError> {
     let NodeKind::MetadataNode { id, .. } = *kind else { return Ok(()) };
     let path = layout.config(name, kind);

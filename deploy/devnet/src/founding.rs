@@ -1,5 +1,4 @@
-//! The beginning of a chain, as a devnet and `wmall chain init` make it: a validator's folder, and the
-//! buckets of the archive.
+//! Chain setup shared by the devnet and `wmall chain init`: validator directories and archive buckets.
 
 use std::path::Path;
 
@@ -15,7 +14,7 @@ use wmall_rbft::ChainId;
 use crate::error::{DevnetError, failed};
 use crate::layout::write;
 
-/// Writes a validator's configuration, makes its key and its folders, and adds it to the genesis.
+/// Writes a validator's configuration, creates its key and directories, and adds it to the genesis.
 pub fn write_validator(
     file: &Path,
     config: &RawConfig,
@@ -29,8 +28,8 @@ pub fn write_validator(
     Ok(())
 }
 
-/// Makes the buckets of a chain's archive, unless they are there. Returns the scopes that its validators
-/// need.
+/// Creates the buckets of a chain's archive if they do not exist. Returns the access scopes that the chain's
+/// validators need.
 pub async fn make_buckets(store: &Client, chain: &ChainId) -> Result<Vec<Scope>, DevnetError> {
     const UNDELETE_MS: u64 = 600_000;
     let (long, short) = (long_bucket(chain).map_err(failed)?, short_bucket(chain).map_err(failed)?);

@@ -1,4 +1,5 @@
-//! The whole cluster as tasks of the calling process: quick to start, easy to debug, and ended with it.
+//! Runs a whole cluster as tasks in the calling process. It starts quickly, is easy to debug, and stops when
+//! the process exits.
 
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -12,10 +13,10 @@ use crate::error::DevnetError;
 use crate::files::write_cluster;
 use crate::layout::{Layout, NodeKind, NodePlan};
 
-/// How long it may take to come up.
+/// Timeout for the cluster to start.
 const READY: Duration = Duration::from_secs(60);
 
-/// A running cluster.
+/// A cluster that runs inside the current process.
 pub struct InProcess {
     layout: Layout,
     shutdown: Shutdown,
@@ -23,7 +24,7 @@ pub struct InProcess {
 }
 
 impl InProcess {
-    /// Makes a cluster in this folder and runs it.
+    /// Creates a cluster in `folder`, starts it, and waits until its data nodes are up and its pools exist.
     pub async fn up(folder: &Path, options: &UpOptions) -> Result<Self, DevnetError> {
         let plans = plan(options)?;
         let layout = write_cluster(folder, &plans, &options.settings)?;
@@ -62,12 +63,12 @@ impl InProcess {
         Ok(())
     }
 
-    /// Where its files are.
+    /// Returns the paths of the cluster's files.
     pub fn layout(&self) -> &Layout {
         &self.layout
     }
 
-    /// A client of it.
+    /// Connects a client to the cluster.
     pub async fn connect(&self) -> Result<Client, DevnetError> {
         let config = ClientConfig::load(&self.layout.client());
         Ok(Client::connect(&config.map_err(|e| DevnetError::Plan(e.to_string()))?).await?)

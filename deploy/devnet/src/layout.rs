@@ -1,4 +1,4 @@
-//! The nodes of a cluster, and where each has its files.
+//! Describes a cluster's nodes and the paths of their files.
 
 use std::io::Write;
 use std::net::SocketAddr;
@@ -17,28 +17,28 @@ use crate::error::{DevnetError, at};
 pub enum NodeKind {
     /// A metadata node.
     MetadataNode {
-        /// Its Raft id.
+        /// The node's Raft id.
         id: u64,
-        /// Where it answers those who have a token.
+        /// Address at which the node accepts join requests that carry a token.
         join: Address,
-        /// Where its dashboard is, if it has one.
+        /// Address of the node's dashboard, if enabled.
         #[serde(default)]
         dashboard: Option<SocketAddr>,
     },
     /// A data node.
     DataNode {
-        /// Its failure domain.
+        /// The node's failure domain.
         zone: ZoneName,
     },
     /// A validator of the chain.
     Validator {
-        /// Where it answers users.
+        /// Address of the validator's RPC endpoint for clients.
         rpc: SocketAddr,
     },
 }
 
 impl NodeKind {
-    /// The subcommand that runs it.
+    /// Returns the `wmall` subcommand that runs this kind of node.
     pub fn command(&self) -> &'static str {
         match self {
             Self::MetadataNode { .. } => "metadata-node",
@@ -48,52 +48,53 @@ impl NodeKind {
     }
 }
 
-/// A node to be.
+/// Specification of a node to create.
 #[derive(Debug, Clone)]
 pub struct NodePlan {
-    /// Its name.
+    /// Name of the node.
     pub name: NodeName,
-    /// The role.
+    /// The node's role and role-specific settings.
     pub kind: NodeKind,
-    /// Where the others reach it. It binds that address, or all of its machine's where this is a name.
+    /// Address at which peers reach the node. The node binds this address or, if it is a host name, all
+    /// interfaces.
     pub address: Address,
-    /// Where it listens for HTTP, if it does.
+    /// Address of the node's operations HTTP endpoint, if enabled.
     pub ops: Option<SocketAddr>,
 }
 
-/// Where things are in a cluster's folder.
+/// Paths of the files in a cluster's directory.
 #[derive(Debug, Clone)]
 pub struct Layout {
     root: PathBuf,
 }
 
 impl Layout {
-    /// The layout of this folder.
+    /// Creates the layout for the directory `root`.
     pub fn new(root: &Path) -> Self {
         Self { root: root.to_path_buf() }
     }
 
-    /// The folder itself.
+    /// Returns the cluster's root directory.
     pub fn root(&self) -> &Path {
         &self.root
     }
 
-    /// A node's folder.
+    /// Returns a node's directory.
     pub fn node(&self, name: &NodeName) -> PathBuf {
         self.root.join("nodes").join(name.as_str())
     }
 
-    /// A node's configuration.
+    /// Returns the path of a node's configuration file.
     pub fn config(&self, name: &NodeName, kind: &NodeKind) -> PathBuf {
         self.node(name).join(format!("{}.toml", kind.command()))
     }
 
-    /// A node's log.
+    /// Returns the path of a node's log file.
     pub fn log(&self, name: &NodeName) -> PathBuf {
         self.root.join("logs").join(format!("{name}.log"))
     }
 
-    /// The client's configuration.
+    /// Returns the path of the client's configuration file.
     pub fn client(&self) -> PathBuf {
         self.root.join("client.toml")
     }

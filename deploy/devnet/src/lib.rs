@@ -1,7 +1,8 @@
-//! A whole cluster on one machine: its folders and configurations, its processes, and a demonstration.
+//! Runs a complete cluster on one machine: generates its directories and configuration files, manages its
+//! processes, and provides the demo.
 //!
-//! `D/devnet.json` says which nodes there are and which processes they run in; the commands that follow
-//! (`kill`, `start`, `down`, …) read it, so they work from any shell.
+//! `devnet.json` in the devnet's directory lists the nodes and their process ids. Later commands (`kill`,
+//! `start`, `down`, …) read it, so they work from any shell.
 
 #![warn(missing_docs)]
 

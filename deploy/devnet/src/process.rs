@@ -1,5 +1,5 @@
-//! Child processes: started, looked up, signalled. A pid alone proves nothing, since numbers are used
-//! again; a process is ours if its command line names our configuration.
+//! Starts, finds and signals node processes. Pids are reused, so a process counts as a node only if its
+//! command line contains that node's configuration path.
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -10,18 +10,18 @@ use rustix::process::{Pid, Signal, kill_process};
 
 use crate::error::{DevnetError, at};
 
-/// How a node is started.
+/// Parameters for starting a node's process.
 pub(crate) struct Launch<'a> {
     pub(crate) binary: &'a Path,
     pub(crate) command: &'a str,
     pub(crate) config: PathBuf,
     pub(crate) log: PathBuf,
-    /// Whether it ends with its parent.
+    /// Whether the process exits when its parent does.
     pub(crate) tied: bool,
 }
 
 impl Launch<'_> {
-    /// Starts the process. Dropping the child of a tied one ends it.
+    /// Starts the process. If `tied` is set, dropping the returned `Child` makes it exit.
     pub(crate) fn start(&self) -> Result<Child, DevnetError> {
         use std::os::unix::process::CommandExt;
         if let Some(folder) = self.log.parent() {
@@ -36,48 +36,48 @@ impl Launch<'_> {
         } else {
             command.stdin(Stdio::null());
         }
-        // A group of its own: Ctrl-C in the parent's terminal is for the parent, which ends the nodes in
-        // order.
+        // Use a separate process group, so that Ctrl-C reaches only the parent, which then stops the nodes
+        // cleanly.
         command.stdout(log).stderr(errors).process_group(0);
         command.spawn().map_err(at(self.binary))
     }
 }
 
-/// Whether the process is there and is the one that was started with this configuration.
+/// Returns whether process `pid` is running and was started with `config`.
 pub(crate) fn is_running(pid: u32, config: &Path) -> bool {
     // A zombie has an empty command line.
     fs::read(format!("/proc/{pid}/cmdline")).is_ok_and(|line| names(&line, config))
 }
 
-/// Whether a command line has this configuration.
+/// Returns whether a NUL-separated command line has `config` as an argument.
 fn names(line: &[u8], config: &Path) -> bool {
     line.split(|&b| b == 0).any(|arg| arg == config.as_os_str().as_encoded_bytes())
 }
 
-/// Sends a signal, if the process is still there.
+/// Sends a signal to process `pid`, if it is still running with `config`.
 pub(crate) fn signal(pid: u32, config: &Path, signal: Signal) {
     if let Some(pid) = i32::try_from(pid).ok().and_then(Pid::from_raw)
         && is_running(pid.as_raw_nonzero().get() as u32, config)
     {
-        // Gone between the look and the signal is as good as signalled.
+        // Ignore errors: the process may have exited since the check.
         let _ = kill_process(pid, signal);
     }
 }
 
-/// Whether nothing is left of the process: neither it nor, while it is ending, its sockets and locks. A
-/// process that ends loses its command line first and its files later.
+/// Returns whether the process has fully exited and released its sockets and locks. An exiting process loses
+/// its command line before it closes its files.
 fn is_gone(pid: u32, config: &Path) -> bool {
     let Ok(stat) = fs::read_to_string(format!("/proc/{pid}/stat")) else { return true };
-    // The state follows the name, which is in parentheses and may hold anything.
+    // The state follows the process name, which is in parentheses and may contain any character.
     let state = stat.rsplit_once(") ").and_then(|(_, rest)| rest.chars().next());
     let Ok(line) = fs::read(format!("/proc/{pid}/cmdline")) else { return true };
-    // The first of its threads may end before the others, which hold the files as long as they are there.
+    // The main thread may exit before the others, which keep the files open.
     let threads = fs::read_dir(format!("/proc/{pid}/task")).map_or(0, Iterator::count);
-    // The line is read once: it may be gone a moment later, and the files not yet.
+    // Use a single read of the command line: it can become empty at any moment, while files are still open.
     (matches!(state, Some('Z' | 'X')) && threads <= 1) || (!line.is_empty() && !names(&line, config))
 }
 
-/// Waits until the process is gone.
+/// Waits until the process has fully exited. Returns false on timeout.
 pub(crate) fn wait_gone(pid: u32, config: &Path, limit: Duration) -> bool {
     let deadline = Instant::now() + limit;
     while !is_gone(pid, config) {

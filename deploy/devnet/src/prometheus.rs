@@ -1,16 +1,16 @@
-//! A configuration by which Prometheus scrapes all processes of a devnet, with the rules of a real cluster.
+//! Generates a Prometheus configuration that scrapes all nodes of a devnet and uses the production rules.
 
 use std::fs;
 
 use crate::error::{DevnetError, at};
 use crate::layout::{self, Layout, NodePlan};
 
-/// The folder in that of the devnet.
+/// Subdirectory of the devnet that holds the Prometheus files.
 pub(crate) const FOLDER: &str = "prometheus";
 
 const RULES: &str = include_str!("../../prometheus/wmall.rules.yml");
 
-/// Writes it.
+/// Writes the Prometheus configuration and rules.
 pub(crate) fn write(layout: &Layout, nodes: &[NodePlan]) -> Result<(), DevnetError> {
     let targets = nodes.iter().filter_map(|node| node.ops).map(|address| format!("'{address}'"));
     let config = format!(

@@ -4,33 +4,33 @@ use std::time::Duration;
 
 use wmall_ledger::Parameters;
 
-/// How long the first certificates are valid. Those of running nodes renew themselves.
+/// Validity period of the initial node certificates. Running nodes renew theirs automatically.
 pub(crate) const NODE_LIFETIME: Duration = Duration::from_secs(30 * 86_400);
 
 /// Settings that the nodes of a cluster share.
 #[derive(Debug, Clone, Copy)]
 pub struct Settings {
-    /// The most bytes that each data node's disk may use.
+    /// Size limit of each data node's disk, in bytes.
     pub max_bytes: u64,
-    /// How long chunks that nothing refers to are kept.
+    /// How long unreferenced chunks are kept before they are deleted.
     pub condemned_grace: Duration,
-    /// How long an upload may take before it is given up.
+    /// How long an upload may take before it expires.
     pub upload_grace: Duration,
-    /// How long a data node is silent before it counts as down.
+    /// How long a data node may be unresponsive before it is marked down.
     pub down_grace: Duration,
-    /// How long a scrub of everything may take.
+    /// Target duration of a full scrub pass.
     pub scrub_pass: Duration,
-    /// How long certificates are valid that are issued later.
+    /// Validity period of the certificates that the running cluster issues.
     pub certificate_life: Duration,
-    /// The feature level that it begins with; none for the newest.
+    /// Initial feature level of the cluster; `None` for the newest.
     pub first_feature_level: Option<u32>,
-    /// Blocks of a segment of the chain's archive in the cluster; 0 for a chain without one.
+    /// Blocks per segment of the chain's archive; 0 disables archiving.
     pub segment_blocks: u64,
-    /// Blocks from one snapshot of the chain's state to the next.
+    /// Number of blocks between snapshots of the chain's state.
     pub snapshot_blocks: u64,
-    /// Blocks that the chain may be ahead of its archive.
+    /// Maximum number of blocks by which the chain may be ahead of its archive.
     pub archive_bound: u64,
-    /// Blocks whose transactions each validator finds by account and topic.
+    /// Number of recent blocks whose transactions each validator indexes by account and topic.
     pub index_blocks: u64,
 }
 

@@ -1,5 +1,5 @@
-//! `devnet.json`: which nodes a devnet has, and in which processes they run. Commands for one devnet may run
-//! side by side, so the file is read and written under a lock, and each changes the entry that it is about.
+//! The state file, `devnet.json`, which lists a devnet's nodes and their process ids. Commands may run
+//! concurrently, so each updates the file under a lock and changes only the entry of its own node.
 
 use std::fs::{self, File};
 use std::io::Write;
@@ -20,28 +20,28 @@ use crate::layout::NodeKind;
 
 const STATE_FILE: &str = "devnet.json";
 const LOCK_FILE: &str = "devnet.lock";
-/// How long another command may hold the lock: `down` gives each node its time to stop.
+/// Timeout for acquiring the lock. It is long because `down` holds the lock while the nodes stop.
 const WAIT: Duration = Duration::from_secs(60);
-/// Between tries.
+/// Interval between attempts to acquire the lock.
 const POLL: Duration = Duration::from_millis(20);
 
-/// A node of a devnet, as its state file has it.
+/// A node's entry in the devnet's state file.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 pub struct NodeEntry {
-    /// Its name.
+    /// Name of the node.
     pub name: NodeName,
-    /// The role.
+    /// The node's role and role-specific settings.
     #[serde(flatten)]
     pub kind: NodeKind,
-    /// Where it listens for calls.
+    /// Address at which the node accepts cluster traffic.
     pub address: Address,
-    /// Where it listens for HTTP.
+    /// Address of the node's operations HTTP endpoint.
     pub ops: SocketAddr,
-    /// Its process, when it was last started; 0 for none.
+    /// Process id from the node's most recent start; 0 if it was never started.
     pub pid: u32,
 }
 
-/// The state file.
+/// Contents of the state file.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 pub(crate) struct State {
     version: u32,
@@ -53,7 +53,7 @@ impl State {
         Self { version: 1, nodes }
     }
 
-    /// Reads that of a folder.
+    /// Reads the state file in `folder`.
     pub(crate) fn read(folder: &Path) -> Result<Self, DevnetError> {
         let path = folder.join(STATE_FILE);
         let Ok(text) = fs::read(&path) else {
@@ -64,7 +64,7 @@ impl State {
     }
 }
 
-/// The right to change a devnet's state file.
+/// Exclusive lock on a devnet's state file.
 #[derive(Debug)]
 pub(crate) struct StateLock {
     folder: PathBuf,
@@ -72,7 +72,7 @@ pub(crate) struct StateLock {
 }
 
 impl StateLock {
-    /// Waits for the lock of a folder, which must exist.
+    /// Acquires the lock for `folder`, waiting if necessary. The directory must exist.
     pub(crate) fn take(folder: &Path) -> Result<Self, DevnetError> {
         let path = folder.join(LOCK_FILE);
         let deadline = Instant::now() + WAIT;
@@ -80,7 +80,8 @@ impl StateLock {
             let file = File::options().create(true).truncate(false).write(true).open(&path);
             let file = file.map_err(at(&path))?;
             match flock(&file, FlockOperation::NonBlockingLockExclusive) {
-                // One that `down` has removed since it was opened locks nothing.
+                // If `down` unlinked the lock file after it was opened, the lock protects nothing. Retry in
+                // that case.
                 Ok(()) if file.metadata().map_err(at(&path))?.nlink() > 0 => {
                     return Ok(Self { folder: folder.to_path_buf(), _lock: file });
                 }
@@ -99,7 +100,7 @@ impl StateLock {
         }
     }
 
-    /// True if there is a state file.
+    /// Returns whether the state file exists.
     pub(crate) fn exists(&self) -> bool {
         self.folder.join(STATE_FILE).exists()
     }
@@ -118,7 +119,7 @@ impl StateLock {
         written.map_err(at(&path))
     }
 
-    /// Replaces one node's entry, and returns what the file has now.
+    /// Replaces one node's entry in the state file, and returns the updated state.
     pub(crate) fn enter(&self, entry: &NodeEntry) -> Result<State, DevnetError> {
         let mut state = self.read()?;
         state.nodes.iter_mut().filter(|n| n.name == entry.name).for_each(|n| n.clone_from(entry));
@@ -126,13 +127,13 @@ impl StateLock {
         Ok(state)
     }
 
-    /// Removes the state file: a folder without it is no devnet, whatever else is left of it.
+    /// Removes the state file. Without it the directory no longer counts as a devnet, whatever else remains.
     pub(crate) fn remove_state(&self) -> Result<(), DevnetError> {
         let path = self.folder.join(STATE_FILE);
         fs::remove_file(&path).map_err(at(&path))
     }
 
-    /// Lets go of the lock, and removes its file.
+    /// Removes the lock file and releases the lock.
     pub(crate) fn remove(self) {
         let _ = fs::remove_file(self.folder.join(LOCK_FILE));
     }
