@@ -25,7 +25,10 @@ pub struct Account {
 
 /// Keys and a threshold that no account can have.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("an account has 1 to {MAX_KEYS} distinct keys in rising order, and a threshold of 1 to as many")]
+#[error(
+    "an account needs 1 to {MAX_KEYS} distinct keys in ascending order, and a threshold between 1 and the \
+     number of keys"
+)]
 pub struct BadKeys;
 
 impl Account {

@@ -116,22 +116,22 @@ impl ReceiptRoots {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum Skipped {
     /// Its nonce was used before.
-    #[error("its nonce was used before")]
+    #[error("the nonce was already used")]
     Used,
     /// Transactions of the lane are missing before it.
-    #[error("the lane's next nonce is {next}")]
+    #[error("the nonce is too high; the lane's next nonce is {next}")]
     Gap {
         /// The next one.
         next: u64,
     },
     /// Its time is over, or lies more than a day ahead.
-    #[error("it is not valid at the block's time")]
+    #[error("the transaction has expired, or expires more than a day after the block time")]
     Expired,
     /// Those who signed it may not act for the sender, or for the payer.
-    #[error("its signers may not act for the account")]
+    #[error("the signers are not authorized for the sender's or the fee payer's account")]
     NotAllowed,
     /// It allows too low a fee, or its payer has too little.
-    #[error("it can't pay {fee} units")]
+    #[error("the fee of {fee} units exceeds the transaction's limit or the payer's balance")]
     CannotPay {
         /// The least that it costs.
         fee: u64,

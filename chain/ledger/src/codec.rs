@@ -63,6 +63,6 @@ fn all_of<T>(bytes: &[u8], decoded: Result<(T, usize), DecodeError>) -> Result<T
     let (value, used) = decoded.map_err(|e| Malformed(wmall_rbft::describe_decode_error(e)))?;
     match bytes.len().checked_sub(used) {
         Some(0) => Ok(value),
-        _ => Err(Malformed("bytes after its end".into())),
+        _ => Err(Malformed("trailing bytes after the value".into())),
     }
 }

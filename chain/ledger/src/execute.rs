@@ -94,7 +94,11 @@ pub fn execute(runtime: &dyn Runtime, below: &dyn State, block: &Block) -> Resul
     }
     let (change, wake_at) = (Seats::of(&state).change()?, due::next(&state));
     let writes = state.finish()?;
-    debug_assert_eq!(supply::changed_alone(below, &writes)?, [], "a supply is the sum of its balances");
+    debug_assert_eq!(
+        supply::changed_alone(below, &writes)?,
+        [],
+        "an asset's supply must equal the sum of its balances"
+    );
     let receipts = outcomes.iter().filter_map(|outcome| match outcome {
         Outcome::Done(receipt) => Some(receipt),
         Outcome::Skipped(..) => None,

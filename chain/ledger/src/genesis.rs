@@ -123,28 +123,28 @@ bincode::impl_borrow_decode!(Genesis);
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum BadGenesis {
     /// It is of another version.
-    #[error("version {0} of a genesis is not known here; it is 1, 2 with a predecessor, 3 with an archive")]
+    #[error("genesis version {0} is invalid; expected 1, 2 with a predecessor, or 3 with an archive")]
     Version(u8),
     /// The validators are no set.
     #[error(transparent)]
     Validators(#[from] ValidatorSetError),
     /// A validator's address is none.
-    #[error("{0:?} is no address of a validator")]
+    #[error("{0:?} is not a valid validator address")]
     Address(String),
     /// The council can't sign.
-    #[error("the council: {0}")]
+    #[error("invalid council: {0}")]
     Council(#[from] BadKeys),
     /// No chain can run by the parameters.
     #[error(transparent)]
     Parameters(#[from] BadParameters),
     /// An asset's name is empty or too long.
-    #[error("the name of asset {0} has to have 1 to {MAX_NAME} bytes")]
+    #[error("the name of asset {0} must be 1 to {MAX_NAME} bytes long")]
     Name(AssetId),
     /// The state of the predecessor can't be read.
     #[error(transparent)]
     State(#[from] StateError),
     /// An account is named twice, or there are more units than can be counted.
-    #[error("asset {0} names an account twice, or has more units than can be counted")]
+    #[error("asset {0} lists an account twice, or its supply overflows")]
     Balances(AssetId),
 }
 

@@ -56,16 +56,18 @@ pub struct FinalReceipt {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum NotProven {
     /// The client has not followed the chain up to that epoch, or has forgotten it.
-    #[error("the validators of epoch {0} are not known; follow the ends of the epochs before it")]
+    #[error(
+        "the validators of epoch {0} are unknown; first verify the last checkpoint of each earlier epoch"
+    )]
     UnknownEpoch(Epoch),
     /// The epoch is over for so long that its keys may be in other hands.
-    #[error("epoch {0} is over; ask for a proof by a later checkpoint")]
+    #[error("epoch {0} is too old to trust; request a proof against a later checkpoint")]
     OldEpoch(Epoch),
     /// The validators of an epoch are known already, and are others.
-    #[error("epoch {0} has other validators")]
+    #[error("the validators listed for epoch {0} differ from those already verified")]
     OtherValidators(Epoch),
     /// The signatures are of something else.
-    #[error("the certificate is not that of the checkpoint")]
+    #[error("the certificate does not match the checkpoint")]
     OtherCheckpoint,
     /// The certificate is no good.
     #[error(transparent)]
@@ -77,7 +79,7 @@ pub enum NotProven {
     #[error("the block is not part of the chain up to that checkpoint")]
     Block,
     /// The votes are for another block.
-    #[error("the votes are not for that block")]
+    #[error("the certificate is not a commit certificate for that block")]
     OtherBlock,
     /// The transaction is not in the block.
     #[error("the transaction is not part of that block")]

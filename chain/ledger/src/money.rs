@@ -24,7 +24,7 @@ pub enum MoneyError {
         wanted: u64,
     },
     /// There would be more units than can be counted.
-    #[error("asset {0} would have more units than can be counted")]
+    #[error("a balance or the supply of asset {0} would overflow")]
     Overflow(AssetId),
 }
 

@@ -112,7 +112,7 @@ fn present(page: Option<Vec<u8>>, leaves: u64) -> Result<Vec<u8>, StateError> {
     match page {
         Some(page) => Ok(page),
         None if leaves == 0 => Ok(EMPTY.to_vec()),
-        None => Err(StateError(format!("a page of {leaves} keys is missing"))),
+        None => Err(StateError(format!("a state page with {leaves} keys is missing"))),
     }
 }
 
@@ -244,8 +244,8 @@ impl Update<'_> {
         });
         let mut all = Vec::with_capacity(parts.len());
         for share in done {
-            let (below, mut changed) =
-                share.map_err(|_| StateError("an update has ended early".into()))??;
+            let (below, mut changed) = share
+                .map_err(|_| StateError("a thread panicked while updating the state pages".into()))??;
             all.extend(below);
             self.changed.append(&mut changed);
         }

@@ -36,13 +36,13 @@ pub enum BadParameters {
     #[error(transparent)]
     Config(#[from] ConfigError),
     /// A batch would have no room for a transaction, or be longer than validators take.
-    #[error("max_batch_bytes is {MAX_TRANSACTION} to {MAX_BATCH_BYTES}, and not {0}")]
+    #[error("max_batch_bytes must be between {MAX_TRANSACTION} and {MAX_BATCH_BYTES}, but is {0}")]
     BatchBytes(u32),
     /// A block of full batches could not be written down.
-    #[error("max_batches times max_batch_bytes is {0}, and at most {MAX_BLOCK_BYTES}")]
+    #[error("max_batches times max_batch_bytes is {0}, but must not exceed {MAX_BLOCK_BYTES}")]
     BlockBytes(u64),
     /// The chain would wait for the archive before the next checkpoint, and nothing is archived before that.
-    #[error("archive_bound is {archive_bound}, and can't be below checkpoint_interval, which is {interval}")]
+    #[error("archive_bound ({archive_bound}) must not be less than checkpoint_interval ({interval})")]
     ArchiveBound {
         /// The bound.
         archive_bound: u64,
@@ -50,10 +50,10 @@ pub enum BadParameters {
         interval: u64,
     },
     /// A chain that has begun keeps its checkpoints where they are.
-    #[error("checkpoint_interval can't change once a chain has begun")]
+    #[error("checkpoint_interval cannot be changed after genesis")]
     Interval,
     /// Fees would be due in an asset that does not exist.
-    #[error("fees are in asset {0}, which does not exist")]
+    #[error("the fee asset {0} does not exist")]
     Fees(AssetId),
 }
 

@@ -43,10 +43,10 @@ pub struct Seats {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum SeatsError {
     /// Another change is due already. It can be asked for again in the next epoch.
-    #[error("a change of the validators is due already")]
+    #[error("another validator set change is already pending")]
     Due,
     /// Another validator has rejoined less than ten minutes ago.
-    #[error("another validator has rejoined just now")]
+    #[error("a validator rejoined less than ten minutes ago")]
     TooSoon,
     /// The keys are no set.
     #[error(transparent)]

@@ -13,7 +13,7 @@ use crate::keys::{self, Key};
 /// The state can't be read, or has a value that nothing here has written. A validator that went on would
 /// leave the chain.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("the state can't be read: {0}")]
+#[error("cannot read the ledger state: {0}")]
 pub struct StateError(pub String);
 
 /// Reads the state as of one block.

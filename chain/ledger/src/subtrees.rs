@@ -81,7 +81,7 @@ fn root_of(subtrees: &dyn Subtrees, first: u64, count: u64) -> Result<Digest, St
 /// ([`crate::verify_inclusion`]).
 pub fn prove_block(subtrees: &dyn Subtrees, index: u64, count: u64) -> Result<Vec<Digest>, StateError> {
     if index >= count {
-        return Err(StateError(format!("hash {index} of {count}")));
+        return Err(StateError(format!("index {index} is out of range for a history of {count} hashes")));
     }
     let (mut first, mut count, mut path) = (0u64, count, Vec::new());
     while count > 1 {

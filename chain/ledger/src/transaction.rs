@@ -100,25 +100,26 @@ pub struct Transaction {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Rejected {
     /// It has too many bytes.
-    #[error("a transaction has at most {MAX_TRANSACTION} bytes; this one has {0}")]
+    #[error("the transaction has {0} bytes, but the limit is {MAX_TRANSACTION}")]
     TooLong(usize),
     /// It is no transaction.
     #[error(transparent)]
     Malformed(#[from] Malformed),
     /// It is of another version.
-    #[error("version {0} of transactions is not known here")]
+    #[error("transaction version {0} is not supported")]
     Version(u8),
     /// It is for another chain.
     #[error("the transaction is for another chain")]
     OtherChain,
     /// Its lane does not exist.
-    #[error("lane {0} does not exist; there are {MAX_LANES}, from 0 on")]
+    #[error("nonce lane {0} does not exist; lanes must be less than {MAX_LANES}")]
     Lane(u8),
     /// Keys are missing, double or out of order, or others than it says in number.
-    #[error("a transaction has 1 to {} signatures, as many as it says, by distinct keys in rising order", 2 * MAX_KEYS)]
+    #[error("a transaction needs 1 to {} signatures, as many as it declares, from distinct keys in ascending \
+         order", 2 * MAX_KEYS)]
     Signers,
     /// A signature is not that key's of this transaction.
-    #[error("signature number {0} does not check out")]
+    #[error("the signature at index {0} is invalid")]
     Signature(usize),
 }
 

@@ -89,7 +89,7 @@ pub struct KeyProof {
 
 /// The proof is not of this account or key under this root.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("the proof is not of that place in that state")]
+#[error("the proof is not valid for that account or key under that state root")]
 pub struct BadProof;
 
 /// Proves all that an account has, or that it has nothing. The state comes in the order of its keys.

@@ -47,7 +47,7 @@ pub(super) struct Shortcut<'a> {
 #[derive(Debug)]
 #[expect(
     clippy::large_enum_variant,
-    reason = "it is looked at and dropped, which an allocation would only delay"
+    reason = "a page is read and dropped right away, so boxing would only add an allocation"
 )]
 pub(super) enum Page<'a> {
     Leaves(Vec<Leaf<'a>>, Vec<Shortcut<'a>>),
@@ -58,7 +58,7 @@ pub(super) enum Page<'a> {
 struct Reader<'a>(&'a [u8]);
 
 fn short() -> Malformed {
-    Malformed("a page ends early".into())
+    Malformed("a state page is truncated".into())
 }
 
 impl<'a> Reader<'a> {
@@ -92,7 +92,7 @@ impl<'a> Reader<'a> {
 
     fn shortcut(&mut self, leaves: &[Leaf<'a>]) -> Result<Shortcut<'a>, Malformed> {
         let [first, count, depth] = *self.array()?;
-        let missing = || Malformed("a page has no such leaf".into());
+        let missing = || Malformed("a state page has a shortcut to a leaf that does not exist".into());
         let (first, _) = *leaves.get(usize::from(first)).ok_or_else(missing)?;
         Ok(Shortcut { first, leaves: count.into(), depth: depth.into(), node: *self.array()? })
     }
@@ -118,9 +118,9 @@ impl<'a> Page<'a> {
                 }
                 Self::Inner(below)
             }
-            kind => return Err(Malformed(format!("a page of kind {kind}"))),
+            kind => return Err(Malformed(format!("a state page has the unknown kind {kind}"))),
         };
-        if reader.0.is_empty() { Ok(page) } else { Err(Malformed("bytes after the end of a page".into())) }
+        if reader.0.is_empty() { Ok(page) } else { Err(Malformed("a state page has trailing bytes".into())) }
     }
 }
 

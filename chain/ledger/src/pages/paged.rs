@@ -72,7 +72,7 @@ impl PagedState<'_> {
 
     /// Goes down towards a key as long as the number of leaves asks for it. Returns the nodes beside the way,
     /// and the leaves below its end.
-    #[expect(clippy::type_complexity, reason = "the parts of a proof")]
+    #[expect(clippy::type_complexity, reason = "the tuple holds the two parts of a proof")]
     fn descend(
         &self,
         towards: &Key,
