@@ -1,29 +1,30 @@
-//! Accounts and what they hold.
+//! Accounts and their balances.
 
 use bincode::{Decode, Encode};
 use wmall_rbft::PublicKey;
 
 use crate::ids::{AccountId, AssetId, TransactionId};
 
-/// Keys that an account may have.
+/// Maximum number of keys of an account.
 pub const MAX_KEYS: usize = 16;
-/// Lanes of an account. Transactions of one lane come in order; those of others need not wait for them.
+/// Number of nonce lanes per account. Each lane is an independent nonce sequence: its transactions execute in
+/// order, without waiting for other lanes.
 pub const MAX_LANES: usize = 16;
 
-/// An account: the keys that act for it, and the next nonces.
+/// An account: the keys authorized to sign for it, and its next nonces.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct Account {
-    /// Its whole name. Keys of the state have half of it.
+    /// The full account id. State keys contain only its first half.
     id: AccountId,
-    /// In rising order, each once.
+    /// Authorized keys, in strictly ascending order.
     keys: Vec<PublicKey>,
-    /// How many of them have to sign.
+    /// Number of these keys that must sign.
     threshold: u8,
     /// Next nonce of each lane.
     nonces: [u64; MAX_LANES],
 }
 
-/// Keys and a threshold that no account can have.
+/// The keys or the signature threshold of an account are invalid.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error(
     "an account needs 1 to {MAX_KEYS} distinct keys in ascending order, and a threshold between 1 and the \
@@ -32,19 +33,24 @@ pub struct Account {
 pub struct BadKeys;
 
 impl Account {
-    /// An account that was never used: its first key acts for it.
+    /// Returns an unused account whose id is derived from `key`, with that key as its only signer.
     pub fn new(key: PublicKey) -> Self {
         Self { id: AccountId::of(&key), keys: vec![key], threshold: 1, nonces: [0; MAX_LANES] }
     }
 
-    /// An account that is named by no key.
+    /// Creates an account whose id is not derived from a key, such as the council's.
     pub(crate) fn shared(id: AccountId, keys: Vec<PublicKey>, threshold: u8) -> Result<Self, BadKeys> {
         let mut this = Self { id, keys: Vec::new(), threshold: 0, nonces: [0; MAX_LANES] };
         this.set_keys(keys, threshold)?;
         Ok(this)
     }
 
-    /// Gives it other keys. Its name and its nonces stay.
+    /// Replaces the keys and the signature threshold. The id and the nonces do not change.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`BadKeys`] unless there are 1 to [`MAX_KEYS`] keys in strictly ascending order, and
+    /// `threshold` is between 1 and the number of keys.
     pub fn set_keys(&mut self, keys: Vec<PublicKey>, threshold: u8) -> Result<(), BadKeys> {
         let rising = keys.windows(2).all(|pair| matches!(pair, [a, b] if a < b));
         let enough = (1..=keys.len()).contains(&usize::from(threshold));
@@ -55,28 +61,29 @@ impl Account {
         Ok(())
     }
 
-    /// Whether these signers may act for it. They are distinct.
+    /// Whether `signers` include enough of the account's keys to meet its threshold. `signers` must not
+    /// contain duplicates.
     pub fn allows<'a>(&self, signers: impl Iterator<Item = &'a PublicKey>) -> bool {
         let own = signers.filter(|key| self.keys.binary_search(key).is_ok());
         own.count() >= usize::from(self.threshold)
     }
 
-    /// The keys that act for it, in rising order, and how many of them have to sign.
+    /// Returns the authorized keys in ascending order, and the number of them that must sign.
     pub fn keys(&self) -> (&[PublicKey], u8) {
         (&self.keys, self.threshold)
     }
 
-    /// Its name.
+    /// Returns the account's id.
     pub fn id(&self) -> &AccountId {
         &self.id
     }
 
-    /// The next nonce of a lane; none beyond the last lane.
+    /// Returns the next nonce of a lane, or `None` if the lane does not exist.
     pub fn nonce(&self, lane: u8) -> Option<u64> {
         self.nonces.get(usize::from(lane)).copied()
     }
 
-    /// Uses a lane's nonce up.
+    /// Consumes the next nonce of a lane.
     pub(crate) fn advance(&mut self, lane: u8) {
         if let Some(nonce) = self.nonces.get_mut(usize::from(lane)) {
             *nonce = nonce.saturating_add(1);
@@ -84,28 +91,30 @@ impl Account {
     }
 }
 
-/// An account's balance of an asset, with the hash of its whole history: entries that somebody serves can be
-/// checked against it.
+/// An account's balance of one asset, with a hash chain over all its changes. A history served by an
+/// untrusted node can be verified against that hash.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub struct Holding {
-    /// The asset.
+    /// The asset that is held.
     pub asset: AssetId,
-    /// Units of the asset.
+    /// Balance, in the asset's smallest unit.
     pub balance: u64,
-    /// Changes of the balance so far.
+    /// Number of balance changes so far.
     pub entries: u64,
-    /// Hash of the last one, which covers all before it.
+    /// Head of the hash chain: the hash of the latest change, which covers all earlier ones.
     pub head: [u8; 32],
 }
 
 impl Holding {
-    /// No units yet.
+    /// Returns a zero balance with no history.
     pub(crate) fn new(asset: AssetId) -> Self {
         Self { asset, balance: 0, entries: 0, head: [0; 32] }
     }
 
-    /// Notes a change: the balance behind it, the transaction, if it was one and not the end of a block, and
-    /// the account that the units came from or went to.
+    /// Sets the balance and appends the change to the hash chain.
+    ///
+    /// `by` is the transaction that caused the change, or `None` for genesis balances and for the fees
+    /// credited at the end of a block. `other` is the counterparty.
     pub fn changed(&mut self, balance: u64, by: Option<&TransactionId>, other: &AccountId) {
         self.entries = self.entries.saturating_add(1);
         let mut hasher = blake3::Hasher::new_derive_key("wmall 2026 entry v1");

@@ -1,18 +1,20 @@
-//! When blocks that are final become a file of the archive for good, and when the state is archived.
+//! The rule for sealing final blocks into archive segments, and for taking state snapshots.
 
 use bincode::{Decode, Encode};
 
-/// The archive's blocks are cut at the first checkpoint at which one of the first three is reached, counted
-/// from the last cut. All validators have the rule alike, so that their files are the same.
+/// When to seal an archive segment and when to take a snapshot.
+///
+/// A segment is sealed at the first checkpoint at which it has reached `bytes`, `blocks` or `age_ms`. All
+/// validators use the same rule, so they produce identical files.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub struct ArchiveRule {
-    /// Bytes.
+    /// Size at which a segment is sealed, in bytes.
     pub bytes: u64,
-    /// Blocks.
+    /// Number of blocks at which a segment is sealed.
     pub blocks: u64,
-    /// Milliseconds of block time.
+    /// Age at which a segment is sealed, in milliseconds of block time.
     pub age_ms: u64,
-    /// Blocks from one snapshot of the state to the next.
+    /// Number of blocks between state snapshots.
     pub snapshot_blocks: u64,
 }
 

@@ -1,21 +1,21 @@
-//! Assets: points, vouchers, money.
+//! Assets, such as loyalty points, vouchers or currencies.
 
 use bincode::{Decode, Encode};
 
 use crate::ids::AccountId;
 
-/// The most bytes of an asset's name.
+/// Maximum length of an asset's name in bytes.
 pub const MAX_NAME: usize = 32;
 
-/// An asset.
+/// An asset's definition and total supply.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct Asset {
-    /// Its name, for people; two assets may have one.
+    /// Display name. It need not be unique.
     pub name: String,
-    /// Digits behind the point when it is shown. The ledger counts the smallest unit.
+    /// Number of decimal places for display. The ledger itself counts in the smallest unit.
     pub decimals: u8,
-    /// The account that may issue it.
+    /// The account that may issue new units.
     pub issuer: AccountId,
-    /// Units that there are: the sum of all balances.
+    /// Total supply in units: the sum of all balances.
     pub supply: u64,
 }

@@ -1,4 +1,4 @@
-//! Blocks: what goes into their execution, and what comes of it.
+//! Blocks, and the results of executing them: headers, receipts and events.
 
 use bincode::{Decode, Encode};
 use wmall_rbft::{Digest, Epoch, Sequence, Time};
@@ -8,49 +8,49 @@ use crate::history::root;
 use crate::ids::TransactionId;
 use crate::transaction::Transaction;
 
-/// A block as consensus has agreed on it, with its transactions in order. All were checked by
+/// A block that consensus has committed, ready for execution. Every transaction must have passed
 /// [`Transaction::check`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Block {
-    /// Its place in the chain.
+    /// Height of the block.
     pub sequence: Sequence,
-    /// The epoch that it was agreed on in.
+    /// Epoch in which the block was committed.
     pub epoch: Epoch,
-    /// Its time, later than its parent's.
+    /// Block time, which is later than the parent block's.
     pub time: Time,
-    /// Hash of the block before it.
+    /// Hash of the parent block.
     pub parent: Digest,
-    /// Digest of the proposal that was agreed on.
+    /// Digest of the committed proposal.
     pub proposal: Digest,
-    /// Its transactions.
+    /// Transactions in execution order.
     pub transactions: Vec<Transaction>,
 }
 
-/// A block's header: its hash covers all of it.
+/// The header of an executed block. The block hash covers every field.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct Header {
-    /// Its place in the chain.
+    /// Height of the block.
     pub sequence: Sequence,
-    /// Its epoch.
+    /// Epoch in which the block was committed.
     pub epoch: Epoch,
-    /// Its time.
+    /// Block time, in milliseconds since the Unix epoch.
     pub time: Time,
-    /// Hash of the block before it.
+    /// Hash of the parent block.
     pub parent: Digest,
-    /// Digest of the proposal.
+    /// Digest of the committed proposal.
     pub proposal: Digest,
-    /// How many transactions have a receipt.
+    /// Number of transactions that have a receipt. Skipped transactions are not counted.
     pub count: u32,
-    /// Root of the tree over the ids of these (`history.rs` has the rules).
+    /// Merkle root over the ids of the transactions that have a receipt (RFC 9162, with BLAKE3).
     pub transactions: Digest,
-    /// Root of the tree over the hashes of its receipts.
+    /// Merkle root over the hashes of the receipts.
     pub receipts: Digest,
-    /// Hash of the keys that it changed, with their new values.
+    /// Hash of the state keys that the block changed, with their new values.
     pub writes: Digest,
 }
 
 impl Header {
-    /// The block's hash.
+    /// Returns the block hash.
     pub fn hash(&self) -> Digest {
         Digest(blake3::derive_key("wmall 2026 block v1", &encode(self)))
     }
@@ -61,38 +61,39 @@ impl Header {
     }
 }
 
-/// Something that happened, for those who follow a topic.
+/// An event emitted by a transaction, for subscribers to its topic.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct Event {
-    /// The module that tells of it.
+    /// Number of the module that emitted the event.
     pub module: u16,
-    /// The topic.
+    /// The topic that subscribers filter by.
     pub topic: String,
-    /// Details, as its module encodes them.
+    /// Event data, in a format that the module defines.
     pub data: Vec<u8>,
 }
 
-/// The effect of a transaction that used its nonce.
+/// The result of a transaction that was included in a block and consumed its nonce.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct Receipt {
-    /// The transaction.
+    /// Id of the transaction.
     pub id: TransactionId,
-    /// 0 if it had its effect; else the reason, by its module's numbers. Those below 16 are this crate's.
+    /// Result code: 0 for success, otherwise the reason for the failure. Codes below 16 belong to this crate,
+    /// and the rest to the modules.
     pub code: u16,
-    /// Units paid.
+    /// Fee paid, in units of the fee asset.
     pub fee: u64,
-    /// Its events; none unless the code is 0.
+    /// Events that the transaction emitted. Empty if it failed.
     pub events: Vec<Event>,
 }
 
 impl Receipt {
-    /// Its hash, as a leaf of the block's tree.
+    /// Returns the receipt's hash, which is its entry in the block's receipt tree.
     pub fn hash(&self) -> Digest {
         Digest(blake3::derive_key("wmall 2026 receipt v1", &encode(self)))
     }
 }
 
-/// The part of a header that follows from the block's receipts.
+/// The header fields that are derived from a block's receipts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ReceiptRoots {
     /// See [`Header::count`].
@@ -104,7 +105,7 @@ pub struct ReceiptRoots {
 }
 
 impl ReceiptRoots {
-    /// Those of these receipts, in order.
+    /// Computes the count and the roots from a block's receipts, which must be in execution order.
     pub fn of<'a>(receipts: impl Iterator<Item = &'a Receipt>) -> Self {
         let (ids, hashes): (Vec<Digest>, Vec<Digest>) =
             receipts.map(|receipt| (Digest(receipt.id.0), receipt.hash())).unzip();
@@ -112,37 +113,38 @@ impl ReceiptRoots {
     }
 }
 
-/// Why a transaction is passed over: it has no effect, no receipt and no cost, and may come again.
+/// Why a block skipped a transaction. A skipped transaction has no effect, receipt or fee, and may be
+/// included again later.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum Skipped {
-    /// Its nonce was used before.
+    /// The nonce was already used.
     #[error("the nonce was already used")]
     Used,
-    /// Transactions of the lane are missing before it.
+    /// The nonce is too high: earlier transactions in its lane are missing.
     #[error("the nonce is too high; the lane's next nonce is {next}")]
     Gap {
-        /// The next one.
+        /// The nonce that the lane expects next.
         next: u64,
     },
-    /// Its time is over, or lies more than a day ahead.
+    /// The transaction has expired, or its expiry is more than a day after the block time.
     #[error("the transaction has expired, or expires more than a day after the block time")]
     Expired,
-    /// Those who signed it may not act for the sender, or for the payer.
+    /// The signers are not authorized for the sender's or the fee payer's account.
     #[error("the signers are not authorized for the sender's or the fee payer's account")]
     NotAllowed,
-    /// It allows too low a fee, or its payer has too little.
+    /// The minimum fee exceeds the transaction's `max_fee` or the payer's balance.
     #[error("the fee of {fee} units exceeds the transaction's limit or the payer's balance")]
     CannotPay {
-        /// The least that it costs.
+        /// The minimum fee of the transaction, in units of the fee asset.
         fee: u64,
     },
 }
 
-/// The fate of a transaction in a block.
+/// The outcome of a transaction in a block.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Outcome {
-    /// It is part of the chain.
+    /// The transaction was included. Its receipt shows whether it succeeded.
     Done(Receipt),
-    /// It is not.
+    /// The transaction was skipped, and is not part of the chain.
     Skipped(TransactionId, Skipped),
 }

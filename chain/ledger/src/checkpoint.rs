@@ -1,4 +1,5 @@
-//! The body of a checkpoint, which validators sign: enough to go on from, and to prove anything older.
+//! The checkpoint body that validators sign. It is enough to resume the chain from, and to verify proofs of
+//! any earlier block.
 
 use bincode::{Decode, Encode};
 use wmall_rbft::{Digest, Epoch, PublicKey, Sequence, Time};
@@ -11,34 +12,39 @@ use crate::parameters::Parameters;
 use crate::seats::Seats;
 use crate::state::{Overlay, State, StateError};
 
-/// The state of the chain at a checkpoint.
+/// A summary of the chain and its state at a checkpoint.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct Checkpoint {
-    /// Its sequence.
+    /// Height of the checkpoint's block.
     pub sequence: Sequence,
-    /// Its epoch.
+    /// Epoch of the checkpoint's block.
     pub epoch: Epoch,
-    /// The time of its block.
+    /// Time of the checkpoint's block.
     pub time: Time,
-    /// The hash of its block.
+    /// Hash of the checkpoint's block.
     pub block: Digest,
-    /// Root of the tree over the chain's id and the hashes of all blocks up to it ([`crate::Frontier`]): the
-    /// block of sequence n is number n.
+    /// Merkle root over the chain id and the hashes of all blocks up to this one (see [`crate::Frontier`]).
+    /// The block at height n is leaf n.
     pub history: Digest,
-    /// Root of the state behind it ([`crate::state_root`]).
+    /// State root after the block (see [`crate::state_root`]).
     pub state: Digest,
-    /// Keys that the state has.
+    /// Number of keys in the state.
     pub leaves: u64,
-    /// The validators of the epoch, seat by seat.
+    /// Keys of the epoch's validators, in order of validator index.
     pub validators: Vec<PublicKey>,
-    /// The last sequence of the epoch and the validators of the next one, if a change is due.
+    /// The last sequence of this epoch and the validators of the next, if a validator set change is pending.
     pub next: Option<(Sequence, Vec<PublicKey>)>,
-    /// The parameters of the epoch.
+    /// Chain parameters in effect in this epoch.
     pub parameters: Parameters,
 }
 
 impl Checkpoint {
-    /// The one behind a block, by the state that the block has left, with that one's root and number of keys.
+    /// Builds the checkpoint after the block of `header`, from the state after that block and that state's
+    /// root and key count.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`StateError`] if the state cannot be read or holds a corrupt value.
     pub fn behind(
         header: &Header,
         state: &dyn State,
@@ -64,7 +70,7 @@ impl Checkpoint {
         })
     }
 
-    /// The digest that is signed.
+    /// Returns the digest that validators sign.
     pub fn digest(&self) -> Digest {
         Digest(blake3::derive_key("wmall 2026 checkpoint v1", &encode(self)))
     }

@@ -1,5 +1,5 @@
-//! Values as bytes: bincode with fixed-width little-endian integers, lengths of 64 bits, and no other form.
-//! A decoded value encodes to the bytes that it came from, so a hash of the bytes is a hash of the value.
+//! The ledger's canonical encoding: bincode with fixed-width little-endian integers and 64-bit lengths. A
+//! decoded value encodes back to the same bytes, so a hash of the bytes identifies the value.
 
 use bincode::config::{Configuration, Fixint, Limit, LittleEndian};
 use bincode::enc::EncoderImpl;
@@ -7,13 +7,15 @@ use bincode::enc::write::SizeWriter;
 use bincode::error::DecodeError;
 use bincode::{BorrowDecode, Decode, Encode};
 
-/// The most bytes that one value may claim. A short one can't have much room set aside for it.
+/// Maximum number of bytes that decoding may allocate for a short input, so that a small message cannot
+/// reserve much memory.
 const LIMIT: usize = 1 << 20;
 const LONG_LIMIT: usize = 256 << 20;
-/// Bytes from which on a value is a long one: a genesis, or a proof of all that an account has.
+/// Input size in bytes from which `LONG_LIMIT` applies instead, as for a genesis or a proof of all of an
+/// account's holdings.
 const LONG: usize = 128 << 10;
 
-/// The bytes are no value of that kind, in its one form.
+/// The bytes are not the canonical encoding of the expected type.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("malformed: {0}")]
 pub struct Malformed(pub String);
@@ -22,22 +24,27 @@ fn config<const LIMIT: usize>() -> Configuration<LittleEndian, Fixint, Limit<LIM
     bincode::config::standard().with_fixed_int_encoding().with_limit::<LIMIT>()
 }
 
-/// The bytes of a value.
+/// Encodes a value in the canonical form.
 pub fn encode<T: Encode>(value: &T) -> Vec<u8> {
-    // The writer is a vector and no value here refuses to be written. No bytes at all are refused by every
-    // decoder.
+    // Cannot fail: the writer is a vector, and no type here returns an encoding error. Every decoder rejects
+    // the empty fallback.
     bincode::encode_to_vec(value, bincode::config::standard().with_fixed_int_encoding()).unwrap_or_default()
 }
 
-/// How many bytes a value has.
+/// Returns the encoded size of a value in bytes.
 pub(crate) fn length<T: Encode>(value: &T) -> usize {
     let config = bincode::config::standard().with_fixed_int_encoding();
     let mut encoder = EncoderImpl::new(SizeWriter::default(), config);
-    // As with [`encode`].
+    // Cannot fail, for the same reason as in `encode`.
     value.encode(&mut encoder).map_or(0, |()| encoder.into_writer().bytes_written)
 }
 
-/// The value that these bytes are, all of them.
+/// Decodes a value from the whole of `bytes`.
+///
+/// # Errors
+///
+/// Returns [`Malformed`] if the bytes are invalid or truncated, have trailing data, or claim a length above
+/// the limit.
 pub fn decode<T: Decode<()>>(bytes: &[u8]) -> Result<T, Malformed> {
     all_of(
         bytes,
@@ -48,7 +55,7 @@ pub fn decode<T: Decode<()>>(bytes: &[u8]) -> Result<T, Malformed> {
     )
 }
 
-/// The value that these bytes are, with parts that stay in their place.
+/// Like `decode`, but the value may borrow from `bytes`.
 pub(crate) fn decode_in_place<'a, T: BorrowDecode<'a, ()>>(bytes: &'a [u8]) -> Result<T, Malformed> {
     all_of(
         bytes,

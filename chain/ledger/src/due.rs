@@ -1,9 +1,9 @@
-//! Acts that are to happen at a time: a module schedules them, and the first block whose time has come
-//! carries them out, before its transactions.
+//! Scheduled actions. A module schedules an action for a time, and the first block at or after that time runs
+//! it before its transactions.
 //!
-//! The state finds a key and knows no order, so the queue is a binary heap in it, with the next act at entry
-//! 0. Deliberately absent: receipts. The transaction that has scheduled an act has one, and stands for it in
-//! the histories of the accounts that the act changes.
+//! The state supports only point lookups, so the queue is stored as a binary heap with the next action at
+//! entry 0. Scheduled actions have no receipts. Account histories attribute their changes to the transaction
+//! that scheduled them.
 
 use std::cmp::Ordering;
 
@@ -15,27 +15,27 @@ use crate::keys;
 use crate::state::Overlay;
 use crate::transaction::Body;
 
-/// The most acts that one block carries out. The others come with the next blocks.
+/// Maximum number of scheduled actions that one block runs. The rest are deferred to the following blocks.
 pub const DUE_AT_ONCE: usize = 256;
 
-/// An act that waits for its time.
+/// A scheduled action.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Due {
-    /// The earliest block time at which it happens.
+    /// Earliest block time at which the action runs.
     pub(crate) at: Time,
-    /// Acts of one time happen in the order in which they were scheduled.
+    /// Serial number, so that actions with the same time run in the order in which they were scheduled.
     number: u64,
     /// [`ChainId`], as bytes.
     chain: [u8; 32],
-    /// The account that has scheduled it.
+    /// The account that scheduled the action.
     pub(crate) sender: AccountId,
-    /// And the transaction.
+    /// The transaction that scheduled the action.
     pub(crate) by: TransactionId,
-    /// The act, in the words of its module.
+    /// The action, encoded by its module.
     pub(crate) body: Body,
 }
 
-/// The length of the heap, and the number of the next act. Gone while nothing waits.
+/// The length of the heap, and the next serial number. Removed from the state while the heap is empty.
 #[derive(Debug, Clone, Copy, Default, Encode, Decode)]
 struct Queue {
     length: u64,
@@ -65,12 +65,12 @@ impl Queue {
     }
 }
 
-/// The time of the next act, if one waits.
+/// Returns the time of the next scheduled action, if there is one.
 pub(crate) fn next(state: &Overlay<'_>) -> Option<Time> {
     state.read::<Due>(&keys::due(0)).map(|first| first.at)
 }
 
-/// Adds an act.
+/// Schedules an action.
 pub(crate) fn push(
     state: &mut Overlay<'_>,
     at: Time,
@@ -92,7 +92,7 @@ pub(crate) fn push(
     Queue { length: length.saturating_add(1), next: next.saturating_add(1) }.keep(state);
 }
 
-/// Takes the next act out, if its time has come.
+/// Removes and returns the next action if it is due at `now`.
 pub(crate) fn pop(state: &mut Overlay<'_>, now: Time) -> Option<Due> {
     let first = state.read::<Due>(&keys::due(0)).filter(|first| first.at <= now)?;
     let Queue { length, next } = Queue::of(state);
@@ -106,7 +106,7 @@ pub(crate) fn pop(state: &mut Overlay<'_>, now: Time) -> Option<Due> {
     Some(first)
 }
 
-/// Puts an act into the heap of this length whose first entry is free.
+/// Sifts `due` down from the vacant root of a heap of `length` entries.
 fn sink(state: &mut Overlay<'_>, due: Due, length: u64) {
     let mut place = 0u64;
     loop {
@@ -133,8 +133,8 @@ mod tests {
     use super::*;
 
     proptest! {
-        /// Acts come out in the order of their times, those of one time in that of their coming, and leave
-        /// nothing behind.
+        /// Actions are popped in order of time, then of insertion, and an empty queue leaves no keys in the
+        /// state.
         #[test]
         fn acts_come_out_in_order(times in proptest::collection::vec(0u64..20, 0..60), taken in 0usize..60) {
             let nothing = BTreeMap::new();

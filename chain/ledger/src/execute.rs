@@ -1,8 +1,9 @@
-//! Executing a block.
+//! Block execution.
 //!
-//! Each transaction is judged by the state as the ones before it have left it. It is passed over without a
-//! trace, or it uses its nonce and pays. Then its module has its say: if that refuses, what it changed is
-//! dropped, and nonce and fee stay. Fees are gathered, and given to their pot once at the end of the block.
+//! Each transaction is checked against the state that the previous ones left. It is either skipped with no
+//! effect, or consumes its nonce and pays a fee. Its module then runs the body. If that fails, the body's
+//! changes are rolled back, but the nonce and the fee stay spent. Fees are summed and credited to the fee
+//! account once, at the end of the block.
 
 use wmall_rbft::{ChainId, Digest, Epoch, Sequence, SetChange, Time};
 
@@ -23,52 +24,66 @@ use crate::state::{Overlay, State, StateError, Writes, hash_writes};
 use crate::supply;
 use crate::transaction::{Body, MAX_VALID_MS, Transaction, Unsigned};
 
-/// With its body the transaction would cost more than it allows, or than the body leaves to its payer.
+/// Result code: the fee, including the state keys that the body adds, exceeds `max_fee` or the balance that
+/// the body leaves the payer.
 pub const FEE_TOO_LOW: u16 = 1;
 
-/// Acts that cost a validator or the council nothing, each day.
+/// Number of free system transactions per day for each validator and for the council.
 pub const FREE_ACTS: u32 = 64;
 const DAY_MS: u64 = 86_400_000;
 
-/// The modules of a chain.
+/// The modules that interpret transaction bodies.
 pub trait Runtime {
-    /// Carries out the body of a transaction. A refusal is a number of 16 or more, by which its receipt tells
-    /// the reason.
+    /// Executes the body of a transaction.
+    ///
+    /// # Errors
+    ///
+    /// Returns a result code of 16 or more if the transaction fails. The code goes into the receipt, and the
+    /// body's changes are rolled back.
     fn run(&self, transaction: &Transaction, context: &mut Context<'_, '_>) -> Result<(), u16>;
 
-    /// Carries out an act that a module has scheduled ([`Context::schedule`]). One that is refused changes
-    /// nothing, and does not come again.
+    /// Runs an action that a module scheduled with [`Context::schedule`].
+    ///
+    /// # Errors
+    ///
+    /// Returns a result code if the action fails. Its changes are rolled back, and it is not retried.
     fn run_due(&self, act: &Body, context: &mut Context<'_, '_>) -> Result<(), u16>;
 
-    /// Whether it is an act that the chain needs of its validators or of the council. To them it is free,
-    /// [`FREE_ACTS`] times a day: so no fee that the council sets can lock it out.
+    /// Whether this is a system transaction, which the chain needs from its validators or the council. Each
+    /// of them gets [`FREE_ACTS`] of these free per day, so that no fee setting can lock them out.
     fn is_duty(&self, unsigned: &Unsigned) -> bool;
 }
 
-/// The result of a block.
+/// The result of executing a block.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Executed {
-    /// Its header.
+    /// The block's header.
     pub header: Header,
     /// The outcome of each transaction, in order.
     pub outcomes: Vec<Outcome>,
-    /// The keys that changed.
+    /// The state keys that changed, with their new values.
     pub writes: Writes,
-    /// The change of validators that is due behind the block.
+    /// The validator set change that is pending after the block, if any.
     pub change: Option<SetChange>,
-    /// When a block is needed next, though there may be no transactions: an act waits for that time.
+    /// Time of the next scheduled action. A block is needed then, even if there are no transactions.
     pub wake_at: Option<Time>,
 }
 
-/// The account that fees go to.
+/// Returns the account that collects fees.
 pub(crate) fn fee_pot() -> AccountId {
     pot(0, "fees")
 }
 
-/// Executes a block over the state before it.
+/// Executes a block on top of `below`, the state before it. `below` is not modified: the caller applies the
+/// returned writes.
+///
+/// # Errors
+///
+/// Returns [`StateError`] if the state cannot be read or holds a corrupt value. A transaction that fails or
+/// is skipped is not an error; see [`Executed::outcomes`].
 pub fn execute(runtime: &dyn Runtime, below: &dyn State, block: &Block) -> Result<Executed, StateError> {
     let mut state = Overlay::new(below);
-    // The state has the edge of the tree over all earlier blocks, so the tree can go on from any state.
+    // The state stores the frontier of the block history tree, so the tree can be extended from any snapshot.
     let mut history: Frontier = state.read(&keys::history()).unwrap_or_default();
     history.push(&block.parent);
     state.write(keys::history(), &history);
@@ -88,7 +103,7 @@ pub fn execute(runtime: &dyn Runtime, below: &dyn State, block: &Block) -> Resul
         };
         outcomes.push(outcome);
     }
-    // Fees come out of balances, so they are no more than the supply, and the pot has room for them.
+    // Fees come out of balances, so they cannot exceed the supply or overflow the fee account.
     if fees > 0 && money::give(&mut state, (&fee_pot(), &fee_pot()), (rule.asset, fees), None).is_ok() {
         state.keep();
     }
@@ -118,7 +133,7 @@ pub fn execute(runtime: &dyn Runtime, below: &dyn State, block: &Block) -> Resul
     Ok(Executed { header, outcomes, writes, change, wake_at })
 }
 
-/// Carries out the acts whose time has come.
+/// Runs the scheduled actions that are due, up to `DUE_AT_ONCE`.
 fn run_due(runtime: &dyn Runtime, state: &mut Overlay<'_>, block: &Block) {
     for _ in 0..DUE_AT_ONCE {
         let Some(due) = due::pop(state, block.time) else { return };
@@ -143,7 +158,7 @@ fn run_due(runtime: &dyn Runtime, state: &mut Overlay<'_>, block: &Block) {
     }
 }
 
-/// Executes one transaction. If it has no effect, `reason` may receive the cause in words.
+/// Executes one transaction. If it fails or is skipped, `reason` may receive a human-readable cause.
 fn run(
     runtime: &dyn Runtime,
     state: &mut Overlay<'_>,
@@ -171,7 +186,7 @@ fn run(
     let free_act =
         if runtime.is_duty(unsigned) { free_act(state, &unsigned.sender, block.time) } else { None };
     let rule = if free_act.is_some() { &FeeRule::FREE } else { rule };
-    // Nonce and count stay, whatever the body does.
+    // The nonce and the free-transaction count are consumed whether or not the body succeeds.
     let use_up = |state: &mut Overlay<'_>| {
         state.write(keys::account(&unsigned.sender), &sender);
         if let Some(count) = free_act {
@@ -186,7 +201,7 @@ fn run(
                 .inspect_err(unpaid)
                 .is_ok()
     };
-    // With the nonce alone: what it costs whatever its body does.
+    // Check the minimum fee: the cost of consuming the nonce without running the body.
     use_up(state);
     let least = rule.fee(bytes, state.new_leaves());
     if least > unsigned.max_fee || !pay(state, least, reason) {
@@ -211,7 +226,7 @@ fn run(
         Ok(()) => FEE_TOO_LOW,
         Err(code) => code,
     };
-    // It was good for that before its body, and is again without it.
+    // The body failed. Roll it back and charge the minimum fee, which was already found to be payable.
     state.discard();
     use_up(state);
     pay(state, least, reason);
@@ -219,8 +234,12 @@ fn run(
     Ok(Receipt { id, code, fee: least, events: Vec::new() })
 }
 
-/// Whether the next block would pass over a transaction, as far as its signers and its payer's balance tell.
-/// Nonces and times are for the caller, who knows of others that wait.
+/// Returns why the next block would skip a transaction because of its signers or its fee, or `None` if it
+/// would not. The caller checks the nonce and the expiry, since only it knows the other pending transactions.
+///
+/// # Errors
+///
+/// Returns [`StateError`] if the state cannot be read or holds a corrupt value.
 pub fn would_skip(
     runtime: &dyn Runtime,
     below: &dyn State,
@@ -231,7 +250,7 @@ pub fn would_skip(
     let payer = unsigned.fee_payer.unwrap_or(unsigned.sender);
     let signed = [unsigned.sender, payer].iter().all(|id| account(&state, transaction, id).is_some());
     let rule = Parameters::of(&state).fees;
-    // The first nonce of an account adds its leaf, whatever the body does.
+    // An account's first transaction adds its leaf to the state, whatever the body does.
     let is_new = unsigned.nonce == 0 && state.read::<Account>(&keys::account(&unsigned.sender)).is_none();
     let fee = rule.fee(length(transaction), is_new.into());
     let is_free = || runtime.is_duty(unsigned) && free_act(&state, &unsigned.sender, now).is_some();
@@ -246,8 +265,15 @@ pub fn would_skip(
     state.finish().map(|_| found)
 }
 
-/// The receipt that a transaction would have behind the last block, with the fee that it would cost, whatever
-/// it says of its nonce, its end and its most fee. Signatures count for their keys: nothing has to be signed.
+/// Simulates a transaction in a block at the height and time in `place`. Returns its receipt with the fee, or
+/// why it would be skipped.
+///
+/// The nonce, expiry time and maximum fee are ignored. Signatures are not verified, so placeholder bytes will
+/// do, but the public keys must be those of the real signers.
+///
+/// # Errors
+///
+/// Returns [`StateError`] if the state cannot be read or holds a corrupt value.
 pub fn estimate(
     runtime: &dyn Runtime,
     below: &dyn State,
@@ -267,7 +293,11 @@ pub struct Simulated {
     pub reason: Option<String>,
 }
 
-/// Like [`estimate`], and explains a failure.
+/// Like [`estimate`], but also explains a failure.
+///
+/// # Errors
+///
+/// Returns [`StateError`] if the state cannot be read or holds a corrupt value.
 pub fn simulate(
     runtime: &dyn Runtime,
     below: &dyn State,
@@ -293,15 +323,15 @@ pub fn simulate(
     state.finish().map(|_| Simulated { outcome, reason })
 }
 
-/// Puts the validators and parameters of an epoch in force, unless they are.
+/// Activates the validators and parameters of `epoch`, unless the state is already in that epoch.
 pub(crate) fn enter_epoch(state: &mut Overlay<'_>, epoch: Epoch) {
     if Seats::begin_epoch(state, epoch) {
         Parameters::begin_epoch(state);
     }
 }
 
-/// The day, and how many free acts a validator or the council has had in it with this one. None for others,
-/// and beyond the bound.
+/// Returns the current day and the sender's count of free transactions on it, including this one. Returns
+/// `None` if the sender is neither a validator nor the council, or has used up the day's allowance.
 fn free_act(state: &Overlay<'_>, sender: &AccountId, now: Time) -> Option<(u64, u32)> {
     if *sender != council() {
         Seats::of(state).key_of(sender)?;
@@ -312,8 +342,8 @@ fn free_act(state: &Overlay<'_>, sender: &AccountId, now: Time) -> Option<(u64, 
     (before < FREE_ACTS).then(|| (today, before.saturating_add(1)))
 }
 
-/// The account, if those who signed may act for it. One that was never used is opened by the key that it is
-/// named by.
+/// Returns the account if the transaction's signers are authorized for it. An unused account is created if
+/// one of the signers is the key that its id is derived from.
 fn account(state: &Overlay<'_>, transaction: &Transaction, id: &AccountId) -> Option<Account> {
     match state.read::<Account>(&keys::account(id)) {
         Some(known) => (known.id() == id && known.allows(transaction.signers())).then_some(known),

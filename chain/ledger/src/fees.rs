@@ -1,28 +1,28 @@
-//! The price of transactions.
+//! Transaction fees.
 
 use bincode::{Decode, Encode};
 
 use crate::ids::AssetId;
 
-/// The price of transactions. All of it may be 0.
+/// The fee schedule for transactions. Every component may be 0.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub struct FeeRule {
-    /// In which asset it is paid.
+    /// The asset in which fees are paid.
     pub asset: AssetId,
-    /// Units for each transaction.
+    /// Flat fee per transaction, in units.
     pub base: u64,
-    /// Units for each of its bytes.
+    /// Fee per byte of the encoded transaction, in units.
     pub per_byte: u64,
-    /// Units for each key that it adds to the state.
+    /// Fee per key that the transaction adds to the state, in units.
     pub per_leaf: u64,
 }
 
 impl FeeRule {
-    /// All is free.
+    /// The schedule under which all transactions are free.
     pub const FREE: Self = Self { asset: AssetId(0), base: 0, per_byte: 0, per_leaf: 0 };
 
-    /// Units for a transaction of so many bytes that adds so many keys. A sum that can't be counted is the
-    /// most there is, which no `max_fee` that anybody can pay allows.
+    /// Returns the fee for a transaction of `bytes` bytes that adds `new_leaves` keys. Saturates at
+    /// `u64::MAX`, which is unpayable in practice.
     pub fn fee(&self, bytes: usize, new_leaves: u64) -> u64 {
         let sum = u128::from(self.per_byte)
             .saturating_mul(bytes as u128)

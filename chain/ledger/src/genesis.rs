@@ -1,4 +1,4 @@
-//! The first state of a chain, and the chain's name: the hash of what it begins with.
+//! The genesis: a chain's initial state, whose hash is the chain id.
 
 use std::collections::BTreeMap;
 
@@ -19,70 +19,70 @@ use crate::parameters::{BadParameters, Parameters};
 use crate::seats::{REMEMBERED, Seats, is_address};
 use crate::state::{Overlay, State, StateError, Writes};
 
-/// An asset that a chain begins with.
+/// An asset created at genesis.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct FirstAsset {
-    /// Its name.
+    /// Display name of the asset.
     pub name: String,
-    /// Digits behind the point when it is shown.
+    /// Number of decimal places for display.
     pub decimals: u8,
-    /// The account that may issue more of it.
+    /// The account that may issue more units.
     pub issuer: AccountId,
-    /// Units of it that accounts begin with, each account once.
+    /// Initial balances in units. Each account may appear only once.
     pub balances: Vec<(AccountId, u64)>,
 }
 
-/// A validator that a chain begins with.
+/// A member of the initial validator set.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct FirstValidator {
-    /// Its key.
+    /// The validator's public key.
     pub key: PublicKey,
-    /// Where the others reach it, as `HOST:PORT`.
+    /// The validator's network address, as `HOST:PORT`.
     pub address: String,
 }
 
-/// The keys that decide on validators and parameters.
+/// The initial council: the multi-signature account that decides on validators and parameters.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct Council {
-    /// Its keys, in rising order.
+    /// The council's keys, in ascending order.
     pub keys: Vec<PublicKey>,
-    /// How many of them have to sign.
+    /// Number of these keys that must sign.
     pub threshold: u8,
 }
 
-/// The council's account. Its keys change as those of any other.
+/// Returns the id of the council's account. Its keys can be changed like those of any other account.
 pub fn council() -> AccountId {
     money::pot(0, "council")
 }
 
-/// A chain that has come to its end, and goes on as this one.
+/// An ended chain whose last state this chain continues from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub struct Predecessor {
-    /// Its id.
+    /// Chain id of the predecessor.
     pub chain: [u8; 32],
-    /// Digest of the checkpoint that this chain begins from.
+    /// Digest of the predecessor's checkpoint that this chain starts from.
     pub checkpoint: [u8; 32],
 }
 
-/// The beginning of a chain.
+/// The definition of a chain's initial state.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Genesis {
-    /// The lowest that has a place for all that it says: 1; 2 with a predecessor; 3 with an archive.
+    /// Format version. It must be the lowest that fits: 1, or 2 with a predecessor, or 3 with an archive.
     pub version: u8,
-    /// Numbers that all validators have alike.
+    /// Initial chain parameters.
     pub parameters: Parameters,
-    /// The time of its first state.
+    /// Time of the initial state.
     pub time: Time,
-    /// The first validators, seat by seat.
+    /// Initial validators, in order of validator index.
     pub validators: Vec<FirstValidator>,
-    /// The council that decides on later ones.
+    /// The council that decides on later validators and parameters.
     pub council: Council,
-    /// Its assets, which are numbered from 0 on, or behind those of the predecessor.
+    /// Initial assets. Their ids count up from 0, or continue after the predecessor's assets.
     pub assets: Vec<FirstAsset>,
-    /// The chain before it.
+    /// The chain that this one continues, if any.
     pub predecessor: Option<Predecessor>,
-    /// How its blocks are cut for the store that they are archived in. None if what is final counts as
-    /// archived.
+    /// How blocks are split into segments for the archive. With `None` there is no archive, and final blocks
+    /// count as archived.
     pub archive: Option<ArchiveRule>,
 }
 
@@ -119,42 +119,43 @@ impl<C> Decode<C> for Genesis {
 
 bincode::impl_borrow_decode!(Genesis);
 
-/// Why no chain can begin so.
+/// Why a genesis is invalid.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum BadGenesis {
-    /// It is of another version.
+    /// The version is unknown, or does not match the fields that are set.
     #[error("genesis version {0} is invalid; expected 1, 2 with a predecessor, or 3 with an archive")]
     Version(u8),
-    /// The validators are no set.
+    /// The validators are not a valid validator set.
     #[error(transparent)]
     Validators(#[from] ValidatorSetError),
-    /// A validator's address is none.
+    /// A validator's address is invalid.
     #[error("{0:?} is not a valid validator address")]
     Address(String),
-    /// The council can't sign.
+    /// The council's keys or threshold are invalid.
     #[error("invalid council: {0}")]
     Council(#[from] BadKeys),
-    /// No chain can run by the parameters.
+    /// The chain parameters are invalid.
     #[error(transparent)]
     Parameters(#[from] BadParameters),
     /// An asset's name is empty or too long.
     #[error("the name of asset {0} must be 1 to {MAX_NAME} bytes long")]
     Name(AssetId),
-    /// The state of the predecessor can't be read.
+    /// The predecessor's state cannot be read.
     #[error(transparent)]
     State(#[from] StateError),
-    /// An account is named twice, or there are more units than can be counted.
+    /// An asset lists an account twice, or its supply exceeds `u64::MAX`.
     #[error("asset {0} lists an account twice, or its supply overflows")]
     Balances(AssetId),
 }
 
 impl Genesis {
-    /// The chain's name. Votes and transactions of another one are nothing here.
+    /// Returns the chain id, the hash of the genesis. Votes and transactions are valid only on the chain
+    /// whose id they sign.
     pub fn id(&self) -> ChainId {
         ChainId(Digest(blake3::derive_key("wmall 2026 genesis v1", &encode(self))))
     }
 
-    /// The version of a genesis that has a predecessor or an archive, or has not.
+    /// Returns the format version required for a genesis with or without a predecessor and an archive.
     pub fn version_of(has_predecessor: bool, has_archive: bool) -> u8 {
         match (has_predecessor, has_archive) {
             (_, true) => 3,
@@ -163,13 +164,22 @@ impl Genesis {
         }
     }
 
-    /// The state before the first block, of a chain without a predecessor.
+    /// Returns the state before the first block, for a chain without a predecessor.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`BadGenesis`] if the version, validators, council, assets or parameters are invalid.
     pub fn state(&self) -> Result<BTreeMap<Key, Vec<u8>>, BadGenesis> {
         let writes = self.writes(&BTreeMap::new())?;
         Ok(writes.into_iter().filter_map(|(key, value)| Some((key, value?))).collect())
     }
 
-    /// Whether it makes sense by itself. The state may still lack the asset in which fees are due.
+    /// Validates the genesis on its own. With a predecessor, it does not check that the fee asset exists,
+    /// since that may come from the predecessor's state.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`BadGenesis`] if the version, validators, council, assets or parameters are invalid.
     pub fn check(&self) -> Result<(), BadGenesis> {
         match self.writes(&BTreeMap::new()) {
             Err(BadGenesis::Parameters(BadParameters::Fees(_))) if self.predecessor.is_some() => Ok(()),
@@ -177,9 +187,16 @@ impl Genesis {
         }
     }
 
-    /// The changes that lead to the state before the first block: from nothing, or from the last state of the
-    /// predecessor. Accounts, balances and assets stay; validators, council and parameters are new, and so is
-    /// the history.
+    /// Returns the writes that turn `before` into the state before the first block. `before` is empty, or the
+    /// last state of the predecessor.
+    ///
+    /// Accounts, balances and assets carry over. The validators, council and parameters are replaced, and the
+    /// block history restarts.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`BadGenesis::State`] if `before` cannot be read, and another [`BadGenesis`] if the genesis is
+    /// invalid.
     pub fn writes(&self, before: &dyn State) -> Result<Writes, BadGenesis> {
         if self.version != Self::version_of(self.predecessor.is_some(), self.archive.is_some()) {
             return Err(BadGenesis::Version(self.version));

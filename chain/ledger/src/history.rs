@@ -1,11 +1,11 @@
-//! Merkle trees over lists of hashes, by the rules of RFC 9162 (section 2.1), with BLAKE3 for SHA-256. The
-//! history root of a checkpoint is such a root over all block hashes, so each old block proves itself against
-//! the newest checkpoint.
+//! Merkle trees over lists of hashes, as in RFC 9162 (section 2.1) but with BLAKE3 instead of SHA-256. A
+//! checkpoint's history root is such a root over all block hashes, so any old block can be proven against the
+//! latest checkpoint.
 
 use bincode::{Decode, Encode};
 use wmall_rbft::Digest;
 
-/// The leaf that stands for a hash in a tree (RFC 9162, section 2.1.1).
+/// Returns the leaf hash of an entry (RFC 9162, section 2.1.1).
 pub fn leaf(hash: &Digest) -> Digest {
     node(0, &[hash])
 }
@@ -14,14 +14,14 @@ pub(crate) fn inner(left: &Digest, right: &Digest) -> Digest {
     node(1, &[left, right])
 }
 
-/// The root of a tree without leaves.
+/// Returns the root of the empty tree.
 fn empty() -> Digest {
     Digest(*blake3::hash(&[]).as_bytes())
 }
 
-/// The hash of a tag with hashes behind it, at most two.
+/// Hashes a tag byte followed by at most two hashes.
 fn node(tag: u8, hashes: &[&Digest]) -> Digest {
-    // In one piece, since a hasher that is fed bit by bit takes longer than the hash.
+    // Hash one buffer, because feeding a hasher piecewise costs more than the hash itself.
     let mut bytes = [tag; 65];
     let (_, rest) = bytes.split_at_mut(1);
     for (place, hash) in rest.chunks_exact_mut(32).zip(hashes) {
@@ -31,12 +31,12 @@ fn node(tag: u8, hashes: &[&Digest]) -> Digest {
     Digest(*blake3::hash(bytes.get(..length).unwrap_or(&bytes)).as_bytes())
 }
 
-/// The largest power of two below a number of 2 or more.
+/// Returns the largest power of two less than `count`, which must be at least 2.
 fn split(count: usize) -> usize {
     count.div_ceil(2).next_power_of_two()
 }
 
-/// The root of the tree over these hashes. That of none is the hash of no bytes.
+/// Returns the Merkle root over `hashes`. The root of an empty list is the hash of the empty string.
 pub(crate) fn root(hashes: &[Digest]) -> Digest {
     match hashes {
         [] => empty(),
@@ -48,11 +48,11 @@ pub(crate) fn root(hashes: &[Digest]) -> Digest {
     }
 }
 
-/// The right edge of a tree that grows: all it takes to add a hash, and to know the root.
+/// The right edge of an append-only Merkle tree. It is enough to append a hash and to compute the root.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
 pub struct Frontier {
     count: u64,
-    /// Roots of the full subtrees, the largest first: one for each bit of the count that is set.
+    /// Roots of the complete subtrees, largest first: one for each set bit of `count`.
     peaks: Vec<Digest>,
 }
 
@@ -67,26 +67,26 @@ impl Frontier {
         Ok(Self { count, peaks })
     }
 
-    /// Whether it has as many peaks as its count asks for. One that does not comes from somebody who made it
-    /// up.
+    /// Whether the number of subtree roots matches the count. Check this for a frontier from an untrusted
+    /// source.
     pub fn is_whole(&self) -> bool {
         self.peaks.len() == self.count.count_ones() as usize
     }
 
-    /// How many hashes there are.
+    /// Returns the number of hashes in the tree.
     pub fn count(&self) -> u64 {
         self.count
     }
 
-    /// Adds a hash.
+    /// Appends a hash to the tree.
     pub fn push(&mut self, hash: &Digest) {
         self.push_leaf(leaf(hash));
     }
 
-    /// Adds a hash by its leaf in the tree.
+    /// Appends an entry whose leaf hash has already been computed.
     pub fn push_leaf(&mut self, leaf: Digest) {
         let mut peak = leaf;
-        // Each trailing 1 of the count is a full subtree of the size that the new one has by now.
+        // Each trailing 1 bit of the count is a complete subtree of the same size as `peak`, so merge them.
         for _ in 0..self.count.trailing_ones() {
             if let Some(left) = self.peaks.pop() {
                 peak = inner(&left, &peak);
@@ -96,7 +96,7 @@ impl Frontier {
         self.count = self.count.saturating_add(1);
     }
 
-    /// The root over all of them.
+    /// Returns the root of the tree.
     pub fn root(&self) -> Digest {
         let mut peaks = self.peaks.iter().rev();
         let Some(last) = peaks.next() else { return empty() };
@@ -104,7 +104,8 @@ impl Frontier {
     }
 }
 
-/// The hashes beside the way from one of these to the root, from below. None beyond the last.
+/// Returns the inclusion proof of `hashes[index]`: the sibling hashes from the leaf up to the root. Returns
+/// `None` if `index` is out of range.
 pub fn prove_inclusion(hashes: &[Digest], index: usize) -> Option<Vec<Digest>> {
     match hashes {
         [_] if index == 0 => Some(Vec::new()),
@@ -122,7 +123,8 @@ pub fn prove_inclusion(hashes: &[Digest], index: usize) -> Option<Vec<Digest>> {
     }
 }
 
-/// Whether a hash is number `index` of `count`, by a path to their root (RFC 9162, section 2.1.3.2).
+/// Verifies that `hash` is entry `index` of the tree of `count` entries with this root (RFC 9162, section
+/// 2.1.3.2).
 pub fn verify_inclusion(root: &Digest, (index, count): (u64, u64), hash: &Digest, path: &[Digest]) -> bool {
     if index >= count {
         return false;
@@ -145,14 +147,14 @@ pub fn verify_inclusion(root: &Digest, (index, count): (u64, u64), hash: &Digest
     last == 0 && own == *root
 }
 
-/// The nodes that lead from the root over the first `count` of these to the root over all (RFC 9162, section
-/// 2.1.4.1): the longer list begins with the shorter one. None for a list without hashes, and for one longer
-/// than this.
+/// Returns a consistency proof that the tree over all `hashes` extends the tree over the first `count` (RFC
+/// 9162, section 2.1.4.1). Returns `None` if `count` is 0 or exceeds the number of hashes.
 pub fn prove_consistency(hashes: &[Digest], count: usize) -> Option<Vec<Digest>> {
     (1..=hashes.len()).contains(&count).then(|| subproof(hashes, count, true))
 }
 
-/// `is_known` says that the first `count` are all of the shorter list, whose root the verifier has.
+/// SUBPROOF of RFC 9162. `is_known` is true if the first `count` hashes are the whole older list, whose root
+/// the verifier already has.
 fn subproof(hashes: &[Digest], count: usize, is_known: bool) -> Vec<Digest> {
     if count == hashes.len() {
         return if is_known { Vec::new() } else { vec![root(hashes)] };
@@ -167,8 +169,8 @@ fn subproof(hashes: &[Digest], count: usize, is_known: bool) -> Vec<Digest> {
     path
 }
 
-/// Whether a list of so many hashes with one root goes on as a longer one with another root (RFC 9162,
-/// section 2.1.4.2).
+/// Verifies that the tree of `second` entries extends the tree of `first` entries, given both roots (RFC
+/// 9162, section 2.1.4.2).
 pub fn verify_consistency(
     (first, first_root): (u64, &Digest),
     (second, second_root): (u64, &Digest),
@@ -183,7 +185,7 @@ pub fn verify_consistency(
     let (mut at, mut last) = (first.saturating_sub(1), second.saturating_sub(1));
     let shift = at.trailing_ones();
     (at, last) = (at >> shift, last >> shift);
-    // A list of a power of two is one subtree, whose root is the first node.
+    // If `first` is a power of two, the older tree is a complete subtree, and its root starts the path.
     let mut path = first.is_power_of_two().then_some(first_root).into_iter().chain(path);
     let Some(start) = path.next() else { return false };
     let (mut old, mut new) = (*start, *start);

@@ -1,4 +1,4 @@
-//! Names of accounts, assets and transactions.
+//! Identifiers of accounts, assets and transactions.
 
 use std::fmt;
 
@@ -26,16 +26,16 @@ macro_rules! hash {
 }
 
 hash! {
-    /// An account: the hash of the first key that it had. It stays when its keys change.
+    /// An account's id: the hash of its first key. It stays the same when the keys change.
     AccountId
 }
 hash! {
-    /// A transaction: the hash of what is signed, without the signatures.
+    /// A transaction's id: the hash of its signed part, excluding the signatures.
     TransactionId
 }
 
 impl AccountId {
-    /// The account that this key opens.
+    /// Returns the id of the account derived from `key`.
     pub fn of(key: &PublicKey) -> Self {
         Self(blake3::derive_key("wmall 2026 account v1", key))
     }
@@ -47,7 +47,7 @@ impl AccountId {
     }
 }
 
-/// An asset, by the order in which they were made. 0 is the first of the genesis.
+/// An asset's id. Assets are numbered in order of creation, starting at 0 in the genesis.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
 pub struct AssetId(pub u32);
 

@@ -1,14 +1,14 @@
-//! Where in the state something stands. A key is 32 bytes: 16 that name an account or a table, and 16 that
-//! name an entry of it. So what belongs to an account lies side by side, and one proof covers all of it.
+//! Layout of state keys. A key has 32 bytes: 16 identify an account or a table, and 16 an entry within it.
+//! All entries of an account are therefore adjacent, and one proof can cover them.
 
 use wmall_rbft::{Epoch, PublicKey};
 
 use crate::ids::{AccountId, AssetId};
 
-/// A place in the state, and the path to it in the tree of which the state root is the root.
+/// A state key, which is also the path to its leaf in the state tree.
 pub type Key = [u8; 32];
 
-/// An entry of an account.
+/// Selects an entry within an account's key range.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Entry {
     Account,
@@ -30,78 +30,78 @@ fn of_account(account: &AccountId, entry: Entry) -> Key {
     join(&account.0, &entry)
 }
 
-/// The key of an account's own entry: who signs for it, and its nonces.
+/// Returns the state key of an account's record, which holds its signing keys and nonces.
 pub fn account(id: &AccountId) -> Key {
     of_account(id, Entry::Account)
 }
 
-/// The key of an account's balance of an asset.
+/// Returns the state key of an account's balance of an asset.
 pub fn holding(id: &AccountId, asset: AssetId) -> Key {
     of_account(id, Entry::Holding(asset))
 }
 
-/// The first and the last key that an account may have.
+/// Returns the first and last state key of an account's range.
 pub(crate) fn range_of(id: &AccountId) -> (Key, Key) {
     (join(&id.0, &[0; 32]), join(&id.0, &[255; 32]))
 }
 
-/// An entry of a module's own table.
+/// Returns the state key of an entry in a module's table.
 pub fn entry(module: u16, table: &str, entry: &[u8]) -> Key {
     let name = blake3::derive_key("wmall 2026 table v1", &[&module.to_le_bytes(), table.as_bytes()].concat());
     join(&name, &blake3::derive_key("wmall 2026 table entry v1", entry))
 }
 
-/// An asset.
+/// Returns the key of an asset's definition.
 pub(crate) fn asset(id: AssetId) -> Key {
     entry(0, "assets", &id.0.to_le_bytes())
 }
 
-/// The parameters that are in force.
+/// Returns the key of the current parameters.
 pub(crate) fn parameters() -> Key {
     entry(0, "parameters", &[])
 }
 
-/// Those of the next epoch, if they are others.
+/// Returns the key of the next epoch's parameters, present only if they were set in this epoch.
 pub(crate) fn next_parameters() -> Key {
     entry(0, "next-parameters", &[])
 }
 
-/// The hashes of all blocks, as a [`crate::Frontier`].
+/// Returns the key of the block history, a [`crate::Frontier`].
 pub(crate) fn history() -> Key {
     entry(0, "history", &[])
 }
 
-/// The validators, as [`crate::Seats`].
+/// Returns the key of the validators, a [`crate::Seats`].
 pub(crate) fn seats() -> Key {
     entry(0, "seats", &[])
 }
 
-/// The validators of an epoch that is over.
+/// Returns the key of a past epoch's validators.
 pub(crate) fn former_seats(epoch: Epoch) -> Key {
     entry(0, "former-seats", &epoch.0.to_le_bytes())
 }
 
-/// Where a validator is reached.
+/// Returns the key of a validator's network address.
 pub(crate) fn address(key: &PublicKey) -> Key {
     entry(0, "addresses", key)
 }
 
-/// How many acts of a validator or of the council were free today.
+/// Returns the key of a validator's or the council's daily count of free transactions.
 pub(crate) fn free_acts(account: &AccountId) -> Key {
     entry(0, "free-acts", &account.0)
 }
 
-/// The length of the queue of acts that wait for their time.
+/// Returns the key of the length of the queue of scheduled actions.
 pub(crate) fn due_queue() -> Key {
     entry(0, "due-queue", &[])
 }
 
-/// One of them, by its place in the heap.
+/// Returns the key of the scheduled action at heap index `place`.
 pub(crate) fn due(place: u64) -> Key {
     entry(0, "due", &place.to_le_bytes())
 }
 
-/// How many assets there are.
+/// Returns the key of the number of assets.
 pub(crate) fn asset_count() -> Key {
     entry(0, "asset-count", &[])
 }

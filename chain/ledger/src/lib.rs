@@ -1,14 +1,14 @@
-//! The ledger's rules: transactions, accounts, money, and the execution of a block over a state of keys and
-//! values.
+//! The ledger's rules: transactions, accounts, balances, and block execution over a key-value state.
 //!
-//! Everything is a function of values. [`execute`] takes a block and the state before it, and returns the
-//! header, a receipt for each transaction and the keys that changed, alike at every validator. Modules that
-//! give transactions a meaning are handed in ([`Runtime`]), so that new ones change nothing here.
+//! Execution is deterministic. [`execute`] takes a block and the state before it, and returns the header,
+//! each transaction's outcome and the changed keys, identically on every validator. The modules that
+//! interpret transactions are supplied through [`Runtime`], so adding one needs no change here.
 //!
-//! Deliberately absent: storage, networks, clocks, and the choice of which transactions make a block.
+//! This crate has no storage, networking or clock, and does not choose which transactions go into a block.
 
 #![warn(missing_docs)]
-// A validator that computes otherwise than the others has left the chain.
+// Execution must be deterministic and must not panic: a validator that computes a different result diverges
+// from the chain.
 #![cfg_attr(
     not(test),
     deny(

@@ -1,5 +1,5 @@
-//! The only code that changes balances. Units are whole, sums are checked, and what one account loses another
-//! one gets, so an asset's supply is always the sum of its balances.
+//! The only code that changes balances. Amounts are integers, arithmetic is checked, and every debit has a
+//! matching credit or supply change, so an asset's supply always equals the sum of its balances.
 
 use crate::account::Holding;
 use crate::asset::Asset;
@@ -7,33 +7,33 @@ use crate::ids::{AccountId, AssetId, TransactionId};
 use crate::keys;
 use crate::state::Overlay;
 
-/// Why no money moved.
+/// Why a transfer, issue or burn failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum MoneyError {
     /// There is no such asset.
     #[error("there is no asset {0}")]
     UnknownAsset(AssetId),
-    /// The account has less than that.
+    /// The account's balance is insufficient.
     #[error("insufficient balance: has {has}, needs {wanted} (asset {asset})")]
     TooLittle {
-        /// The asset.
+        /// The asset being debited.
         asset: AssetId,
-        /// Its units.
+        /// The account's balance, in units.
         has: u64,
-        /// Those asked for.
+        /// The amount requested, in units.
         wanted: u64,
     },
-    /// There would be more units than can be counted.
+    /// A balance or the supply would exceed `u64::MAX`.
     #[error("a balance or the supply of asset {0} would overflow")]
     Overflow(AssetId),
 }
 
-/// An account without a key, which a module owns.
+/// Returns the id of a module account: an account that a module owns and that is not derived from a key.
 pub fn pot(module: u16, name: &str) -> AccountId {
     AccountId(blake3::derive_key("wmall 2026 pot v1", &[&module.to_le_bytes(), name.as_bytes()].concat()))
 }
 
-/// An account's balance of an asset.
+/// Returns an account's holding of an asset, with a zero balance if it never held any.
 pub(crate) fn holding(state: &Overlay<'_>, account: &AccountId, asset: AssetId) -> Holding {
     state.read(&keys::holding(account, asset)).unwrap_or(Holding::new(asset))
 }
@@ -51,7 +51,7 @@ fn change(
     Ok(())
 }
 
-/// Takes units from an account. The caller gives them to others, or lowers the supply.
+/// Debits an account. The caller must credit the units to another account or lower the supply.
 pub(crate) fn take(
     state: &mut Overlay<'_>,
     (from, to): (&AccountId, &AccountId),
@@ -62,7 +62,7 @@ pub(crate) fn take(
     change(state, (from, to), asset, by, less)
 }
 
-/// Gives units to an account, which were taken from others or raised the supply.
+/// Credits an account. The caller must have debited the units from another account or raised the supply.
 pub(crate) fn give(
     state: &mut Overlay<'_>,
     (to, from): (&AccountId, &AccountId),
@@ -72,7 +72,7 @@ pub(crate) fn give(
     change(state, (to, from), asset, by, |has| has.checked_add(units).ok_or(MoneyError::Overflow(asset)))
 }
 
-/// Changes how many units of an asset there are.
+/// Updates an asset's supply. `change` returns `None` on overflow.
 pub(crate) fn change_supply(
     state: &mut Overlay<'_>,
     asset: AssetId,

@@ -1,5 +1,5 @@
-//! Proof that a transaction has its place in the chain, as soon as a quorum has committed its block. Whether
-//! it has its effect there, the receipt says later.
+//! Proof that a transaction is ordered, available as soon as a quorum has committed its block. It does not
+//! prove that the transaction succeeded; only the receipt does.
 
 use bincode::{Decode, Encode};
 use wmall_rbft::{Batch, Checker, Committed, PublicKey, VoteKind};
@@ -9,35 +9,49 @@ use crate::ids::TransactionId;
 use crate::light::{LightClient, NotProven};
 use crate::transaction::Transaction;
 
-/// The payload of a batch: each transaction as its bytes.
+/// Encodes transactions as a batch payload: a list of byte strings, one per transaction.
 pub fn join_batch(transactions: &[Transaction]) -> Vec<u8> {
     encode(&transactions.iter().map(encode).collect::<Vec<Vec<u8>>>())
 }
 
-/// The transactions of a payload, as bytes.
+/// Splits a batch payload into its encoded transactions, without decoding them.
+///
+/// # Errors
+///
+/// Returns [`Malformed`] if the payload is not a list of byte strings.
 pub fn split_batch(payload: &[u8]) -> Result<Vec<&[u8]>, Malformed> {
     decode_in_place(payload)
 }
 
-/// The transactions of a payload. Their signatures are not checked.
+/// Decodes the transactions of a batch payload. Does not verify their signatures.
+///
+/// # Errors
+///
+/// Returns [`Malformed`] if the payload or any transaction in it cannot be decoded.
 pub fn read_batch(payload: &[u8]) -> Result<Vec<Transaction>, Malformed> {
     split_batch(payload)?.into_iter().map(decode).collect()
 }
 
-/// A transaction with all that leads from it to the votes for its block.
+/// Proof that a transaction is in a committed block: its batch, and the block's commit certificate.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct OrderedTransaction {
-    /// The proposal that was agreed on, with the commit votes of a quorum.
+    /// The committed proposal, with its commit certificate.
     pub block: Committed,
-    /// The validator that has made the batch.
+    /// Key of the validator that created the batch.
     pub origin: PublicKey,
-    /// The batch that has the transaction ([`join_batch`]).
+    /// Payload of the batch that contains the transaction (see [`join_batch`]).
     pub payload: Vec<u8>,
 }
 
 impl LightClient {
-    /// Whether a quorum has given a transaction its place. An epoch that is over for long proves nothing, as
-    /// with [`LightClient::check`].
+    /// Verifies that a quorum committed a block that contains the transaction `id`.
+    ///
+    /// # Errors
+    ///
+    /// - [`NotProven::OtherBlock`] if the certificate is not a commit certificate for the proposal.
+    /// - [`NotProven::UnknownEpoch`] or [`NotProven::OldEpoch`], as in [`LightClient::check`].
+    /// - [`NotProven::Certificate`] if the certificate is invalid.
+    /// - [`NotProven::Transaction`] if the batch is not in the block, or the transaction is not in the batch.
     pub fn check_ordered(
         &self,
         id: &TransactionId,

@@ -1,11 +1,11 @@
-//! The state in pages, so that a change costs the pages on its way and not a look at every leaf.
+//! The state tree stored in pages, so that an update touches only the pages on its path instead of every
+//! leaf.
 //!
-//! A page stands for all keys with one prefix of so many half bytes. It has their leaves, up to 32; or for
-//! each half byte that comes next the node above those keys, and how many there are. Where the state is cut
-//! is no part of consensus: the root is that of [`crate::state_root`], and proofs are those of
-//! [`crate::prove`].
+//! A page covers all keys with a given prefix of nibbles. A leaf page holds up to 32 leaves. An inner page
+//! holds, for each next nibble, the hash and the leaf count of that subtree. The page layout is not part of
+//! consensus: the root equals [`crate::state_root`], and proofs equal those of [`crate::prove`].
 //!
-//! Deliberately absent: where pages are kept, and which of them in memory.
+//! The caller stores and caches the pages.
 
 mod nodes;
 mod page;
@@ -28,36 +28,36 @@ use crate::keys::Key;
 use crate::state::{StateError, Writes};
 use crate::trie::Hasher;
 
-/// The most leaves of a page.
+/// Maximum number of leaves in a page.
 const MAX_LEAVES: usize = 32;
-/// With no more leaves below it than these a page takes them in again. Fewer than the most, so that a page
-/// does not go back and forth.
+/// An inner page with at most this many leaves below it collapses into a leaf page. Lower than the maximum,
+/// so that a page does not keep splitting and merging.
 const FEW_LEAVES: u64 = 16;
-/// Changes of one update from which on threads share them, and the number of threads. The result is the same.
+/// Number of changes from which an update is split across `THREADS` threads. The result is the same.
 const MANY: usize = 1024;
 const THREADS: usize = 4;
-/// Bits of a half byte.
+/// Bits per nibble.
 const HALF_BITS: usize = 4;
 
-/// Names a page by the keys that it stands for.
+/// Identifies a page by the key prefix that it covers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Encode, Decode)]
 pub struct PageId {
-    /// The first half bytes of its keys, then zeros.
+    /// The key prefix, padded with zeros.
     prefix: Key,
-    /// Half bytes of the prefix.
+    /// Length of the prefix in nibbles.
     depth: u8,
 }
 
 impl PageId {
     const ROOT: Self = Self { prefix: [0; 32], depth: 0 };
 
-    /// The number of first half bytes that its keys have in common. Few pages have a small one, and all reads
-    /// pass them.
+    /// Returns the length of the page's key prefix in nibbles. There are few shallow pages, and every read
+    /// passes through them.
     pub fn depth(&self) -> u8 {
         self.depth
     }
 
-    /// The half byte that a key has behind this prefix.
+    /// Returns the nibble of `key` that follows this page's prefix.
     fn half(&self, key: &Key) -> u8 {
         let byte = key.get(usize::from(self.depth / 2)).copied().unwrap_or(0);
         if self.depth.is_multiple_of(2) { byte >> 4 } else { byte & 15 }
@@ -76,7 +76,8 @@ impl PageId {
     }
 }
 
-/// By the prefix, and a page before those below it. Numbers are compared in a fraction of the time of bytes.
+/// Orders by prefix, with a page before its descendants. The first eight bytes are compared as one integer,
+/// which is much faster than comparing bytes.
 impl Ord for PageId {
     fn cmp(&self, other: &Self) -> Ordering {
         let start = |id: &Self| id.prefix.first_chunk().copied().map(u64::from_be_bytes);
@@ -91,9 +92,13 @@ impl PartialOrd for PageId {
     }
 }
 
-/// Where the pages are.
+/// Read access to stored pages.
 pub trait Pages: Sync {
-    /// The bytes of a page, if there is one.
+    /// Returns the bytes of a page, or `None` if it does not exist.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`StateError`] if the storage cannot be read.
     fn page(&self, id: &PageId) -> Result<Option<Vec<u8>>, StateError>;
 }
 
@@ -103,11 +108,11 @@ impl Pages for BTreeMap<PageId, Vec<u8>> {
     }
 }
 
-/// The bytes of an empty page.
+/// Encoding of an empty page.
 const EMPTY: &[u8] = &[0; 12];
 
-/// The bytes of a page with so many leaves below it, as the one above it says. A page that is lost is an
-/// error, and not an empty one.
+/// Unwraps a page whose parent says that it has `leaves` leaves. A missing page counts as empty only if that
+/// number is 0, and is otherwise an error.
 fn present(page: Option<Vec<u8>>, leaves: u64) -> Result<Vec<u8>, StateError> {
     match page {
         Some(page) => Ok(page),
@@ -120,8 +125,12 @@ fn damaged(error: Malformed) -> StateError {
     StateError(error.to_string())
 }
 
-/// The leaves of a page; none if it only leads to others. All pages in the order of their names have all
-/// leaves in the order of their keys.
+/// Returns the keys and values in a page, or an empty list for an inner page. Visiting all pages in
+/// [`PageId`] order yields all leaves in key order.
+///
+/// # Errors
+///
+/// Returns [`StateError`] if the page is corrupt.
 pub fn page_leaves(page: &[u8]) -> Result<Vec<(Key, Vec<u8>)>, StateError> {
     match Page::read(page).map_err(damaged)? {
         Page::Leaves(leaves, _) => Ok(leaves.into_iter().map(owned).collect()),
@@ -133,17 +142,17 @@ fn owned((key, value): Leaf<'_>) -> (Key, Vec<u8>) {
     (*key, value.to_vec())
 }
 
-/// The node above both.
+/// Returns the parent of two sibling nodes.
 pub(crate) fn above(left: Node, right: Node) -> Node {
     match (Hasher::node_kind(&left), Hasher::node_kind(&right)) {
-        // A leaf that is alone moves up.
+        // A leaf without a sibling moves up.
         (NodeKind::Terminator, NodeKind::Terminator | NodeKind::Leaf) => right,
         (NodeKind::Leaf, NodeKind::Terminator) => left,
         _ => Hasher::hash_internal(&InternalData { left, right }),
     }
 }
 
-/// The node above these, which are as many as a power of two.
+/// Returns the root over a list of subtrees whose length is a power of two.
 fn join(below: &[Below]) -> Node {
     match below {
         [] => TERMINATOR,
@@ -155,18 +164,23 @@ fn join(below: &[Below]) -> Node {
     }
 }
 
-/// The result of an update.
+/// The result of [`update`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Updated {
-    /// The root of the state.
+    /// The new state root.
     pub root: Digest,
-    /// Keys that the state has.
+    /// Number of keys in the new state.
     pub leaves: u64,
-    /// Pages that changed. They are to be written all together, or none of them; none removes one.
+    /// The changed pages, where `None` deletes a page. They must be written atomically.
     pub pages: BTreeMap<PageId, Option<Vec<u8>>>,
 }
 
-/// Changes a state: the root behind it, and the pages to write.
+/// Applies `writes` to a paged state, and returns the new root and the pages to write. Does not modify
+/// `pages`.
+///
+/// # Errors
+///
+/// Returns [`StateError`] if a page is unreadable, missing or corrupt, or if a worker thread panics.
 pub fn update(pages: &dyn Pages, writes: &Writes) -> Result<Updated, StateError> {
     let changes: Vec<Change<'_>> = writes.iter().collect();
     let mut update = Update { pages, changed: BTreeMap::new() };
@@ -176,10 +190,10 @@ pub fn update(pages: &dyn Pages, writes: &Writes) -> Result<Updated, StateError>
 
 type Change<'a> = (&'a Key, &'a Option<Vec<u8>>);
 
-/// The changes below one half byte of a page.
+/// The changes under one child of an inner page.
 struct Branch<'a> {
     half: u8,
-    /// Leaves that are there.
+    /// Number of leaves under the child before the update.
     leaves: u64,
     changes: &'a [Change<'a>],
 }
@@ -190,7 +204,7 @@ struct Update<'a> {
 }
 
 impl Update<'_> {
-    /// Changes what is below a page. The changes are in the order of their keys, and all have its prefix.
+    /// Applies changes to the subtree of a page. They must be sorted by key, and all have the page's prefix.
     fn change(&mut self, (id, before): (PageId, u64), changes: &[Change<'_>]) -> Result<Below, StateError> {
         let page = present(self.pages.page(&id)?, before)?;
         let mut below = match Page::read(&page).map_err(damaged)? {
@@ -230,7 +244,7 @@ impl Update<'_> {
         parts.iter().map(change).collect()
     }
 
-    /// Changes the parts on several threads: pages below different half bytes are independent.
+    /// Updates the branches on several threads. Pages under different nibbles are independent.
     fn share(&mut self, id: PageId, parts: &[Branch<'_>]) -> Result<Vec<(u8, Below)>, StateError> {
         let pages = self.pages;
         let change = |parts| {
@@ -252,7 +266,7 @@ impl Update<'_> {
         Ok(all)
     }
 
-    /// Writes leaves below a page that has none, into as many pages as it takes.
+    /// Writes leaves into a page without children, splitting it into as many pages as needed.
     fn put(&mut self, id: PageId, leaves: &[Present<'_>], known: &[Shortcut<'_>]) -> Below {
         let count = leaves.len() as u64;
         if leaves.len() <= MAX_LEAVES {
@@ -274,7 +288,7 @@ impl Update<'_> {
         Below { node: join(&below), leaves: count }
     }
 
-    /// Removes a page and those below it, and returns their leaves in order.
+    /// Deletes a page and its descendants, and appends their leaves to `all` in key order.
     fn take(&mut self, (id, leaves): (PageId, u64), all: &mut Vec<(Key, Vec<u8>)>) -> Result<(), StateError> {
         let page = match self.changed.insert(id, None) {
             Some(changed) => changed,
@@ -292,7 +306,7 @@ impl Update<'_> {
     }
 }
 
-/// Leaves with changes over them, both in the order of their keys.
+/// Merges changes into leaves. Both must be sorted by key.
 fn merge<'a>(leaves: &[Leaf<'a>], changes: &[Change<'a>]) -> Vec<Present<'a>> {
     let mut merged = Vec::with_capacity(leaves.len().saturating_add(changes.len()));
     let mut leaves = leaves.iter().map(|leaf| Present { leaf: *leaf, is_new: false }).peekable();

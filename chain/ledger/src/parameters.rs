@@ -1,4 +1,5 @@
-//! Numbers that every validator must have alike. The council changes them, from the next epoch on.
+//! Chain parameters, which must be the same on every validator. The council can change them, with effect from
+//! the next epoch.
 
 use bincode::{Decode, Encode};
 use wmall_rbft::{Config, ConfigError, MAX_BATCH_BYTES};
@@ -10,49 +11,49 @@ use crate::keys;
 use crate::state::Overlay;
 use crate::transaction::MAX_TRANSACTION;
 
-/// The most bytes that the batches of a block may have together: with its receipts it is one record of a log.
+/// Maximum total size of a block's batches in bytes. A block and its receipts must fit in one log record.
 pub const MAX_BLOCK_BYTES: usize = 32 << 20;
 
-/// The parameters of a chain.
+/// The consensus and fee parameters of a chain.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub struct Parameters {
-    /// Blocks from one checkpoint to the next. The genesis says so for good: ends of epochs are counted by
-    /// it.
+    /// Number of blocks between checkpoints. Fixed at genesis, because epoch ends are computed from it.
     pub checkpoint_interval: u64,
-    /// Blocks that may be agreed on beyond those that are archived.
+    /// Maximum number of blocks that may be committed beyond the archived height.
     pub archive_bound: u64,
-    /// The most batches of one block.
+    /// Maximum number of batches in a block.
     pub max_batches: u32,
-    /// The most bytes of one batch.
+    /// Maximum size of a batch in bytes.
     pub max_batch_bytes: u32,
-    /// The price of transactions.
+    /// The fee schedule for transactions.
     pub fees: FeeRule,
 }
 
-/// Why no chain can run by some parameters.
+/// Why chain parameters are invalid.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum BadParameters {
-    /// Consensus can't.
+    /// The consensus configuration derived from them is invalid.
     #[error(transparent)]
     Config(#[from] ConfigError),
-    /// A batch would have no room for a transaction, or be longer than validators take.
+    /// `max_batch_bytes` is too small for the largest transaction, or above the size that validators accept.
     #[error("max_batch_bytes must be between {MAX_TRANSACTION} and {MAX_BATCH_BYTES}, but is {0}")]
     BatchBytes(u32),
-    /// A block of full batches could not be written down.
+    /// A block of full batches would exceed [`MAX_BLOCK_BYTES`].
     #[error("max_batches times max_batch_bytes is {0}, but must not exceed {MAX_BLOCK_BYTES}")]
     BlockBytes(u64),
-    /// The chain would wait for the archive before the next checkpoint, and nothing is archived before that.
+    /// The chain would deadlock: it would wait for the archive before the next checkpoint, and blocks are
+    /// archived only at checkpoints.
     #[error("archive_bound ({archive_bound}) must not be less than checkpoint_interval ({interval})")]
     ArchiveBound {
-        /// The bound.
+        /// Value of `archive_bound`.
         archive_bound: u64,
-        /// Blocks between checkpoints.
+        /// Value of `checkpoint_interval`.
         interval: u64,
     },
-    /// A chain that has begun keeps its checkpoints where they are.
+    /// `checkpoint_interval` differs from the current value, which is fixed at genesis.
     #[error("checkpoint_interval cannot be changed after genesis")]
     Interval,
-    /// Fees would be due in an asset that does not exist.
+    /// The fee asset does not exist.
     #[error("the fee asset {0} does not exist")]
     Fees(AssetId),
 }
@@ -66,12 +67,12 @@ impl Default for Parameters {
 }
 
 impl Parameters {
-    /// As the state has them. One that no genesis has made has the defaults.
+    /// Reads the current parameters. A state without a genesis yields the defaults.
     pub(crate) fn of(state: &Overlay<'_>) -> Self {
         state.read(&keys::parameters()).unwrap_or_default()
     }
 
-    /// Those that were set in the last epoch are in force from now on.
+    /// Activates the parameters that were set during the previous epoch, if any.
     pub(crate) fn begin_epoch(state: &mut Overlay<'_>) {
         if let Some(next) = state.read::<Self>(&keys::next_parameters()) {
             state.write(keys::parameters(), &next);
@@ -79,13 +80,13 @@ impl Parameters {
         }
     }
 
-    /// The settings of consensus by these. Values that concern one validator alone have their defaults.
+    /// Returns the consensus configuration for these parameters, with defaults for the node-local settings.
     pub fn config(&self) -> Config {
         let Self { checkpoint_interval, archive_bound, max_batches, .. } = *self;
         Config { checkpoint_interval, archive_bound, max_batches: max_batches as usize, ..Config::default() }
     }
 
-    /// Whether a chain that runs by these can go on by others.
+    /// Checks that the chain may switch from these parameters to `next`.
     pub(crate) fn check_next(&self, next: &Self, state: &Overlay<'_>) -> Result<(), BadParameters> {
         if next.checkpoint_interval != self.checkpoint_interval {
             return Err(BadParameters::Interval);
@@ -93,7 +94,7 @@ impl Parameters {
         next.check(state)
     }
 
-    /// Whether a chain with these assets can run by them.
+    /// Validates the parameters, including that the fee asset exists in `state` unless all fees are 0.
     pub(crate) fn check(&self, state: &Overlay<'_>) -> Result<(), BadParameters> {
         self.config().check()?;
         if !(MAX_TRANSACTION..=MAX_BATCH_BYTES).contains(&(self.max_batch_bytes as usize)) {

@@ -1,5 +1,5 @@
-//! The state in parts: the keys of a part have their first bits in common. Each part has a root of its own,
-//! from which the state's root follows. So a part proves itself alone.
+//! Splits the state into parts by key prefix. Each part has its own root, and the state root is computed from
+//! those, so each part can be verified on its own.
 
 use wmall_rbft::Digest;
 
@@ -8,27 +8,27 @@ use crate::pages::above;
 use crate::range::KeyRange;
 use crate::trie::{KEY_BITS, subtree};
 
-/// Leaves of a part, if keys are spread evenly: some 16 MiB.
+/// Target number of leaves per part if keys are spread evenly: about 16 MiB.
 const PART_LEAVES: u64 = 1 << 17;
 
-/// Bits by which a state with so many leaves is cut into parts.
+/// Returns the number of prefix bits by which a state with `leaves` keys is split into parts.
 pub fn part_bits(leaves: u64) -> u8 {
     let parts = leaves.div_ceil(PART_LEAVES).max(1);
     (u64::BITS.saturating_sub(parts.saturating_sub(1).leading_zeros())) as u8
 }
 
-/// The number of the part that a key belongs to.
+/// Returns the index of the part that contains `key`, for a split by `bits` bits.
 pub fn part_of(key: &Key, bits: u8) -> usize {
     let first = key.first_chunk().map_or(0, |first| u64::from_be_bytes(*first));
     first.checked_shr(u64::BITS.saturating_sub(u32::from(bits))).unwrap_or(0) as usize
 }
 
-/// The root over the leaves of a part, which come in the order of their keys.
+/// Returns the root over the leaves of one part, which must be sorted by key.
 pub fn part_root<'a>(bits: u8, leaves: impl IntoIterator<Item = (&'a Key, &'a Vec<u8>)>) -> Digest {
     Digest(subtree(usize::from(bits), leaves))
 }
 
-/// The state's root, by those of all its parts. They are as many as a power of two.
+/// Computes the state root from the roots of all parts. Their number must be a power of two.
 pub fn join_parts(roots: &[Digest]) -> Digest {
     match roots {
         [] => part_root(0, []),

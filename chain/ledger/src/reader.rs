@@ -1,4 +1,4 @@
-//! Reading the state for people, wallets and the node itself: one value at a time, as of one block.
+//! Typed, read-only access to the state as of one block, for RPC clients, wallets and the node itself.
 
 use bincode::Decode;
 use wmall_rbft::{Epoch, PublicKey, SetChange, Time};
@@ -14,10 +14,10 @@ use crate::parameters::Parameters;
 use crate::seats::Seats;
 use crate::state::{Overlay, State, StateError, Writes};
 
-/// A state with the validators and parameters of an epoch in force.
+/// A view of the state with the validators and parameters of a given epoch in effect.
 ///
-/// The stored state changes only with an epoch's first block, which an idle chain does not produce. Admission
-/// and estimates use this type to apply the rules that the next block will apply.
+/// The stored state switches only with an epoch's first block, which an idle chain does not produce.
+/// Transaction admission and fee estimates use this type to apply the same rules as the next block.
 pub struct InEpoch<'a> {
     below: &'a dyn State,
     changes: Writes,
@@ -25,6 +25,10 @@ pub struct InEpoch<'a> {
 
 impl<'a> InEpoch<'a> {
     /// Enters `epoch` on top of `below`. Changes nothing if `below` is already in that epoch.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`StateError`] if the state cannot be read or holds a corrupt value.
     pub fn new(below: &'a dyn State, epoch: Epoch) -> Result<Self, StateError> {
         let mut state = Overlay::new(below);
         enter_epoch(&mut state, epoch);
@@ -39,7 +43,7 @@ impl State for InEpoch<'_> {
     }
 }
 
-/// A state to be read.
+/// Typed queries over a [`State`].
 #[derive(Clone, Copy)]
 pub struct Reader<'a>(pub &'a dyn State);
 
@@ -50,63 +54,108 @@ impl Reader<'_> {
         state.finish().map(|_| value)
     }
 
-    /// An account; none if it was never used.
+    /// Returns an account, or `None` if it has never sent a transaction.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`StateError`] if the entry is unreadable or corrupt.
     pub fn account(&self, id: &AccountId) -> Result<Option<Account>, StateError> {
         self.read(&keys::account(id))
     }
 
-    /// An account's balance of an asset; none if it never had any.
+    /// Returns an account's holding of an asset, or `None` if it never held any.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`StateError`] if the entry is unreadable or corrupt.
     pub fn holding(&self, id: &AccountId, asset: AssetId) -> Result<Option<Holding>, StateError> {
         self.read(&keys::holding(id, asset))
     }
 
-    /// An asset.
+    /// Returns an asset, or `None` if it does not exist.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`StateError`] if the entry is unreadable or corrupt.
     pub fn asset(&self, id: AssetId) -> Result<Option<Asset>, StateError> {
         self.read(&keys::asset(id))
     }
 
-    /// The parameters that are in force.
+    /// Returns the current chain parameters.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`StateError`] if the entry is unreadable or corrupt.
     pub fn parameters(&self) -> Result<Parameters, StateError> {
         Ok(self.read(&keys::parameters())?.unwrap_or_default())
     }
 
-    /// The validators, and those that are to come.
+    /// Returns the current validators and any pending change.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`StateError`] if the entry is unreadable or corrupt.
     pub fn seats(&self) -> Result<Seats, StateError> {
         let state = Overlay::new(self.0);
         let seats = Seats::of(&state);
         state.finish().map(|_| seats)
     }
 
-    /// The validators and the parameters as the next block finds them, if it is of this epoch. The state has
-    /// those of an epoch only from its first block on, and an idle chain makes none.
+    /// Returns the validators and parameters that apply to the next block if it is in `epoch`. The stored
+    /// state switches only with an epoch's first block, which an idle chain does not produce.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`StateError`] if an entry is unreadable or corrupt.
     pub fn in_epoch(&self, epoch: Epoch) -> Result<(Seats, Parameters), StateError> {
         let state = InEpoch::new(self.0, epoch)?;
         Ok((Reader(&state).seats()?, Reader(&state).parameters()?))
     }
 
-    /// When a block is needed next, though there may be no transactions.
+    /// Returns the time of the next scheduled action. A block is needed then, even if there are no
+    /// transactions.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`StateError`] if the entry is unreadable or corrupt.
     pub fn wake_at(&self) -> Result<Option<Time>, StateError> {
         let state = Overlay::new(self.0);
         let next = due::next(&state);
         state.finish().map(|_| next)
     }
 
-    /// The change of validators that is due, as consensus wants to hear of it.
+    /// Returns the pending validator set change, in the form that consensus takes.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`StateError`] if the entry is unreadable or corrupt, or holds an invalid validator set.
     pub fn change(&self) -> Result<Option<SetChange>, StateError> {
         self.seats()?.change()
     }
 
-    /// Where a validator is reached, as `HOST:PORT`.
+    /// Returns a validator's network address as `HOST:PORT`, if one is recorded.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`StateError`] if the entry is unreadable or corrupt.
     pub fn address(&self, key: &PublicKey) -> Result<Option<String>, StateError> {
         self.read(&keys::address(key))
     }
 
-    /// Whether a table of a module has this entry.
+    /// Whether a module's table has this entry.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`StateError`] if the state cannot be read.
     pub fn has_entry(&self, module: u16, table: &str, entry: &[u8]) -> Result<bool, StateError> {
         Ok(self.0.get(&keys::entry(module, table, entry))?.is_some())
     }
 
-    /// The tree over the chain's id and the hashes of all blocks but the last.
+    /// Returns the history tree over the chain id and the hashes of all blocks except the latest.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`StateError`] if the entry is unreadable or corrupt.
     pub fn history(&self) -> Result<Frontier, StateError> {
         Ok(self.read(&keys::history())?.unwrap_or_default())
     }

@@ -1,4 +1,4 @@
-//! The validators in the state: the present set, the change that is due, and the sets of the last epochs.
+//! The validators as stored in the state: the current set, the pending change, and the sets of recent epochs.
 
 use bincode::{Decode, Encode};
 use wmall_rbft::{Epoch, Nonce, PublicKey, Sequence, SetChange, Time, ValidatorSet, ValidatorSetError};
@@ -7,67 +7,68 @@ use crate::ids::AccountId;
 use crate::keys;
 use crate::state::{Overlay, StateError};
 
-/// The most bytes of a validator's address.
+/// Maximum length of a validator's address in bytes.
 const MAX_ADDRESS: usize = 261;
-/// Epochs whose sets are remembered when they are over, to judge evidence.
+/// Number of past epochs whose validator sets are kept, to verify evidence of equivocation.
 pub const REMEMBERED: u64 = 7;
-/// Milliseconds from one rejoining to the next. No validator can prove that it has lost its memory, and one
-/// that says so again and again must leave the council time for a change of its own.
+/// Minimum time between rejoins, in milliseconds. A validator cannot prove that it lost its vote log, and one
+/// that keeps claiming so must not block the council's own changes.
 const REJOIN_PAUSE_MS: u64 = 600_000;
 
-/// The validators of the next epoch.
+/// A pending change: the validator set of the next epoch.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct NextSeats {
-    /// The sequence of the block that asked for them.
+    /// Height of the block that requested the change.
     pub asked: Sequence,
-    /// Their keys, seat by seat.
+    /// Keys of the next validators, in order of validator index.
     pub keys: Vec<PublicKey>,
-    /// Those that have lost the memory of their votes, each with the number that it gave.
+    /// Validators that rejoin after losing their vote logs, each with the nonce of its request.
     pub rejoined: Vec<(PublicKey, Nonce)>,
 }
 
-/// The validators.
+/// The current validator set and any pending change.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct Seats {
-    /// The epoch of the last block.
+    /// Epoch of the latest block.
     pub epoch: Epoch,
-    /// The keys of its validators, seat by seat.
+    /// Keys of that epoch's validators, in order of validator index.
     pub keys: Vec<PublicKey>,
-    /// Those of the next epoch, if one was asked for.
+    /// The next epoch's validators, if a change has been requested.
     pub next: Option<NextSeats>,
-    /// When a validator last asked to rejoin and was heard.
+    /// Block time of the last accepted rejoin request.
     pub rejoined: Option<Time>,
 }
 
-/// Why the next epoch gets no such validators.
+/// Why a validator set change was rejected.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum SeatsError {
-    /// Another change is due already. It can be asked for again in the next epoch.
+    /// Another change is pending. Retry in the next epoch.
     #[error("another validator set change is already pending")]
     Due,
-    /// Another validator has rejoined less than ten minutes ago.
+    /// A validator rejoined less than ten minutes ago.
     #[error("a validator rejoined less than ten minutes ago")]
     TooSoon,
-    /// The keys are no set.
+    /// The keys are not a valid validator set.
     #[error(transparent)]
     Set(#[from] ValidatorSetError),
 }
 
 impl Seats {
-    /// As the state has them. One that no genesis has made has none.
+    /// Reads the validators. A state without a genesis has none.
     pub(crate) fn of(state: &Overlay<'_>) -> Self {
         let none = Self { epoch: Epoch(0), keys: Vec::new(), next: None, rejoined: None };
         state.read(&keys::seats()).unwrap_or(none)
     }
 
-    /// Begins the epoch of a block. False if the state is of that one already.
+    /// Switches the state to `epoch`, and applies the pending change. Returns false if it is already in that
+    /// epoch or a later one.
     pub(crate) fn begin_epoch(state: &mut Overlay<'_>, epoch: Epoch) -> bool {
         let mut this = Self::of(state);
         if this.epoch >= epoch {
             return false;
         }
         state.write(keys::former_seats(this.epoch), &this.keys);
-        // Consensus ends an epoch only where the state has asked for that.
+        // Consensus ends an epoch only after the state has requested a change.
         if let Some(next) = this.next.take() {
             this.keys = next.keys;
         }
@@ -84,12 +85,12 @@ impl Seats {
         true
     }
 
-    /// The validator that an account belongs to: the one by whose key it is named.
+    /// Returns the key of the current validator from which `account` is derived, if there is one.
     pub fn key_of(&self, account: &AccountId) -> Option<&PublicKey> {
         self.keys.iter().find(|key| AccountId::of(key) == *account)
     }
 
-    /// The validators of an epoch that is remembered.
+    /// Returns the validator set of the current epoch, or of a past one that is still kept.
     pub(crate) fn set(&self, state: &Overlay<'_>, epoch: Epoch) -> Option<ValidatorSet> {
         let keys = match epoch == self.epoch {
             true => self.keys.clone(),
@@ -98,7 +99,7 @@ impl Seats {
         ValidatorSet::new(epoch, keys).ok()
     }
 
-    /// Asks for an epoch with these validators.
+    /// Records a pending change, unless there already is one or the set is invalid.
     pub(crate) fn ask(&mut self, next: NextSeats) -> Result<(), SeatsError> {
         if self.next.is_some() {
             return Err(SeatsError::Due);
@@ -113,7 +114,7 @@ impl Seats {
         self.rejoined.map_or(Time(0), |last| last.plus(REJOIN_PAUSE_MS))
     }
 
-    /// Notes that a validator rejoins.
+    /// Records a rejoin at `now`, unless the previous one is too recent.
     pub(crate) fn rejoin(&mut self, now: Time) -> Result<(), SeatsError> {
         if now < self.next_rejoin() {
             return Err(SeatsError::TooSoon);
@@ -122,14 +123,15 @@ impl Seats {
         Ok(())
     }
 
-    /// The change as consensus wants to hear of it.
+    /// Returns the pending change in the form that consensus takes.
     pub(crate) fn change(&self) -> Result<Option<SetChange>, StateError> {
         let Some(NextSeats { asked, keys, rejoined }) = self.next.clone() else { return Ok(None) };
         SetChange::new(asked, keys, rejoined).map(Some).map_err(|error| StateError(error.to_string()))
     }
 }
 
-/// Whether a text may stand as a validator's address. Whether it leads anywhere, its peers find out.
+/// Whether `text` is acceptable as a validator's address: visible ASCII within the length limit. It is not
+/// parsed or resolved.
 pub(crate) fn is_address(text: &str) -> bool {
     (1..=MAX_ADDRESS).contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_graphic())
 }

@@ -1,4 +1,4 @@
-//! The state: keys and values, and what a block changes in it before anything is written.
+//! The key-value state, and the overlay that buffers a block's changes before they are written.
 
 use std::cell::{OnceCell, RefCell};
 use std::collections::{BTreeMap, HashMap};
@@ -10,15 +10,19 @@ use crate::codec::{Malformed, decode, encode};
 use crate::history::Frontier;
 use crate::keys::{self, Key};
 
-/// The state can't be read, or has a value that nothing here has written. A validator that went on would
-/// leave the chain.
+/// The state cannot be read, or holds a value that this crate did not write. A validator that continued
+/// executing would diverge from the chain.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("cannot read the ledger state: {0}")]
 pub struct StateError(pub String);
 
-/// Reads the state as of one block.
+/// Read access to the state as of one block.
 pub trait State {
-    /// The value at a key.
+    /// Returns the value at `key`, or `None` if the key is absent.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`StateError`] if the storage is unreadable or corrupt.
     fn get(&self, key: &Key) -> Result<Option<Vec<u8>>, StateError>;
 }
 
@@ -28,39 +32,42 @@ impl State for BTreeMap<Key, Vec<u8>> {
     }
 }
 
-/// Keys with their new values; none removes one.
+/// Changed keys with their new values. `None` deletes a key.
 pub type Writes = BTreeMap<Key, Option<Vec<u8>>>;
 
-/// The hash of a block's writes.
+/// Returns the hash of a block's writes.
 pub(crate) fn hash_writes(writes: &Writes) -> Digest {
     Digest(blake3::derive_key("wmall 2026 writes v1", &encode(writes)))
 }
 
-/// The hash of the writes of a block that has changed the history alone, to this.
+/// Returns the writes hash of a block whose only change was to set the block history to `history`.
 pub fn hash_idle_writes(history: &Frontier) -> Digest {
     hash_writes(&Writes::from([(keys::history(), Some(encode(history)))]))
 }
 
-/// A state with changes over it: of a block, and of the transaction that is being executed. Those of a
-/// transaction are kept or dropped as a whole. After an error of the state nothing that was computed counts:
-/// `Overlay::finish` says so.
+/// Two layers of buffered changes over a state: those of the block, and those of the current transaction. A
+/// transaction's changes are kept or discarded as a whole.
+///
+/// A read error invalidates everything computed through the overlay. It is recorded, and returned by
+/// `Overlay::finish`.
 pub struct Overlay<'a> {
     below: &'a dyn State,
     block: Writes,
     transaction: Writes,
-    /// Values that the state below was asked for: a transaction looks at the same few several times.
+    /// Cache of reads from the underlying state, since a transaction reads the same few keys repeatedly.
     seen: RefCell<HashMap<Key, Option<Vec<u8>>>>,
     failed: OnceCell<StateError>,
 }
 
 impl<'a> Overlay<'a> {
-    /// No changes yet.
+    /// Creates an overlay with no changes.
     pub fn new(below: &'a dyn State) -> Self {
         let (block, transaction) = (Writes::new(), Writes::new());
         Self { below, block, transaction, seen: RefCell::default(), failed: OnceCell::new() }
     }
 
-    /// The value at a key, as of now.
+    /// Reads and decodes the value at `key`, including buffered changes. Returns `None` if the key is absent,
+    /// or if the read fails, which invalidates the overlay.
     pub fn read<T: Decode<()>>(&self, key: &Key) -> Option<T> {
         let bytes = match self.transaction.get(key).or_else(|| self.block.get(key)) {
             Some(changed) => changed.clone(),
@@ -70,7 +77,7 @@ impl<'a> Overlay<'a> {
         bytes.and_then(|bytes| decode(&bytes).map_err(unreadable).ok())
     }
 
-    /// The value below all changes.
+    /// Reads a value from the underlying state, ignoring buffered changes.
     fn look(&self, key: &Key) -> Option<Vec<u8>> {
         if let Some(value) = self.seen.borrow().get(key) {
             return value.clone();
@@ -88,21 +95,21 @@ impl<'a> Overlay<'a> {
     }
 
     fn fail(&self, error: StateError) {
-        // The first one counts.
+        // Only the first error is kept.
         let _ = self.failed.set(error);
     }
 
-    /// Puts a value at a key.
+    /// Sets the value at `key` in the current transaction.
     pub fn write<T: Encode>(&mut self, key: Key, value: &T) {
         self.transaction.insert(key, Some(encode(value)));
     }
 
-    /// Removes a key.
+    /// Deletes `key` in the current transaction.
     pub fn remove(&mut self, key: Key) {
         self.transaction.insert(key, None);
     }
 
-    /// Keys of the present transaction that the state did not have before.
+    /// Returns the number of keys that the current transaction adds to the state.
     pub(crate) fn new_leaves(&self) -> u64 {
         let is_there = |key: &Key| match self.block.get(key) {
             Some(changed) => changed.is_some(),
@@ -112,18 +119,18 @@ impl<'a> Overlay<'a> {
         new.count() as u64
     }
 
-    /// Keeps the changes of the present transaction.
+    /// Merges the current transaction's changes into the block's.
     pub(crate) fn keep(&mut self) {
-        // One by one: joining two maps costs as much as both are long.
+        // Insert one by one: `BTreeMap::append` takes time proportional to the size of both maps.
         self.block.extend(std::mem::take(&mut self.transaction));
     }
 
-    /// Drops them.
+    /// Discards the current transaction's changes.
     pub(crate) fn discard(&mut self) {
         self.transaction.clear();
     }
 
-    /// All changes that were kept, but for those that change nothing.
+    /// Returns the block's changes, omitting writes that leave a value as it was. Fails if any read failed.
     pub(crate) fn finish(mut self) -> Result<Writes, StateError> {
         let mut block = std::mem::take(&mut self.block);
         block.retain(|key, value| self.look(key) != *value);

@@ -1,21 +1,31 @@
-//! The tree over the hashes of all blocks, kept by its full subtrees: so a proof costs a few reads, however
-//! long the chain is. The shape is that of RFC 9162, section 2.1.
+//! The Merkle tree over all block hashes, stored as the roots of its complete subtrees, so that a proof takes
+//! only a few reads however long the chain is. The tree shape is that of RFC 9162, section 2.1.
 
 use wmall_rbft::Digest;
 
 use crate::history::{Frontier, inner, leaf};
 use crate::state::StateError;
 
-/// The name of a full subtree: number `index` of those that stand for `1 << level` hashes each.
+/// Identifies a complete subtree as `(level, index)`: subtree number `index` among those that cover
+/// `1 << level` hashes each.
 pub type SubtreeId = (u8, u64);
 
-/// Where the subtrees are.
+/// Read access to stored subtree roots.
 pub trait Subtrees {
-    /// The root of a full subtree that was added before.
+    /// Returns the root of a complete subtree that was stored earlier.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`StateError`] if it is missing or cannot be read.
     fn subtree(&self, id: SubtreeId) -> Result<Digest, StateError>;
 }
 
-/// The subtrees that become full when a hash is added to `count` others.
+/// Returns the subtrees that become complete when `hash` is appended to a tree of `count` hashes. The caller
+/// stores them.
+///
+/// # Errors
+///
+/// Returns [`StateError`] if a stored subtree is missing or cannot be read.
 pub fn grow(
     subtrees: &dyn Subtrees,
     count: u64,
@@ -31,16 +41,16 @@ pub fn grow(
     Ok(full)
 }
 
-/// The subtrees of a tree whose leaves are all known: one after the other, without a look at those before.
+/// Computes all subtree roots from a sequence of leaves, without reading stored subtrees.
 #[derive(Debug, Default)]
 pub struct TreeBuilder {
     count: u64,
-    /// Full subtrees that wait for the one beside them, the largest first.
+    /// Roots of the complete subtrees that have no right sibling yet, largest first.
     peaks: Vec<Digest>,
 }
 
 impl TreeBuilder {
-    /// Adds a leaf, and names all subtrees that it makes full, itself first.
+    /// Appends a leaf, and calls `full` for each subtree that it completes, starting with the leaf itself.
     pub fn push(&mut self, leaf: Digest, mut full: impl FnMut(SubtreeId, Digest)) {
         let (mut level, mut index, mut root) = (0u8, self.count, leaf);
         full((level, index), root);
@@ -56,16 +66,20 @@ impl TreeBuilder {
 }
 
 /// Returns the right edge of the tree over the first `count` hashes.
+///
+/// # Errors
+///
+/// Returns [`StateError`] if a stored subtree is missing or cannot be read.
 pub fn frontier_at(subtrees: &dyn Subtrees, count: u64) -> Result<Frontier, StateError> {
     Frontier::from_peaks(count, |id| subtrees.subtree(id))
 }
 
-/// The largest power of two below a number of 2 or more.
+/// Returns the largest power of two less than `count`, which must be at least 2.
 fn split(count: u64) -> u64 {
     count.div_ceil(2).next_power_of_two()
 }
 
-/// The root over `count` hashes from `first` on.
+/// Returns the root over `count` hashes starting at index `first`.
 fn root_of(subtrees: &dyn Subtrees, first: u64, count: u64) -> Result<Digest, StateError> {
     if count.is_power_of_two() {
         let level = count.trailing_zeros();
@@ -77,8 +91,13 @@ fn root_of(subtrees: &dyn Subtrees, first: u64, count: u64) -> Result<Digest, St
     Ok(inner(&left, &right))
 }
 
-/// The hashes beside the way from number `index` to the root over the first `count`, from below
-/// ([`crate::verify_inclusion`]).
+/// Returns the inclusion proof of entry `index` in the tree over the first `count` hashes, from the leaf up
+/// (see [`crate::verify_inclusion`]).
+///
+/// # Errors
+///
+/// Returns [`StateError`] if `index` is not less than `count`, or a stored subtree is missing or cannot be
+/// read.
 pub fn prove_block(subtrees: &dyn Subtrees, index: u64, count: u64) -> Result<Vec<Digest>, StateError> {
     if index >= count {
         return Err(StateError(format!("index {index} is out of range for a history of {count} hashes")));

@@ -1,5 +1,5 @@
-//! Whether a block has kept the supply of each asset: its balances change by as much as there is of it.
-//! Looked at after every block in builds with debug assertions.
+//! Checks that a block changed each asset's balances by the same total as its supply. Runs after every block
+//! in builds with debug assertions.
 
 use std::collections::BTreeMap;
 
@@ -10,14 +10,14 @@ use crate::ids::{AccountId, AssetId};
 use crate::keys::{self, Key};
 use crate::state::{State, StateError, Writes};
 
-/// The holding that a value is, if it stands where one does: the second half of such a key names the asset.
+/// Decodes `value` as a holding if `key` is a holding's key, whose second half is derived from the asset.
 fn holding(key: &Key, value: &[u8]) -> Option<Holding> {
     let found: Holding = decode(value).ok()?;
     let like = keys::holding(&AccountId([0; 32]), found.asset);
     (like.get(16..) == key.get(16..)).then_some(found)
 }
 
-/// The assets whose balances have changed otherwise than their supply.
+/// Returns the assets whose total balance changed by a different amount than their supply.
 pub(crate) fn changed_alone(below: &dyn State, writes: &Writes) -> Result<Vec<AssetId>, StateError> {
     let mut changes = BTreeMap::<AssetId, i128>::new();
     for (key, value) in writes {

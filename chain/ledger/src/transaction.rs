@@ -1,5 +1,5 @@
-//! Transactions, and what is checked of one without any state: then its signatures are good wherever it is
-//! executed.
+//! Transactions and their stateless validation. Signatures verified here need no further verification during
+//! execution.
 
 use bincode::{Decode, Encode};
 use wmall_rbft::{ChainId, Checker, PublicKey, Signature};
@@ -8,50 +8,50 @@ use crate::account::{MAX_KEYS, MAX_LANES};
 use crate::codec::{Malformed, decode, encode, length};
 use crate::ids::{AccountId, TransactionId};
 
-/// The most bytes that a transaction may have.
+/// Maximum size of an encoded transaction in bytes.
 pub const MAX_TRANSACTION: usize = 66 << 10;
-/// How far ahead of the block's time its end may lie, in milliseconds: a day.
+/// Maximum time from the block time to a transaction's expiry, in milliseconds: one day.
 pub const MAX_VALID_MS: u64 = 86_400_000;
-/// The version of this form.
+/// Version of the transaction format.
 const VERSION: u8 = 1;
 
-/// The act that a transaction asks for, in the words of one module.
+/// The action that a transaction requests from a module.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct Body {
-    /// The module.
+    /// Number of the module that executes the action.
     pub module: u16,
-    /// Its own words.
+    /// The action, in the module's own encoding.
     pub payload: Vec<u8>,
 }
 
-/// All that is signed of a transaction.
+/// The part of a transaction that the signatures cover.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct Unsigned {
-    /// 1.
+    /// Version of the transaction format. Must be 1.
     pub version: u8,
-    /// The digest of the chain's genesis: on another chain it is nothing.
+    /// Chain id (the genesis digest), which prevents replay on another chain.
     pub chain: [u8; 32],
-    /// The account that acts.
+    /// The account that sends the transaction.
     pub sender: AccountId,
-    /// The lane that it comes in, below [`MAX_LANES`].
+    /// Nonce lane of the transaction, less than [`MAX_LANES`].
     pub lane: u8,
-    /// The lane's next nonce.
+    /// Nonce, which must equal the lane's next nonce at execution.
     pub nonce: u64,
-    /// The last block time at which it may be executed, in milliseconds since the Unix epoch.
+    /// Expiry: the latest block time at which the transaction may execute, in milliseconds since the Unix
+    /// epoch.
     pub valid_until_ms: u64,
-    /// The most units that it may cost.
+    /// Maximum fee that may be charged, in units of the fee asset.
     pub max_fee: u64,
-    /// The account that pays, if it is another one; it signs as well.
+    /// The account that pays the fee, if not the sender. It must sign too.
     pub fee_payer: Option<AccountId>,
-    /// The number of its signatures. It is signed, so that a signature can't be added to make the transaction
-    /// dearer.
+    /// Number of signatures. It is signed so that no one can raise the fee by adding a signature.
     pub signatures: u8,
-    /// The act.
+    /// The action to execute.
     pub body: Body,
 }
 
 impl Unsigned {
-    /// A transaction of this chain, in the first lane, with one signature, that costs nothing.
+    /// Creates a transaction in lane 0 with one signature, no separate fee payer and a maximum fee of 0.
     pub fn new(chain: &ChainId, sender: AccountId, nonce: u64, valid_until_ms: u64, body: Body) -> Self {
         Self {
             version: VERSION,
@@ -67,74 +67,84 @@ impl Unsigned {
         }
     }
 
-    /// Its name.
+    /// Returns the transaction id, which is what the signers sign.
     pub fn id(&self) -> TransactionId {
         id_of(&encode(self))
     }
 }
 
-/// The name of a transaction with these signed bytes.
+/// Computes a transaction id from the encoding of its signed part.
 fn id_of(signed: &[u8]) -> TransactionId {
     TransactionId(blake3::derive_key("wmall 2026 transaction v1", signed))
 }
 
-/// A key and its signature of the transaction's id.
+/// A signature over a transaction's id, with the signer's key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub struct Signed {
-    /// The key.
+    /// The signer's public key.
     pub key: PublicKey,
-    /// ed25519 by the rules of ZIP-215, over the 32 bytes of the [`TransactionId`].
+    /// An ed25519 signature over the 32 bytes of the [`TransactionId`], verified under the ZIP-215 rules.
     pub signature: Signature,
 }
 
-/// A transaction as it travels.
+/// A signed transaction, as sent over the network.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct Transaction {
-    /// The signed part.
+    /// The part that the signatures cover.
     pub unsigned: Unsigned,
-    /// Signatures of the sender's keys, and of the payer's. In the rising order of the keys, each once.
+    /// Signatures by the sender's and the fee payer's keys, in strictly ascending order of key.
     pub signatures: Vec<Signed>,
 }
 
-/// Why a transaction is refused before it is in any block.
+/// Why a transaction failed stateless validation.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Rejected {
-    /// It has too many bytes.
+    /// The transaction exceeds [`MAX_TRANSACTION`] bytes.
     #[error("the transaction has {0} bytes, but the limit is {MAX_TRANSACTION}")]
     TooLong(usize),
-    /// It is no transaction.
+    /// The bytes cannot be decoded as a transaction.
     #[error(transparent)]
     Malformed(#[from] Malformed),
-    /// It is of another version.
+    /// The transaction format version is not supported.
     #[error("transaction version {0} is not supported")]
     Version(u8),
-    /// It is for another chain.
+    /// The transaction is for another chain.
     #[error("the transaction is for another chain")]
     OtherChain,
-    /// Its lane does not exist.
+    /// The nonce lane is out of range.
     #[error("nonce lane {0} does not exist; lanes must be less than {MAX_LANES}")]
     Lane(u8),
-    /// Keys are missing, double or out of order, or others than it says in number.
+    /// There are no signatures, too many, or not the declared number, or their keys are duplicated or out of
+    /// order.
     #[error("a transaction needs 1 to {} signatures, as many as it declares, from distinct keys in ascending \
          order", 2 * MAX_KEYS)]
     Signers,
-    /// A signature is not that key's of this transaction.
+    /// The signature at this zero-based index is invalid.
     #[error("the signature at index {0} is invalid")]
     Signature(usize),
 }
 
 impl Transaction {
-    /// Decodes a transaction, and names it. Its signatures are not checked.
+    /// Decodes a transaction and computes its id. Does not verify the signatures.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`Malformed`] if `bytes` is not exactly one encoded transaction.
     pub fn read(bytes: &[u8]) -> Result<(Self, TransactionId), Malformed> {
         let this: Self = decode(bytes)?;
-        // The signatures come last.
+        // The signatures are encoded last, so the signed part is a prefix.
         let signed = bytes.len().saturating_sub(length(&this.signatures));
         let id = id_of(bytes.get(..signed).unwrap_or(bytes));
         Ok((this, id))
     }
 
-    /// Decodes and checks a transaction. One that passes may still be refused by the state: its nonce, its
-    /// keys, its fee.
+    /// Decodes a transaction and runs all stateless checks, including signature verification. A transaction
+    /// that passes may still be skipped because of its nonce, expiry, signers or fee.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`Rejected`] for the first check that fails: size, encoding, version, chain id, lane, list of
+    /// signers, then each signature.
     pub fn check(bytes: &[u8], chain: &ChainId, checker: &dyn Checker) -> Result<Self, Rejected> {
         if bytes.len() > MAX_TRANSACTION {
             return Err(Rejected::TooLong(bytes.len()));
@@ -162,7 +172,7 @@ impl Transaction {
         }
     }
 
-    /// The keys that signed it.
+    /// Returns the public keys of the signers.
     pub(crate) fn signers(&self) -> impl Iterator<Item = &PublicKey> {
         self.signatures.iter().map(|signed| &signed.key)
     }

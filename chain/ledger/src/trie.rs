@@ -1,8 +1,8 @@
-//! The state's root, and proofs against it: a binary trie over keys of 256 bits, by the rules and hashes of
+//! The state root and proofs against it: a binary Merkle trie over 256-bit keys, with the rules and hashes of
 //! nomt-core.
 //!
-//! Here is the definition: a root over all leaves at once. A validator keeps the inner nodes and changes only
-//! some; what comes of that has to be the same.
+//! This module is the reference definition, and computes the root from all leaves. Validators store inner
+//! nodes and update them incrementally, and must arrive at the same root.
 
 use std::ops::Range;
 
@@ -18,12 +18,12 @@ use crate::ids::{AccountId, AssetId};
 use crate::keys::{self, Key};
 use crate::range::KeyRange;
 
-/// Bits of a key, and those that name the account.
+/// Length of a key in bits. `ACCOUNT_BITS` is the length of the prefix that identifies an account.
 pub(crate) const KEY_BITS: usize = 256;
 pub(crate) const ACCOUNT_BITS: usize = 128;
 
-/// The hashes of nomt-core's `Blake3Hasher`. A node's 64 bytes are handed over at once, which takes half of
-/// the time.
+/// Produces the same hashes as nomt-core's `Blake3Hasher`, but passes a node's 64 bytes in one call, which
+/// takes half the time.
 pub(crate) type Hasher = BinaryHasher<Blake3>;
 
 pub(crate) struct Blake3;
@@ -38,13 +38,13 @@ fn leaf_of((key, value): (&Key, &Vec<u8>)) -> (Key, [u8; 32]) {
     (*key, Hasher::hash_value(value))
 }
 
-/// The root over all keys and values of a state, which come in the order of their keys. That of none is 32
-/// zero bytes.
+/// Returns the state root over all keys and values, which must be sorted by key. The root of an empty state
+/// is 32 zero bytes.
 pub fn state_root<'a>(pairs: impl IntoIterator<Item = (&'a Key, &'a Vec<u8>)>) -> Digest {
     Digest(subtree(0, pairs))
 }
 
-/// The node above these leaves, whose keys have so many bits in common.
+/// Returns the root of the subtree over leaves whose keys share their first `depth` bits.
 pub(crate) fn subtree<'a>(depth: usize, pairs: impl IntoIterator<Item = (&'a Key, &'a Vec<u8>)>) -> Node {
     build_trie::<Hasher>(depth, pairs.into_iter().map(leaf_of), |_| ())
 }
@@ -54,15 +54,15 @@ pub(crate) fn bit(key: &Key, at: usize) -> bool {
     byte << (at % 8) & 128 != 0
 }
 
-/// Proves all entries of an account against the state's root: none is missing, and none is made up.
+/// Proves an account's entries against the state root, and that none was omitted or forged.
 ///
-/// It has all leaves below one node of the tree, and the nodes beside the way from there to the root. That
-/// node is above all keys of the account, and as far down as others are not.
+/// It holds all leaves under one tree node, and the siblings on the path from that node to the root. For a
+/// whole account, that node covers all its keys and lies just deep enough to exclude other accounts.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct AccountProof {
-    /// Nodes beside the way, from the root down.
+    /// Sibling nodes along the path, from the root down.
     beside: Vec<Node>,
-    /// All leaves below its end, in the order of their keys.
+    /// All leaves under the end of the path, sorted by key.
     leaves: Vec<(Key, Vec<u8>)>,
 }
 
@@ -77,22 +77,22 @@ pub struct AccountPage {
     pub next: Option<Key>,
 }
 
-/// Proof of the value at one key, or that there is none. Its length does not grow with the account's other
-/// assets.
+/// Proves the value at one key, or that the key is absent. Its size does not grow with the number of assets
+/// that the account holds.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct KeyProof {
-    /// Nodes beside the way, from the root down.
+    /// Sibling nodes along the path, from the root down.
     beside: Vec<Node>,
-    /// The only leaf below its end, if there is one.
+    /// The only leaf under the end of the path, if there is one.
     leaf: Option<(Key, Vec<u8>)>,
 }
 
-/// The proof is not of this account or key under this root.
+/// The proof is not valid for this account or key under this state root.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("the proof is not valid for that account or key under that state root")]
 pub struct BadProof;
 
-/// Proves all that an account has, or that it has nothing. The state comes in the order of its keys.
+/// Proves all entries of an account, or that it has none. `state` must be sorted by key.
 pub fn prove(state: &[(Key, Vec<u8>)], account: &AccountId) -> AccountProof {
     let (first, last) = keys::range_of(account);
     let foreign = |leaves: &[(Key, Vec<u8>)]| leaves.iter().any(|(key, _)| !(first..=last).contains(key));
@@ -100,14 +100,14 @@ pub fn prove(state: &[(Key, Vec<u8>)], account: &AccountId) -> AccountProof {
     AccountProof { beside, leaves: leaves.to_vec() }
 }
 
-/// Proves what stands at a key, or that nothing does. The state comes in the order of its keys.
+/// Proves the value at a key, or that the key is absent. `state` must be sorted by key.
 pub fn prove_key(state: &[(Key, Vec<u8>)], key: &Key) -> KeyProof {
     let (beside, leaves) = descend(state, key, 0..KEY_BITS, |left| left.len() > 1);
     KeyProof { beside, leaf: leaves.first().cloned() }
 }
 
-/// Goes down towards a key, from one bit to another, as long as that is asked for. Returns the nodes beside
-/// the way, and the leaves below its end.
+/// Descends towards a key through the bit positions in `bits`, while `goes_on` accepts the remaining leaves.
+/// Returns the siblings along the path, and the leaves of the subtree where it stopped.
 pub(crate) fn descend<'a>(
     state: &'a [(Key, Vec<u8>)],
     towards: &Key,
@@ -127,7 +127,7 @@ pub(crate) fn descend<'a>(
     (beside, left)
 }
 
-/// The root above a node at the end of a way towards a key.
+/// Computes the root from the node at the end of the path to a key, and the siblings along that path.
 fn ascend(mut node: Node, towards: &Key, beside: &[Node]) -> Node {
     for (at, beside) in beside.iter().enumerate().rev() {
         let (left, right) = if bit(towards, at) { (*beside, node) } else { (node, *beside) };
@@ -141,7 +141,11 @@ impl KeyProof {
         Self { beside, leaf }
     }
 
-    /// Checks the proof, and returns the value.
+    /// Verifies the proof, and returns the value at `key`, or `None` if the key is proven absent.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`BadProof`] if the proof is not for `key`, or does not lead to `root`.
     pub fn verify(&self, root: &Digest, key: &Key) -> Result<Option<&[u8]>, BadProof> {
         let depth = self.beside.len();
         let leaf = self.leaf.as_ref();
@@ -159,7 +163,13 @@ impl AccountProof {
         Self { beside, leaves }
     }
 
-    /// Checks the proof. Returns the account, if it was ever used, and all that it holds, by asset.
+    /// Verifies the proof. Returns the account, if it has ever been used, and all its holdings sorted by
+    /// asset.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`BadProof`] if the proof does not cover the whole account, does not lead to `root`, or has an
+    /// entry that cannot be decoded.
     pub fn verify(&self, root: &Digest, id: &AccountId) -> Result<(Option<Account>, Vec<Holding>), BadProof> {
         if self.beside.len() > ACCOUNT_BITS {
             return Err(BadProof);
@@ -168,7 +178,12 @@ impl AccountProof {
         Ok((account, holdings))
     }
 
-    /// Checks one page of an account's entries, starting at key `from` or at the account's first key.
+    /// Verifies one page of an account's entries, starting at key `from` or at the account's first key.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`BadProof`] if `from` is outside the account, or if the proof does not cover `from`, does not
+    /// lead to `root`, or has an entry that cannot be decoded.
     pub fn verify_page(
         &self,
         root: &Digest,
@@ -202,7 +217,7 @@ impl AccountProof {
         Ok(AccountPage { account, holdings, next })
     }
 
-    /// The balance of one asset, by a proof that was checked.
+    /// Returns the balance of `asset` in a list of verified holdings, or 0 if it is not listed.
     pub fn balance(holdings: &[Holding], asset: AssetId) -> u64 {
         holdings.iter().find(|holding| holding.asset == asset).map_or(0, |holding| holding.balance)
     }

@@ -1,4 +1,5 @@
-//! The nodes above the leaves of a page: those of [`crate::state_root`]. Some of them are remembered.
+//! Computes the tree nodes above a page's leaves, as [`crate::state_root`] defines them. Some nodes are
+//! cached in the page as shortcuts.
 
 use std::ops::Range;
 
@@ -9,9 +10,10 @@ use super::page::{Leaf, Shortcut};
 use crate::keys::Key;
 use crate::trie::{Hasher, bit};
 
-/// Bits that keys have in common from which on a page remembers the node above them.
+/// A page caches a node if the keys under it share at least this many further bits.
 const LONG: usize = 16;
-/// A page also remembers the nodes so many bits below its own. A change then costs the hashes of its quarter.
+/// A page also caches the nodes this many bits below its root, so that a change rehashes only a quarter of
+/// the page.
 const QUARTER: usize = 2;
 
 /// A leaf, and whether it has changed since the page was written.
@@ -21,18 +23,18 @@ pub(super) struct Present<'a> {
     pub(super) is_new: bool,
 }
 
-/// Computes the nodes above some leaves, which are in the order of their keys.
+/// Computes the nodes above a list of leaves sorted by key.
 pub(super) struct Nodes<'a> {
     leaves: &'a [Present<'a>],
-    /// Nodes that the page has remembered.
+    /// Nodes cached in the previous version of the page.
     known: &'a [Shortcut<'a>],
-    /// Bits of the keys above the page.
+    /// Depth of the page's root, in bits.
     top: usize,
-    /// Those that it is to remember from now on, each with the number of its first leaf.
+    /// Nodes to cache in the new version of the page, each with the index of its first leaf.
     pub(super) shortcuts: Vec<(u8, Shortcut<'a>)>,
 }
 
-/// The number of first bits that two keys have in common.
+/// Returns the length of the common prefix of two keys, in bits.
 fn common(a: &Key, b: &Key) -> usize {
     let same = a.iter().zip(b).take_while(|(a, b)| a == b).count();
     let next = a.get(same).zip(b.get(same)).map_or(0, |(a, b)| (a ^ b).leading_zeros() as usize);
@@ -44,7 +46,7 @@ impl<'a> Nodes<'a> {
         Self { leaves, known, top, shortcuts: Vec::with_capacity(known.len()) }
     }
 
-    /// The node above all of them.
+    /// Returns the root over all leaves.
     pub(super) fn root(&mut self) -> Node {
         self.above(self.top, 0..self.leaves.len())
     }
@@ -75,7 +77,7 @@ impl<'a> Nodes<'a> {
         node
     }
 
-    /// Goes on remembering the nodes below one whose leaves are as before.
+    /// Carries over the cached nodes inside an unchanged subtree.
     fn keep_below(&mut self, depth: usize, range: Range<usize>) {
         for known in self.known.iter().filter(|known| known.depth > depth) {
             let is_first = |at: &usize| self.leaves.get(*at).is_some_and(|own| own.leaf.0 == known.first);
@@ -83,7 +85,7 @@ impl<'a> Nodes<'a> {
         }
     }
 
-    /// The node above leaves that have their first bits in common, up to `end`.
+    /// Returns the node at `depth` above leaves whose keys share their first `end` bits.
     fn join(&mut self, (depth, end): (usize, usize), range: Range<usize>) -> Node {
         let leaves = self.leaves.get(range.clone()).unwrap_or_default();
         let Some(Present { leaf: (first, _), .. }) = leaves.first() else { return TERMINATOR };

@@ -1,23 +1,24 @@
-//! The bytes of a page, which are read where they are: most of them are looked at for one leaf alone.
+//! Page encoding. Pages are parsed without copying keys or values, because most reads need only one leaf.
 //!
-//! All numbers are little-endian. `kind 4`, then by the kind:
-//! - 0, leaves: `count 8`, and for each `key 32, length 8, value`
-//! - 1, inner: for each half byte that comes next `node 32, leaves 8`
-//! - 2, leaves with shortcuts: as 0; then `count 8`, and for each `first 1, leaves 1, depth 1, node 32`
+//! Integers are little-endian, and sizes are in bytes. A page starts with `kind 4`, followed by:
+//! - 0, leaves: `count 8`, then for each leaf `key 32, length 8, value`
+//! - 1, inner: for each next nibble `node 32, leaves 8`
+//! - 2, leaves with shortcuts: as kind 0, then `count 8`, and for each shortcut
+//!   `first 1, leaves 1, depth 1, node 32`
 
 use nomt_core::trie::{Node, TERMINATOR};
 
 use crate::codec::Malformed;
 use crate::keys::Key;
 
-/// Values of a half byte.
+/// Number of children of an inner page: one per nibble value.
 pub(super) const FAN: usize = 16;
 
 const LEAVES: u32 = 0;
 const INNER: u32 = 1;
 const SHORTCUTS: u32 = 2;
 
-/// A node, and the number of leaves below it.
+/// The root of a subtree, and its number of leaves.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Below {
     pub(super) node: Node,
@@ -28,22 +29,22 @@ impl Below {
     pub(super) const NOTHING: Self = Self { node: TERMINATOR, leaves: 0 };
 }
 
-/// A leaf where it is.
+/// A key and its value, borrowed from the page.
 pub(super) type Leaf<'a> = (&'a Key, &'a [u8]);
 
-/// A node that a page remembers: above a quarter of its keys, or above keys that go on alike for long, such
-/// as those of one account. Each bit that they have in common costs a hash.
+/// A node cached in a page. It covers a quarter of the page, or keys with a long common prefix, such as those
+/// of one account. Without the cache, each common bit would cost a hash.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Shortcut<'a> {
-    /// The first of the leaves.
+    /// Key of the first leaf under the node.
     pub(super) first: &'a Key,
     pub(super) leaves: usize,
-    /// Bits of the keys above the node.
+    /// Depth of the node, in bits.
     pub(super) depth: usize,
     pub(super) node: Node,
 }
 
-/// A page.
+/// A parsed page.
 #[derive(Debug)]
 #[expect(
     clippy::large_enum_variant,
@@ -54,7 +55,7 @@ pub(super) enum Page<'a> {
     Inner([Below; FAN]),
 }
 
-/// Bytes of which some are read.
+/// A cursor over the unread bytes of a page.
 struct Reader<'a>(&'a [u8]);
 
 fn short() -> Malformed {
@@ -79,10 +80,10 @@ impl<'a> Reader<'a> {
         Ok(bytes)
     }
 
-    /// As many as a number says.
+    /// Reads a count, then that many items.
     fn each<T>(&mut self, one: impl Fn(&mut Self) -> Result<T, Malformed>) -> Result<Vec<T>, Malformed> {
         let count = self.number()?;
-        // Each has a key or a node, so a damaged number takes no more memory than the page.
+        // Each item has at least 32 bytes, which bounds the allocation if the count is corrupt.
         let mut all = Vec::with_capacity((count as usize).min(self.0.len() / 32));
         for _ in 0..count {
             all.push(one(self)?);
@@ -99,7 +100,7 @@ impl<'a> Reader<'a> {
 }
 
 impl<'a> Page<'a> {
-    /// The page that these bytes are, all of them.
+    /// Parses a page. Rejects trailing bytes.
     pub(super) fn read(bytes: &'a [u8]) -> Result<Self, Malformed> {
         let mut reader = Reader(bytes);
         let page = match u32::from_le_bytes(*reader.array()?) {
@@ -124,7 +125,7 @@ impl<'a> Page<'a> {
     }
 }
 
-/// The bytes of a page of leaves. Shortcuts come with the number of their first leaf.
+/// Encodes a leaf page. Each shortcut comes with the index of its first leaf.
 pub(super) fn write_leaves<'a>(
     leaves: impl ExactSizeIterator<Item = Leaf<'a>> + Clone,
     shortcuts: &[(u8, Shortcut<'_>)],
@@ -149,12 +150,12 @@ pub(super) fn write_leaves<'a>(
     page
 }
 
-/// Whether these are the bytes of a page that leads to others, and has no leaves.
+/// Whether these bytes are an inner page, which points to child pages and holds no leaves.
 pub fn is_inner(page: &[u8]) -> bool {
     page.starts_with(&INNER.to_le_bytes())
 }
 
-/// The bytes of a page that leads to others.
+/// Encodes an inner page.
 pub(super) fn write_inner(below: &[Below; FAN]) -> Vec<u8> {
     let mut page = Vec::with_capacity(644);
     page.extend(INNER.to_le_bytes());

@@ -1,4 +1,4 @@
-//! Reading a state that is kept in pages: values, and their proofs.
+//! Reads values and builds proofs from a state stored in pages.
 
 use std::ops::{Range, RangeInclusive};
 
@@ -13,7 +13,7 @@ use crate::keys::{self, Key};
 use crate::state::{State, StateError};
 use crate::trie::{ACCOUNT_BITS, AccountProof, KEY_BITS, KeyProof, bit, descend};
 
-/// A state that is kept in pages.
+/// Read access to a state stored in pages.
 #[derive(Clone, Copy)]
 pub struct PagedState<'a>(pub &'a dyn Pages);
 
@@ -40,11 +40,15 @@ impl PagedState<'_> {
         present(self.0.page(id)?, leaves)
     }
 
-    /// Proves all that an account has, or that it has nothing.
+    /// Proves all entries of an account, or that it has none.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`StateError`] if a page is unreadable, missing or corrupt.
     pub fn prove(&self, account: &AccountId) -> Result<AccountProof, StateError> {
         let (first, _) = keys::range_of(account);
         let own = self.with_prefix(&first, ACCOUNT_BITS)?.len() as u64;
-        // As long as others are there as well.
+        // Descend while the subtree still contains other accounts' keys.
         let (beside, leaves) = self.descend(&first, ACCOUNT_BITS, |count| count > own.max(1))?;
         Ok(AccountProof::new(beside, leaves))
     }
@@ -52,6 +56,10 @@ impl PagedState<'_> {
     /// Proves a page of at most `max` entries of an account, starting at key `from` or at its first key.
     ///
     /// [`AccountProof::verify_page`] checks the proof and returns the start of the next page.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`StateError`] if a stored page is unreadable, missing or corrupt.
     pub fn prove_page(
         &self,
         account: &AccountId,
@@ -64,14 +72,18 @@ impl PagedState<'_> {
         Ok(AccountProof::new(beside, leaves))
     }
 
-    /// Proves what stands at a key, or that nothing does.
+    /// Proves the value at a key, or that the key is absent.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`StateError`] if a page is unreadable, missing or corrupt.
     pub fn prove_key(&self, key: &Key) -> Result<KeyProof, StateError> {
         let (beside, leaves) = self.descend(key, KEY_BITS, |count| count > 1)?;
         Ok(KeyProof::new(beside, leaves.into_iter().next()))
     }
 
-    /// Goes down towards a key as long as the number of leaves asks for it. Returns the nodes beside the way,
-    /// and the leaves below its end.
+    /// Descends towards a key for at most `bits` bits, while `goes_on` accepts the subtree's leaf count.
+    /// Returns the siblings along the path, and the leaves of the subtree where it stopped.
     #[expect(clippy::type_complexity, reason = "the tuple holds the two parts of a proof")]
     fn descend(
         &self,
@@ -107,7 +119,12 @@ impl PagedState<'_> {
         }
     }
 
-    /// Reads holdings of an account in the order of their keys: at most so many, behind that of one asset.
+    /// Returns up to `most` holdings of an account in state-key order, starting after the holding of asset
+    /// `after`.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`StateError`] if a page is unreadable, missing or corrupt, or a holding cannot be decoded.
     pub fn holdings(
         &self,
         account: &AccountId,
@@ -115,18 +132,18 @@ impl PagedState<'_> {
         most: usize,
     ) -> Result<Vec<Holding>, StateError> {
         let after = after.map_or(keys::account(account), |asset| keys::holding(account, asset));
-        // The first one is known already.
+        // Read one extra entry, since the range includes `after` itself.
         let found = self.range(after..=keys::range_of(account).1, most.saturating_add(1))?;
         let behind = found.into_iter().filter(|(key, _)| *key != after).take(most);
         behind.map(|(_, value)| decode(&value).map_err(|e| StateError(e.to_string()))).collect()
     }
 
-    /// The leaves whose keys have their first bits in common with this one.
+    /// Returns the leaves whose keys share their first `bits` bits with `towards`.
     fn with_prefix(&self, towards: &Key, bits: usize) -> Result<Vec<(Key, Vec<u8>)>, StateError> {
         self.range(span(towards, bits), usize::MAX)
     }
 
-    /// The first leaves of a range, at most so many.
+    /// Returns the first `most` leaves in a key range.
     fn range(&self, range: RangeInclusive<Key>, most: usize) -> Result<Vec<(Key, Vec<u8>)>, StateError> {
         let mut all = Vec::new();
         self.gather((PageId::ROOT, 0), (&range, most), &mut all)?;
@@ -158,7 +175,7 @@ impl PagedState<'_> {
     }
 }
 
-/// The keys that have their first bits in common with this one.
+/// Returns the range of keys that share their first `bits` bits with `key`.
 fn span(key: &Key, bits: usize) -> RangeInclusive<Key> {
     let (mut first, mut last) = (*key, *key);
     for (at, (first, last)) in first.iter_mut().zip(&mut last).enumerate() {
@@ -168,7 +185,7 @@ fn span(key: &Key, bits: usize) -> RangeInclusive<Key> {
     first..=last
 }
 
-/// The bits of the half byte behind a prefix.
+/// Returns the bit positions of the nibble that follows a page's prefix.
 fn half_bits(id: &PageId) -> Range<usize> {
     id.bits()..id.bits().saturating_add(HALF_BITS)
 }

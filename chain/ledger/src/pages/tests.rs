@@ -8,8 +8,8 @@ use crate::keys;
 use crate::state::State;
 use crate::trie::{prove, prove_key, state_root};
 
-/// A key of one of a few accounts, most of which begin alike. So pages split far down, and some accounts fill
-/// several.
+/// Returns a key in one of a few accounts, most of which share a prefix. Pages therefore split deep in the
+/// tree, and some accounts span several pages.
 fn key(seed: u16) -> Key {
     let mut key = [0; 32];
     let account = seed % 23;
@@ -19,7 +19,7 @@ fn key(seed: u16) -> Key {
     key
 }
 
-/// Pages, and the plain state that they have to agree with.
+/// A paged state, and the plain map that it must agree with.
 #[derive(Default)]
 struct Both {
     pages: BTreeMap<PageId, Vec<u8>>,
@@ -71,14 +71,14 @@ proptest! {
             both.write(&block.iter().map(|(seed, change)| (key(*seed), value(change))).collect());
         }
         both.check((0..900).step_by(41).map(key).chain([[0; 32], [7; 32], [255; 32]]));
-        // A state from which everything is removed is empty.
+        // Removing every key leaves no pages.
         let everything: Writes = both.plain.keys().map(|key| (*key, None)).collect();
         both.write(&everything);
         prop_assert!(both.pages.is_empty());
     }
 }
 
-/// Found by a review: the page above is merged by what it says after the update, and not before.
+/// When a page collapses, it must take in its children as they are after the update, not before.
 #[test]
 fn a_page_that_shrinks_keeps_what_comes_in_the_same_update() {
     let mut both = Both::default();
@@ -106,19 +106,19 @@ fn a_page_that_is_lost_is_no_empty_state() {
     }
 }
 
-/// So many changes at once are shared among threads.
+/// An update this large is split across threads.
 #[test]
 fn many_changes_at_once_lead_to_the_same_root() {
     let mut both = Both::default();
     let key = |n: u32| -> Key { *blake3::hash(&n.to_le_bytes()).as_bytes() };
     both.write(&(0..5000).map(|n| (key(n), Some(vec![1; 9]))).collect());
     both.write(&(2000..7000).map(|n| (key(n), (n % 3 > 0).then(|| vec![2; 9]))).collect());
-    // Almost nothing is left, and the root takes it in again.
+    // So few keys remain that the tree collapses into the root page.
     both.write(&(0..6990).map(|n| (key(n), None)).collect());
     both.check((6980..7000).map(key));
 }
 
-/// Anybody may give an account as many assets as he likes, so it is read part by part.
+/// Anyone can send an account any number of assets, so its holdings are read in pages.
 #[test]
 fn what_an_account_holds_comes_in_parts_that_miss_nothing() {
     let mut both = Both::default();
@@ -138,7 +138,7 @@ fn what_an_account_holds_comes_in_parts_that_miss_nothing() {
     assert_eq!(found, Vec::from_iter(0..200));
 }
 
-/// A page that forgot a node would have the right root, at many times the cost.
+/// A page that lost a cached node would still have the right root, but would cost many more hashes.
 #[test]
 fn a_changed_page_remembers_all_that_a_new_one_does() {
     let key = |n: u8| -> Key { std::array::from_fn(|at| if at < 16 { n / 2 * 16 } else { n }) };
