@@ -123,7 +123,9 @@ impl Module for Assets {
             Act::Transfer { asset, outputs } => {
                 let fine = (1..=MAX_OUTPUTS).contains(&outputs.len());
                 if !fine || outputs.iter().any(|(_, units)| *units == 0) {
-                    let reason = format!("a transfer pays 1 to {MAX_OUTPUTS} accounts at least 1 unit each");
+                    let reason = format!(
+                        "a transfer needs 1 to {MAX_OUTPUTS} recipients, each receiving at least 1 unit"
+                    );
                     return Err(context.reject(Code::OutOfBounds, reason));
                 }
                 outputs.iter().try_for_each(|(to, units)| context.transfer((&sender, to), asset, *units))?;
@@ -155,7 +157,7 @@ impl Module for Assets {
                 let ahead = at_ms.saturating_sub(context.time.0);
                 if units == 0 || !(1..=MAX_AHEAD_MS).contains(&ahead) {
                     let reason =
-                        "a scheduled transfer pays at least 1 unit, at a time within the next ten years";
+                        "a scheduled transfer needs at least 1 unit and a time within the next ten years";
                     return Err(context.reject(Code::OutOfBounds, reason));
                 }
                 context.transfer((&sender, &scheduled()), asset, units)?;

@@ -38,15 +38,15 @@ pub struct Change {
 pub enum BadStatement {
     /// One of them is missing, or is not what was executed; or they don't tell all (see above).
     #[error(
-        "the transactions lead to another history than the {entries} changes that the state has of it: one is missing or \
-         changed, scheduled units came late, or fees were paid in another asset before"
+        "the transactions do not match the {entries} balance changes recorded in the state: a transaction \
+         is missing or altered, a scheduled transfer was deferred, or the fee asset has changed"
     )]
     Differs {
         /// Changes by the state.
         entries: u64,
     },
     /// More units than the account had, or than can be counted.
-    #[error("transaction {0} does not fit the balance before it")]
+    #[error("transaction {0} is inconsistent with the account's previous balance")]
     Balance(TransactionId),
 }
 
