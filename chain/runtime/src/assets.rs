@@ -1,4 +1,4 @@
-//! Assets and the units that accounts have of them.
+//! The assets module: creates assets, and issues, burns and transfers their units.
 
 use std::fmt;
 
@@ -8,68 +8,68 @@ use wmall_rbft::Time;
 
 use crate::{Code, Module, body};
 
-/// Accounts that one transfer may go to.
+/// Maximum number of recipients of one transfer.
 pub const MAX_OUTPUTS: usize = 256;
-/// How far ahead units may be scheduled: ten years.
+/// How far in the future a transfer may be scheduled, in milliseconds: about ten years.
 pub const MAX_AHEAD_MS: u64 = 10 * 366 * 86_400_000;
-/// The most digits behind the point.
+/// Maximum number of decimal places of an asset.
 const MAX_DECIMALS: u8 = 18;
 
-/// The words of this module.
+/// An action of the assets module.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub enum Act {
-    /// Moves units from the sender to others: all of it or none.
+    /// Transfers units from the sender to one or more recipients, atomically.
     Transfer {
-        /// Of which asset.
+        /// The asset to transfer.
         asset: AssetId,
-        /// To whom, and how many; 1 to [`MAX_OUTPUTS`], none of 0 units.
+        /// Recipients and amounts: 1 to [`MAX_OUTPUTS`] entries of at least 1 unit each.
         outputs: Vec<(AccountId, u64)>,
     },
-    /// Makes an asset that the sender may issue. An event names its number.
+    /// Creates an asset with the sender as its issuer. An `asset-created` event carries the new asset's id.
     Create {
-        /// 1 to [`MAX_NAME`] bytes.
+        /// Display name, 1 to [`MAX_NAME`] bytes long.
         name: String,
-        /// Digits behind the point when it is shown, 18 at most.
+        /// Number of decimal places for display, at most 18.
         decimals: u8,
     },
-    /// Makes units for an account. The issuer's alone.
+    /// Issues new units to an account. Only the asset's issuer may do this.
     Issue {
-        /// Of which asset.
+        /// The asset to issue.
         asset: AssetId,
-        /// For whom.
+        /// The account that receives the units.
         to: AccountId,
-        /// How many.
+        /// Number of units to issue, at least 1.
         units: u64,
     },
-    /// Destroys units that the sender has.
+    /// Destroys units from the sender's balance.
     Burn {
-        /// Of which asset.
+        /// The asset to burn.
         asset: AssetId,
-        /// How many.
+        /// Number of units to burn, at least 1.
         units: u64,
     },
-    /// Takes units from the sender now, and gives them to another account at a time: points that count once
-    /// goods can't be returned any more.
+    /// Debits the sender now, and credits the recipient at a later time. An example is loyalty points that
+    /// become available when the return period ends.
     Schedule {
-        /// Of which asset.
+        /// The asset to transfer.
         asset: AssetId,
-        /// To whom.
+        /// The account that receives the units.
         to: AccountId,
-        /// How many.
+        /// Number of units to transfer, at least 1.
         units: u64,
-        /// The earliest block time at which they are there, in milliseconds since the Unix epoch: later than
-        /// now, by [`MAX_AHEAD_MS`] at most.
+        /// Earliest block time at which the recipient is credited, in milliseconds since the Unix epoch. Must
+        /// be in the future, by at most [`MAX_AHEAD_MS`].
         at_ms: u64,
     },
 }
 
 impl Act {
-    /// As the body of a transaction.
+    /// Encodes the action as a transaction body.
     pub fn body(&self) -> Body {
         body::<Assets>(self)
     }
 
-    /// Returns the units of `of` that the act takes from its sender.
+    /// Returns how many units of the asset `of` the action takes from its sender.
     pub(crate) fn outgoing(&self, of: AssetId) -> u64 {
         match self {
             Self::Transfer { asset, outputs } if *asset == of => {
@@ -98,7 +98,7 @@ impl fmt::Display for Act {
     }
 }
 
-/// The account that has all units which wait for their time.
+/// Returns the module account that holds the units of scheduled transfers until they are due.
 pub(crate) fn scheduled() -> AccountId {
     pot(Assets::NUMBER, "scheduled")
 }

@@ -1,39 +1,38 @@
-//! Why a transaction had no effect, as its receipt has it. A number never changes its meaning.
+//! Result codes in the receipts of failed transactions. A code never changes its meaning.
 
 use wmall_ledger::{FEE_TOO_LOW, MoneyError, SeatsError};
 
-/// A reason.
+/// Why a module rejected a transaction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u16)]
 pub enum Code {
-    /// No module has that number.
+    /// No module has the number given in the transaction body.
     UnknownModule = 16,
-    /// The payload is none of the module's words.
+    /// The payload is not a valid action of the module.
     Malformed = 17,
-    /// A number of 0, or a list with nothing or too much in it.
+    /// A value is zero, empty or out of range.
     OutOfBounds = 18,
     /// There is no such asset.
     UnknownAsset = 19,
-    /// The account has less than that.
+    /// The account's balance is insufficient.
     TooLittle = 20,
-    /// There would be more units than can be counted.
+    /// A balance, a supply or the number of assets would overflow.
     Overflow = 21,
-    /// Only the asset's issuer may do that.
+    /// The sender is not the asset's issuer.
     NotIssuer = 22,
-    /// No account can have such keys.
+    /// The keys or their threshold are invalid.
     BadKeys = 23,
-    /// Only the council may do that.
+    /// The sender is not the council.
     NotCouncil = 24,
-    /// Only a validator may do that.
+    /// The sender is not a current validator.
     NotValidator = 25,
-    /// A validator that is to join has not signed that it is ready in this epoch.
+    /// A joining validator's readiness statement is missing, invalid or too old.
     NotReady = 26,
-    /// Another change of the validators is due. Once the next epoch has begun this one can be asked for
-    /// again.
+    /// Another validator set change is pending. Retry once the next epoch has started.
     ChangeDue = 27,
-    /// The evidence proves nothing, or is of an epoch that is forgotten.
+    /// The evidence is invalid, or the validator set of its epoch is no longer kept.
     BadEvidence = 28,
-    /// Another validator has rejoined less than ten minutes ago.
+    /// A validator rejoined less than ten minutes ago.
     TooSoon = 29,
 }
 

@@ -1,4 +1,4 @@
-//! Decisions of the council: the validators and the parameters of the next epoch.
+//! The council module: sets the validators and the parameters of the next epoch.
 
 use bincode::{Decode, Encode};
 use wmall_ledger::{Body, Context, Parameters, REMEMBERED, council, decode, encode};
@@ -6,22 +6,23 @@ use wmall_rbft::{ChainId, Checker, Epoch, MAX_VALIDATORS, PublicKey, Signature, 
 
 use crate::{Code, Module, body};
 
-/// A validator says that it follows the chain, and where it is reached. Its word is good in the epoch that it
-/// was said in and in the seven after that.
+/// A readiness statement: a joining validator signs that it is following the chain, and gives its address.
+/// Valid in the epoch that it names and the seven after it.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct Ready {
-    /// Its key.
+    /// The joining validator's public key.
     pub key: PublicKey,
-    /// The epoch.
+    /// Epoch in which the statement was signed.
     pub epoch: Epoch,
-    /// Where the others reach it, as `HOST:PORT`.
+    /// The validator's network address, as `HOST:PORT`.
     pub address: String,
-    /// By that key, over K(`wmall 2026 ready v1`, chain, epoch, address).
+    /// Signature by `key` over the hash of chain id, epoch and address (BLAKE3 `derive_key` with context
+    /// `wmall 2026 ready v1`).
     pub signature: Signature,
 }
 
 impl Ready {
-    /// Signs it. The signer has the key.
+    /// Creates and signs a readiness statement. `signer` must hold the private key of `key`.
     pub fn sign(
         chain: &ChainId,
         epoch: Epoch,
@@ -42,27 +43,29 @@ impl Ready {
     }
 }
 
-/// The words of the council: an account that no key names (`wmall_ledger::council`).
+/// An action of the council. It must be sent from the council's account (`wmall_ledger::council`).
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub enum Act {
-    /// Gives the next epoch its validators, and has it begin as soon as that is safe. One change an epoch.
+    /// Sets the validators of the next epoch, and starts that epoch as soon as it is safe. Only one change is
+    /// allowed per epoch.
     Membership {
-        /// Their keys, seat by seat: 4 to [`MAX_VALIDATORS`], each once.
+        /// Keys of the new set in order of validator index: 4 to [`MAX_VALIDATORS`] distinct keys.
         keys: Vec<PublicKey>,
-        /// The word of each that is no validator yet.
+        /// A readiness statement from each key that is not yet a validator.
         joining: Vec<Ready>,
     },
-    /// Sets the parameters of the next epoch, whenever that begins. The last ones count.
+    /// Sets the parameters of the next epoch, without starting one. If they are set more than once, the last
+    /// ones apply.
     Parameters(Parameters),
 }
 
 impl Act {
-    /// As the body of a transaction.
+    /// Encodes the action as a transaction body.
     pub fn body(&self) -> Body {
         body::<Council>(self)
     }
 
-    /// Reads the body of a transaction; none if that is no act of the council.
+    /// Decodes a transaction body, or returns `None` if it is not a council action.
     pub fn of(body: &Body) -> Option<Self> {
         (body.module == Council::NUMBER).then(|| decode(&body.payload).ok())?
     }

@@ -1,5 +1,5 @@
-//! Acts that the chain needs of its validators. They are sent by the account that is named by a validator's
-//! key, and are free up to [`wmall_ledger::FREE_ACTS`] a day.
+//! System transactions that the chain needs from its validators. They are sent from the account derived from
+//! a validator's key, and up to [`wmall_ledger::FREE_ACTS`] per day are free.
 
 use bincode::{Decode, Encode};
 use wmall_ledger::{Body, Context, Reader, State, StateError, encode};
@@ -7,29 +7,30 @@ use wmall_rbft::{Evidence, Nonce, Zip215};
 
 use crate::{Code, Module, body};
 
-/// The most bytes of an act that is free.
+/// Maximum payload size of a free system transaction, in bytes.
 pub(crate) const MAX_BYTES: usize = 1024;
 
-/// The table of those who have voted for two things in one place.
+/// Name of the table that records validators caught equivocating.
 const EQUIVOCATIONS: &str = "equivocations";
 
-/// The words of this module.
+/// An action that only a validator may send.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub enum Act {
-    /// The sender is reached elsewhere from now on.
+    /// Changes the sender's network address.
     Address(String),
-    /// The sender has lost the memory of its votes, and asks for an epoch in which it may vote again.
+    /// Requests a new epoch in which the sender, which lost its vote log, may vote again.
     Rejoin {
-        /// A number by which the sender knows its own request.
+        /// Random number by which the sender recognizes its own request.
         nonce: Nonce,
     },
-    /// A validator has voted for two things in one place: the bytes of an [`Evidence`]. That is noted once an
-    /// epoch, in an event of the topic `equivocation`. Whether it goes, the council decides.
+    /// Reports that a validator signed conflicting votes, as an encoded [`Evidence`]. It is recorded once per
+    /// validator and epoch, with an `equivocation` event. The council decides whether to remove the
+    /// validator.
     Evidence(Vec<u8>),
 }
 
 impl Act {
-    /// As the body of a transaction.
+    /// Encodes the action as a transaction body.
     pub fn body(&self) -> Body {
         body::<Duties>(self)
     }
@@ -54,12 +55,12 @@ impl Module for Duties {
     }
 }
 
-/// Whether the state has noted that a validator has voted for two things.
+/// Whether the state already records an equivocation by this validator in the epoch of the evidence.
 pub fn is_noted(state: &dyn State, evidence: &Evidence) -> Result<bool, StateError> {
     Reader(state).has_entry(Duties::NUMBER, EQUIVOCATIONS, &place(evidence))
 }
 
-/// Noted once an epoch for each seat.
+/// Returns the table key for evidence: one entry per epoch and validator index.
 fn place(evidence: &Evidence) -> Vec<u8> {
     encode(&(evidence.first.vote.epoch, evidence.seat))
 }

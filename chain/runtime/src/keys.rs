@@ -1,4 +1,4 @@
-//! Keys of accounts.
+//! The keys module: replaces an account's signing keys.
 
 use bincode::{Decode, Encode};
 use wmall_ledger::{Body, Context};
@@ -6,18 +6,17 @@ use wmall_rbft::PublicKey;
 
 use crate::{Code, Module, body};
 
-/// Gives the sender other keys. A transaction signed with the former keys that is not in a block yet becomes
-/// void.
+/// Replaces the sender's keys. Pending transactions that rely on the previous keys become invalid.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct SetKeys {
-    /// 1 to 16, in rising order, each once.
+    /// The new keys: 1 to 16, in strictly ascending order.
     pub keys: Vec<PublicKey>,
-    /// How many of them have to sign.
+    /// Number of these keys that must sign.
     pub threshold: u8,
 }
 
 impl SetKeys {
-    /// As the body of a transaction.
+    /// Encodes the action as a transaction body.
     pub fn body(&self) -> Body {
         body::<Keys>(self)
     }

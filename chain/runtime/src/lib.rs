@@ -1,13 +1,13 @@
-//! The modules of the chain, and what they are put together from: a new one is a file and a line in
+//! The chain's transaction modules, and the dispatch to them. To add a module, add a file and a match arm in
 //! [`Modules::run`].
 //!
 //! | number | module | what it does |
 //! |---|---|---|
-//! | 1 | [`assets`] | makes assets, issues, burns and moves their units |
-//! | 2 | [`records`] | keeps data under a topic |
-//! | 3 | [`keys`] | gives an account other keys |
-//! | 4 | [`council`] | gives the next epoch other validators and parameters |
-//! | 5 | [`duties`] | what validators tell of themselves and of each other |
+//! | 1 | [`assets`] | creates assets, and issues, burns and transfers their units |
+//! | 2 | [`records`] | publishes data under a topic |
+//! | 3 | [`keys`] | replaces an account's keys |
+//! | 4 | [`council`] | sets the validators and parameters of the next epoch |
+//! | 5 | [`duties`] | records validators' addresses, rejoin requests and evidence of equivocation |
 
 #![warn(missing_docs)]
 #![cfg_attr(
@@ -41,28 +41,28 @@ use wmall_ledger::{AccountId, AssetId, Body, Context, Runtime, Transaction, Unsi
 pub use codes::{Code, explain};
 pub use statement::{BadStatement, Change, Statement};
 
-/// A module of a chain.
+/// A module that executes one family of transactions.
 trait Module {
-    /// Its number in transactions, which never changes.
+    /// The module's number in transaction bodies. It must never change.
     const NUMBER: u16;
-    /// Its words.
+    /// The actions that the module accepts.
     type Act: Encode + Decode<()>;
 
-    /// Carries out one of them.
+    /// Executes an action.
     fn run(act: Self::Act, context: &mut Context<'_, '_>) -> Result<(), Code>;
 
-    /// Carries out what one of them has scheduled.
+    /// Runs an action that the module scheduled earlier.
     fn run_due(_: &[u8], _: &mut Context<'_, '_>) -> Result<(), Code> {
         Err(Code::Malformed)
     }
 
-    /// Accounts that it names, beside the sender's.
+    /// Returns the accounts that an action involves, other than the sender.
     fn named(_: Self::Act) -> Vec<AccountId> {
         Vec::new()
     }
 }
 
-/// All modules of this version.
+/// The runtime with all modules of this release.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Modules;
 
@@ -70,7 +70,7 @@ fn run<M: Module>(payload: &[u8], context: &mut Context<'_, '_>) -> Result<(), C
     M::run(decode(payload).map_err(|_| Code::Malformed)?, context)
 }
 
-/// Accounts whose users want to hear of a transaction: the sender's, those that it names, and who pays.
+/// Returns the accounts that a transaction involves: the sender, the recipients and the fee payer.
 pub fn accounts(unsigned: &Unsigned) -> BTreeSet<AccountId> {
     let Body { module, payload } = &unsigned.body;
     let named = match *module {
@@ -91,7 +91,7 @@ pub fn outgoing(body: &Body, asset: AssetId) -> u64 {
     }
 }
 
-/// An act in a few words, for people.
+/// Returns a short human-readable description of a transaction body.
 pub fn describe(body: &Body) -> String {
     let described = match body.module {
         assets::Assets::NUMBER => decode(&body.payload).map(|act: assets::Act| act.to_string()),

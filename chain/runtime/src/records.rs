@@ -1,4 +1,5 @@
-//! Data that the chain keeps in its blocks, for those who follow a topic. The state has none of it.
+//! The records module: publishes data to the subscribers of a topic. The data is stored in blocks only, not
+//! in the state.
 
 use std::fmt;
 
@@ -7,27 +8,27 @@ use wmall_ledger::{Body, Context, decode};
 
 use crate::{Code, Module, body};
 
-/// The most bytes of a record.
+/// Maximum size of a record's data in bytes.
 pub const MAX_DATA: usize = 64 << 10;
-/// The most bytes of a topic.
+/// Maximum length of a topic in bytes.
 pub const MAX_TOPIC: usize = 64;
 
-/// A record.
+/// Data to publish under a topic.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct Record {
-    /// 1 to [`MAX_TOPIC`] bytes.
+    /// The topic, 1 to [`MAX_TOPIC`] bytes long.
     pub topic: String,
-    /// At most [`MAX_DATA`] bytes.
+    /// The data, at most [`MAX_DATA`] bytes.
     pub data: Vec<u8>,
 }
 
 impl Record {
-    /// As the body of a transaction.
+    /// Encodes the record as a transaction body.
     pub fn body(&self) -> Body {
         body::<Records>(self)
     }
 
-    /// The record of a transaction, if it is one.
+    /// Decodes a transaction body, or returns `None` if it is not a record.
     pub fn of(body: &Body) -> Option<Self> {
         (body.module == Records::NUMBER).then(|| decode(&body.payload).ok())?
     }
@@ -54,7 +55,7 @@ impl Module for Records {
             let reason = format!("the record has {} bytes, but the limit is {MAX_DATA}", data.len());
             return Err(context.reject(Code::OutOfBounds, reason));
         }
-        // The data itself stands in the block. The event says where.
+        // The data is already in the block, so the event carries only the transaction id.
         context.emit(topic, context.id.0.to_vec());
         Ok(())
     }

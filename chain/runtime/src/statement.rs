@@ -1,13 +1,13 @@
-//! An account's statement: each change of its balance of an asset, as it follows from transactions that
-//! somebody serves.
+//! Account statements: rebuilds every change of an account's balance of one asset from transactions served by
+//! an untrusted node.
 //!
-//! The state has a hash over all changes of a balance ([`Holding::head`]), so a statement that leads to the
-//! same hash is complete and true, whoever has served the transactions.
+//! The state has a hash chain over all changes of a balance ([`Holding::head`]). A statement that yields the
+//! same hash is therefore complete and correct, whichever node served the transactions.
 //!
-//! Deliberately absent: the accounts that modules own, since fees reach them without a transaction. Two
-//! things can't be told from transactions, and a statement is refused where they matter: that scheduled units
-//! came a block late, since more than [`wmall_ledger::DUE_AT_ONCE`] acts were due at once, and that fees were
-//! paid in another asset before the council changed that.
+//! Module accounts are not supported, since fees reach them without a transaction. Two cases cannot be
+//! derived from transactions, and make a statement fail: a scheduled transfer was deferred because more than
+//! [`wmall_ledger::DUE_AT_ONCE`] actions were due in one block, or the council has since changed the fee
+//! asset.
 
 use std::collections::BTreeMap;
 
@@ -17,40 +17,40 @@ use wmall_rbft::Time;
 use crate::Module;
 use crate::assets::{Act, Assets, scheduled};
 
-/// Units that an account got or gave.
+/// One credit or debit of an account.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Change {
-    /// The transaction that it follows from.
+    /// The transaction that caused the change.
     pub by: TransactionId,
-    /// When: the time of the transaction's block, or the time that units were scheduled for.
+    /// Time of the transaction's block, or the due time of a scheduled transfer.
     pub time: Time,
-    /// The account that had the units before, or has them now. The account itself where units were made or
-    /// destroyed.
+    /// The counterparty. For an issue or a burn, this is the account itself.
     pub other: AccountId,
-    /// Units before it.
+    /// Balance before the change, in units.
     pub before: u64,
-    /// Units behind it.
+    /// Balance after the change, in units.
     pub balance: u64,
 }
 
-/// Why transactions are no statement.
+/// Why a list of transactions does not yield a valid statement.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum BadStatement {
-    /// One of them is missing, or is not what was executed; or they don't tell all (see above).
+    /// The result does not match the proven holding. A transaction is missing or altered, a scheduled
+    /// transfer was deferred, or the fee asset has changed.
     #[error(
         "the transactions do not match the {entries} balance changes recorded in the state: a transaction \
          is missing or altered, a scheduled transfer was deferred, or the fee asset has changed"
     )]
     Differs {
-        /// Changes by the state.
+        /// Number of balance changes according to the state.
         entries: u64,
     },
-    /// More units than the account had, or than can be counted.
+    /// This transaction would overdraw or overflow the balance, or cannot be decoded.
     #[error("transaction {0} is inconsistent with the account's previous balance")]
     Balance(TransactionId),
 }
 
-/// A statement that is being made.
+/// Builds and verifies a statement for one account and asset.
 #[derive(Debug, Clone)]
 pub struct Statement {
     account: AccountId,
@@ -58,20 +58,21 @@ pub struct Statement {
     fees: AssetId,
     holding: Holding,
     changes: Vec<Change>,
-    /// Units for the account that wait for their time, in the order in which they come.
+    /// Scheduled transfers to the account that are not yet due, in execution order.
     waiting: BTreeMap<(Time, usize), (TransactionId, u64)>,
     scheduled: usize,
 }
 
 impl Statement {
-    /// Begins with what the account had at the genesis.
+    /// Starts a statement from `first`, the account's holding at genesis. `fees` is the asset in which fees
+    /// are paid.
     pub fn new(account: AccountId, fees: AssetId, first: Holding) -> Self {
         let (changes, waiting) = (Vec::new(), BTreeMap::new());
         Self { account, fees, holding: first, changes, waiting, scheduled: 0 }
     }
 
-    /// Adds a transaction of a block of this time, by the code and the fee of its receipt. All that concern
-    /// the account have to come, in their order.
+    /// Adds a transaction, given its block time and the code and fee from its receipt. Every transaction that
+    /// involves the account must be added, in execution order.
     pub fn add(
         &mut self,
         time: Time,
@@ -136,7 +137,7 @@ impl Statement {
         }
     }
 
-    /// Units come before the transactions of the first block whose time is theirs.
+    /// Credits the scheduled transfers that are due at `now`. A block runs them before its transactions.
     fn arrive(&mut self, now: Time) -> Result<(), BadStatement> {
         while let Some(first) = self.waiting.first_entry().filter(|first| first.key().0 <= now) {
             let ((time, _), (by, units)) = first.remove_entry();
@@ -158,7 +159,8 @@ impl Statement {
         Ok(())
     }
 
-    /// Holds it against what the state had of the account at a checkpoint of this time.
+    /// Verifies the statement against `proven`, the account's holding at a checkpoint with this `time`, and
+    /// returns the changes.
     pub fn finish(mut self, time: Time, proven: &Holding) -> Result<Vec<Change>, BadStatement> {
         self.arrive(time)?;
         let entries = proven.entries;

@@ -1,6 +1,5 @@
-//! The ledger with its modules: what each thing that goes wrong is answered with, and random histories
-//! against a naive model. After every block the supply of each asset is the sum of its balances, and every
-//! account proves all it has.
+//! Tests of the ledger with its modules: the result of each kind of failure, and random histories compared
+//! with a naive model. After every block, the proven balances must add up to the supply.
 
 use std::collections::BTreeMap;
 
@@ -58,7 +57,7 @@ fn first_validator(who: u8) -> FirstValidator {
     FirstValidator { key: public(who), address: format!("validator-{who}:7500") }
 }
 
-/// Ten accounts with a thousand points each, of which the first is the issuer.
+/// Returns a genesis in which ten accounts have 1,000 points each. Account 0 is the issuer.
 fn genesis(fees: FeeRule) -> Genesis {
     let balances = (0..10).map(|who| (account(who), 1000)).collect();
     let points = FirstAsset { name: "points".into(), decimals: 2, issuer: account(0), balances };
@@ -74,13 +73,13 @@ fn genesis(fees: FeeRule) -> Genesis {
     }
 }
 
-/// A chain, and all that is to be known of it.
+/// An in-memory chain with its full state.
 struct Chain {
     id: ChainId,
     state: BTreeMap<Key, Vec<u8>>,
     sequence: u64,
     epoch: Epoch,
-    /// The time of its first block, but for a millisecond.
+    /// Base time in milliseconds: block n has the time `now + n`.
     now: u64,
     parent: Digest,
     /// The chain's id and the hashes of all blocks.
@@ -128,7 +127,7 @@ impl Chain {
         done
     }
 
-    /// One transaction in a block of its own: its code and fee, or why it was passed over.
+    /// Runs one transaction in its own block. Returns its code and fee, or why it was skipped.
     fn one(&mut self, transaction: Transaction) -> Result<(u16, u64), Skipped> {
         match self.run(vec![transaction]).outcomes.remove(0) {
             Outcome::Done(receipt) => Ok((receipt.code, receipt.fee)),
@@ -142,7 +141,7 @@ impl Chain {
         AccountProof::balance(&holdings, POINTS)
     }
 
-    /// Only issuing and burning change the supply.
+    /// Asserts that the supply equals the sum of all balances.
     fn check(&self) {
         let everybody = (0..12).map(account).chain([pot(0, "fees"), pot(1, "scheduled")]);
         let sum: u64 = everybody.map(|id| self.balance(&id)).sum();
@@ -165,19 +164,19 @@ fn what_can_go_wrong_has_an_answer_of_its_own() {
     let code = |code: Code| Ok((code as u16, 0));
     assert_eq!(chain.one(signed(chain.act(1, 0, transfer(2, 5)), &[1])), done);
     assert_eq!((chain.balance(&account(1)), chain.balance(&account(2))), (995, 1005));
-    // The nonce, used, missing and of another lane.
+    // A used nonce, a nonce gap, and an independent lane.
     assert_eq!(chain.one(signed(chain.act(1, 0, transfer(2, 5)), &[1])), Err(Skipped::Used));
     assert_eq!(chain.one(signed(chain.act(1, 2, transfer(2, 5)), &[1])), Err(Skipped::Gap { next: 1 }));
     let aside = Unsigned { lane: 15, ..chain.act(1, 0, transfer(2, 5)) };
     assert_eq!(chain.one(signed(aside, &[1])), done);
-    // Time.
+    // Expired, or expiring too far in the future.
     for until in [NOW, NOW + 86_400_000 + 100] {
         let late = Unsigned { valid_until_ms: until, ..chain.act(1, 1, transfer(2, 5)) };
         assert_eq!(chain.one(signed(late, &[1])), Err(Skipped::Expired));
     }
-    // Signers.
+    // An unauthorized signer.
     assert_eq!(chain.one(signed(chain.act(1, 1, transfer(2, 5)), &[2])), Err(Skipped::NotAllowed));
-    // Bodies: each uses a nonce, and has no effect.
+    // Invalid bodies: each consumes a nonce and has no other effect.
     let to_many = |count| Act::Transfer { asset: POINTS, outputs: vec![(account(3), 1); count] }.body();
     let rising = |count| Vec::from_iter(std::collections::BTreeSet::from_iter((0..count).map(public)));
     let many_keys = |count| SetKeys { keys: rising(count), threshold: 1 }.body();
@@ -206,12 +205,12 @@ fn what_can_go_wrong_has_an_answer_of_its_own() {
         assert_eq!(chain.one(signed(chain.act(1, nonce, body), &[1])), code(expected), "{expected:?}");
     }
     assert_eq!(chain.balance(&account(1)), before);
-    // To oneself: nothing moves. More than can be counted: nothing is made.
+    // A transfer to self leaves the balance unchanged. An issue that would overflow fails.
     assert_eq!(chain.one(signed(chain.act(3, 0, transfer(3, 10)), &[3])), done);
     assert_eq!(chain.balance(&account(3)), 1000);
     let most = Act::Issue { asset: POINTS, to: account(0), units: u64::MAX }.body();
     assert_eq!(chain.one(signed(chain.act(0, 0, most), &[0])), code(Code::Overflow));
-    // The most outputs, and the most keys.
+    // The maximum numbers of outputs and keys are accepted.
     for (nonce, body) in (0..).zip([to_many(256), many_keys(16)]) {
         assert_eq!(chain.one(signed(chain.act(2, nonce, body), &[2])), done);
     }
@@ -227,7 +226,7 @@ fn scheduled_units_come_with_the_first_block_of_their_time() {
         let found = chain.one(signed(cheap(chain.act(1, nonce, bad)), &[1]));
         assert_eq!(found.unwrap().0, Code::OutOfBounds as u16);
     }
-    // More at once than a block carries out. The earliest is the last one sent.
+    // Schedule more actions than one block runs. The last one sent is due first.
     let count = DUE_AT_ONCE as u64 + 10;
     let due = at(&chain, 5);
     let act = |nonce| signed(cheap(chain.act(3, nonce, later(1, due + u64::from(nonce < count - 1)))), &[3]);
@@ -239,7 +238,7 @@ fn scheduled_units_come_with_the_first_block_of_their_time() {
     }
     let waits = [(1, Some(due + 1)), (DUE_AT_ONCE as u64 + 1, Some(due + 1)), (count, None)];
     for (given, next) in waits {
-        // They are there for the transactions of the same block.
+        // Transactions in the same block can already spend the credited units.
         let nonce = waits.iter().position(|wait| wait.0 == given).unwrap() as u64;
         let spent = signed(cheap(chain.act(2, nonce, transfer(4, 1000 * u64::from(nonce == 0) + 1))), &[2]);
         let done = chain.run(vec![spent]);
@@ -287,21 +286,21 @@ fn an_account_acts_by_as_many_keys_as_it_says() {
 fn fees_are_paid_whatever_the_body_does_and_by_whom_it_says() {
     let mut chain = Chain::new(FeeRule { asset: POINTS, base: 10, per_byte: 0, per_leaf: 100 });
     let with = |unsigned: Unsigned, max_fee: u64| Unsigned { max_fee, ..unsigned };
-    // The sender's first use adds its keys and nonces to the state.
+    // The sender's first transaction also pays for adding its account to the state.
     assert_eq!(
         chain.one(signed(with(chain.act(1, 0, transfer(2, 5)), 109), &[1])),
         Err(Skipped::CannotPay { fee: 110 })
     );
     assert_eq!(chain.one(signed(with(chain.act(1, 0, transfer(2, 5)), 110), &[1])), Ok((0, 110)));
     assert_eq!((chain.balance(&account(1)), chain.balance(&pot(0, "fees"))), (885, 110));
-    // A body that fails costs as much as none.
+    // A failed body pays only the minimum fee.
     let failed = chain.one(signed(with(chain.act(1, 1, transfer(2, 5000)), 500), &[1]));
     assert_eq!(failed, Ok((Code::TooLittle as u16, 10)));
-    // One that adds more than the sender would pay for has no effect.
+    // A body that adds more keys than `max_fee` covers has no effect.
     let newcomer = transfer(11, 5);
     assert_eq!(chain.one(signed(with(chain.act(1, 2, newcomer.clone()), 50), &[1])), Ok((1, 10)));
     assert_eq!(chain.one(signed(with(chain.act(1, 3, newcomer), 200), &[1])), Ok((0, 110)));
-    // Somebody else pays, and has to agree.
+    // A separate fee payer must sign too.
     let paid = Unsigned { fee_payer: Some(account(4)), ..with(chain.act(1, 4, transfer(2, 5)), 500) };
     assert_eq!(chain.one(signed(paid.clone(), &[1])), Err(Skipped::NotAllowed));
     let before = chain.balance(&account(4));
@@ -318,7 +317,7 @@ fn what_is_no_good_transaction_is_refused_without_any_state() {
     let mut twice = good.clone();
     twice.signatures[1] = twice.signatures[0];
     assert_eq!(check(&twice), Err(Rejected::Signers));
-    // A relay can't add a signature of its own and make it dearer.
+    // A relay cannot raise the fee by adding its own signature.
     let mut dearer = good.clone();
     let id = dearer.unsigned.id();
     dearer.signatures.push(Signed { key: public(3), signature: key(3).sign(&id.0).to_bytes() });
@@ -355,22 +354,22 @@ fn a_proof_is_of_one_account_in_one_state_and_shows_all_of_it() {
     assert_eq!(found, [(0, 1000), (1, 7), (2, 7), (3, 7), (4, 7), (5, 7)]);
     assert!(proof.verify(&root, &account(3)).is_err());
     assert!(proof.verify(&Digest([1; 32]), &account(2)).is_err());
-    // One balance alone, and one that is not there.
+    // Proofs of a single balance and of an absent one.
     for (asset, expected) in [(3, true), (9, false)] {
         let key = holding_key(&account(2), AssetId(asset));
         let proof = prove_key(&pairs, &key);
         assert_eq!(proof.verify(&root, &key).map(|found| found.is_some()), Ok(expected));
         assert!(proof.verify(&Digest([1; 32]), &key).is_err());
     }
-    // A name that has no more than its first half in common with an account's is another one.
+    // An id that shares only its first half with an account's id cannot act as that account.
     let mut alias = account(1);
     alias.0[31] ^= 1;
     let as_alias = Unsigned { sender: alias, ..chain.act(1, 5, transfer(2, 1)) };
     assert_eq!(chain.one(signed(as_alias, &[1])), Err(Skipped::NotAllowed));
-    // An account that nobody has heard of has nothing, provably.
+    // An unknown account is proven to be empty.
     let nobody = AccountId([200; 32]);
     assert_eq!(prove(&pairs, &nobody).verify(&root, &nobody), Ok((None, vec![])));
-    // A leaf that is left out, or another balance, is no proof.
+    // Flipping a bit in any byte invalidates the proof.
     let bytes = encode(&proof);
     for at in 0..bytes.len() {
         let mut changed = bytes.clone();
@@ -381,7 +380,7 @@ fn a_proof_is_of_one_account_in_one_state_and_shows_all_of_it() {
     }
 }
 
-/// Changes pages as a validator does.
+/// Applies writes to the pages as a validator does, and returns the new root.
 fn root_by_pages(
     pages: &mut BTreeMap<wmall_ledger::PageId, Vec<u8>>,
     writes: &wmall_ledger::Writes,
@@ -392,7 +391,8 @@ fn root_by_pages(
     updated.root
 }
 
-/// Some 6,000 transactions; `make soak` has a million.
+/// Returns the number of random histories. The default gives about 6,000 transactions; `make soak` runs a
+/// million.
 #[expect(clippy::disallowed_methods, reason = "how often is no input of the ledger")]
 fn histories() -> u32 {
     std::env::var("WMALL_LEDGERS").map_or(200, |n| n.parse().unwrap())
@@ -401,8 +401,8 @@ fn histories() -> u32 {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(histories()))]
 
-    /// Random transfers, issues and burns, several to a block: balances are those of a model that knows only
-    /// sums, and the root of the pages is that of `build_trie` over all leaves.
+    /// Runs random transfers, issues and burns, several per block. The balances must match a simple model,
+    /// and the root of the pages must match `build_trie` over all leaves.
     #[test]
     fn random_histories_agree_with_a_naive_model(
         acts in proptest::collection::vec((0u8..10, 0u8..12, 0u64..1500, 0u8..8), 1..60),
@@ -442,7 +442,7 @@ proptest! {
     }
 }
 
-/// A transaction that is taken and then passed over fills a block and pays nothing.
+/// Otherwise a transaction could be admitted and then skipped, taking up block space without paying.
 #[test]
 fn the_check_on_arrival_asks_the_fee_that_a_block_asks() {
     let mut chain = Chain::new(FeeRule { base: 1, per_leaf: 10, ..FeeRule::FREE });

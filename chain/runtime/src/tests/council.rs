@@ -1,4 +1,4 @@
-//! Decisions of the council, and acts of validators.
+//! Tests of council actions and of validators' system transactions.
 
 use wmall_ledger::{Checkpoint, FREE_ACTS, Frontier, REMEMBERED, Seats, council};
 use wmall_rbft::{Config, Ed25519Signer, Evidence, Nonce, Seat, Signer, View, Vote, VoteKind};
@@ -55,11 +55,11 @@ fn the_council_gives_the_next_epoch_its_validators() {
     let (asked, change) = (Sequence(chain.sequence), change.unwrap());
     assert!(matches!(outcome, Outcome::Done(receipt) if receipt.code == 0));
     assert_eq!((change.asked(), change.keys()), (asked, &wanted.map(public)[..]));
-    // One change an epoch; it is told again with each block until the epoch ends.
+    // Only one change is allowed per epoch, and every block reports it until the epoch ends.
     let again = ask(&mut chain, membership(&[20, 21, 22, 23], vec![]), &[30, 32]);
     assert_eq!(again.1.as_ref(), Some(&change));
     assert_eq!(code(again), Ok((Code::ChangeDue as u16, true)));
-    // Parameters wait for the next epoch, and the last ones count.
+    // Parameters take effect with the next epoch, and the last ones set apply.
     let fees = |base| FeeRule { asset: POINTS, base, per_byte: 0, per_leaf: 0 };
     let with = |fees| Parameters { fees, ..Parameters::default() };
     let nowhere = FeeRule { asset: AssetId(9), ..fees(1) };
@@ -77,7 +77,7 @@ fn the_council_gives_the_next_epoch_its_validators() {
         );
     }
     assert_eq!(chain.one(signed(chain.act(1, 1, transfer(2, 5)), &[1])), Ok((0, 0)));
-    // The checkpoint tells of the change, and of all blocks.
+    // The checkpoint has the pending change and the root over all blocks.
     let done = chain.run(vec![]);
     let place = (state_root(&chain.state), chain.state.len() as u64);
     let checkpoint = Checkpoint::behind(&done.header, &chain.state, place).unwrap();
@@ -86,12 +86,12 @@ fn the_council_gives_the_next_epoch_its_validators() {
     let mut history = Frontier::default();
     chain.blocks.iter().for_each(|block| history.push(block));
     assert_eq!(checkpoint.history, history.root());
-    // The next epoch has them, and a word of the one before it is nothing any more.
+    // In the next epoch no change is pending, and the new fees apply.
     chain.epoch = Epoch(1);
     assert_eq!(chain.run(vec![]).change, None);
     assert_eq!(chain.one(signed(chain.act(1, 2, transfer(2, 5)), &[1])), Err(Skipped::CannotPay { fee: 2 }));
-    // The council pays nothing, so no fee locks it out. The word of one that joins is good for some epochs,
-    // and not for ever.
+    // The council pays no fees, so it cannot be locked out. A readiness statement expires after `REMEMBERED`
+    // epochs.
     for (epoch, expected) in [(REMEMBERED + 1, Code::NotReady as u16), (REMEMBERED, 0)] {
         let mut later = Chain { epoch: Epoch(epoch), state: chain.state.clone(), ..Chain::free() };
         let body = membership(&[20, 21, 22, 26], vec![ready(&chain, 0, 26)]);
@@ -126,32 +126,32 @@ fn validators_tell_of_themselves_and_of_each_other_for_free() {
     let moved = Duty::Address("elsewhere:7500".into());
     assert_eq!(code(emit(&mut chain, 20, moved.clone())), Ok((0, 0)));
     assert_eq!(code(emit(&mut chain, 8, moved.clone())), Err(Skipped::CannotPay { fee: 1 }), "it is none");
-    // Evidence is noted once, and must be some.
+    // Evidence is recorded only once, and must be valid.
     let (good, harmless, unknown) = (evidence(&chain, 2, 0), evidence(&chain, 1, 0), evidence(&chain, 2, 1));
     assert_eq!(code(emit(&mut chain, 21, good.clone())), Ok((0, 1)));
     assert_eq!(code(emit(&mut chain, 20, good.clone())), Ok((0, 0)));
     for duty in [harmless, unknown] {
         assert_eq!(code(emit(&mut chain, 21, duty)), Ok((Code::BadEvidence as u16, 0)));
     }
-    // One that has lost its memory begins anew in the next epoch. A later joiner asks again.
+    // A validator that lost its vote log rejoins in the next epoch. A second one has to retry later.
     let (outcome, change) = emit(&mut chain, 23, Duty::Rejoin { nonce: Nonce(5) });
     assert_eq!(code((outcome, change.clone())), Ok((0, 0)));
     assert_eq!(change.unwrap().keys(), (20..24).map(public).collect::<Vec<_>>());
     let late = emit(&mut chain, 22, Duty::Rejoin { nonce: Nonce(6) });
     assert_eq!(code(late), Ok((Code::ChangeDue as u16, 0)));
-    // Free so many times a day.
+    // Only `FREE_ACTS` transactions per day are free.
     for _ in 1..FREE_ACTS - 1 {
         assert_eq!(code(emit(&mut chain, 20, moved.clone())), Ok((0, 0)));
     }
     assert_eq!(code(emit(&mut chain, 20, moved.clone())), Err(Skipped::CannotPay { fee: 1 }));
-    // A validator that claims to have lost its memory all the time leaves time for other changes.
+    // Rejoins are rate-limited, so that one validator cannot block other changes.
     chain.epoch = Epoch(1);
     let again = Duty::Rejoin { nonce: Nonce(8) };
     assert_eq!(code(emit(&mut chain, 23, again.clone())), Ok((Code::TooSoon as u16, 0)));
     chain.now += 86_400_000;
     assert_eq!(code(emit(&mut chain, 23, again)), Ok((0, 0)));
     assert_eq!(code(emit(&mut chain, 20, moved)), Ok((0, 0)));
-    // Evidence is judged by the set of its epoch, as long as that is known.
+    // Evidence is verified against the validator set of its epoch, for as long as that set is kept.
     for (epoch, expected) in [(7, 0), (8, Code::BadEvidence as u16)] {
         chain.epoch = Epoch(epoch);
         assert_eq!(code(emit(&mut chain, 21, good.clone())), Ok((expected, 0)), "in epoch {epoch}");

@@ -1,6 +1,6 @@
-//! A chain of 200 blocks that every later version has to replay to the same checkpoints. Its transactions lie
-//! in `golden/chain.bin`, the digests of its checkpoints in `golden/checkpoints.txt`. A short one beside it
-//! has the acts that it lacks: `golden/acts.bin` and `acts.txt`.
+//! A golden chain of 200 blocks that every later version must replay to the same checkpoints.
+//! `golden/chain.bin` has its transactions, and `golden/checkpoints.txt` the checkpoint digests. A second,
+//! short chain covers the remaining actions: `golden/acts.bin` and `acts.txt`.
 
 use std::path::Path;
 
@@ -18,8 +18,8 @@ struct Golden {
     blocks: Vec<Vec<Transaction>>,
 }
 
-/// Executes a block, and begins the next epoch where one is due. Returns the digest of a checkpoint behind
-/// it.
+/// Executes a block, and starts the next epoch if one is due. Also returns the checkpoint digest if the block
+/// is at a boundary.
 fn step(chain: &mut Chain, transactions: Vec<Transaction>) -> (Executed, Option<String>) {
     let done = chain.run(transactions);
     let place = (state_root(&chain.state), chain.state.len() as u64);
@@ -32,7 +32,7 @@ fn step(chain: &mut Chain, transactions: Vec<Transaction>) -> (Executed, Option<
     (done, is_due.then(|| AccountId(checkpoint.digest().0).to_string()))
 }
 
-/// Executes a chain, and holds its checkpoints against those of before.
+/// Replays a chain, and compares its checkpoint digests with the recorded ones.
 fn replay(bytes: &[u8], expected: &str) -> Chain {
     let Golden { genesis, blocks } = decode(bytes).unwrap();
     let mut chain = Chain::of(&genesis);
@@ -57,8 +57,7 @@ fn the_golden_chains_come_to_the_same_checkpoints() {
     assert_eq!((acts.sequence, acts.epoch), (40, Epoch(0)));
 }
 
-/// Makes the golden chain anew. Once a chain runs anywhere, a version that needs this can't follow it any
-/// more.
+/// Regenerates the golden chain. A version that needs this can no longer follow any existing chain.
 #[test]
 #[ignore = "writes the files that the test above reads"]
 fn make_the_golden_chain() {
@@ -131,8 +130,8 @@ fn save([name, digests]: [&str; 2], golden: &Golden, checkpoints: &[String]) {
     std::fs::write(folder.join(digests), checkpoints.join("\n") + "\n").unwrap();
 }
 
-/// Makes the second one: units that come later, all lanes, and acts by which validators tell of themselves
-/// and of others.
+/// Regenerates the second chain, which covers scheduled transfers, all nonce lanes, address changes and
+/// evidence.
 #[test]
 #[ignore = "writes the files that the test above reads"]
 fn make_the_golden_chain_of_acts() {

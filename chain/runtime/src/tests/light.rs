@@ -1,4 +1,4 @@
-//! A client that has nothing but the genesis, and does not believe anybody.
+//! Tests of the light client, which trusts only the genesis.
 
 use wmall_ledger::{
     CertifiedCheckpoint, Checkpoint, FinalReceipt, LightClient, NotProven, OrderedTransaction, council,
@@ -9,7 +9,7 @@ use wmall_rbft::{Batch, Certificate, Committed, Ed25519Signer, Proposal, Seat, V
 use super::*;
 use crate::council::{Act, Ready};
 
-/// The checkpoint behind the last block, signed by these, who have the seats from 0 on.
+/// Builds the checkpoint after the last block, signed by the keys in `by` as validators 0, 1 and so on.
 fn certify(chain: &Chain, done: &Executed, by: &[u8]) -> CertifiedCheckpoint {
     let place = (state_root(&chain.state), chain.state.len() as u64);
     endorse(chain, Checkpoint::behind(&done.header, &chain.state, place).unwrap(), by)
@@ -55,7 +55,7 @@ fn a_client_with_the_genesis_knows_what_is_final() {
     for index in 1..5 {
         assert_eq!(check(&client, &proof(index, first.checkpoint.clone())), Ok(()));
     }
-    // A lie anywhere shows.
+    // Tampering with any part is detected.
     let lie = |change: fn(&mut FinalReceipt)| {
         let mut found = first.clone();
         change(&mut found);
@@ -68,7 +68,7 @@ fn a_client_with_the_genesis_knows_what_is_final() {
     assert_eq!(lie(|found| found.checkpoint.checkpoint.epoch.0 = 1), NotProven::UnknownEpoch(Epoch(1)));
     let strangers = proof(0, certify(&chain, &last, &[5, 6, 7, 8]));
     assert!(matches!(check(&client, &strangers), Err(NotProven::Certificate(_))));
-    // The validators of the next epoch are known by a checkpoint of this one.
+    // The client learns the next epoch's validators from a checkpoint of this epoch.
     let ready = Ready::sign(&chain.id, Epoch(0), "there:1".into(), (public(25), &Ed25519Signer(key(25))));
     let keys = [25, 20, 21, 22].map(public).to_vec();
     let change = Act::Membership { keys, joining: vec![ready] }.body();
@@ -80,12 +80,12 @@ fn a_client_with_the_genesis_knows_what_is_final() {
     assert_eq!(client.check(&later, &Zip215), Err(NotProven::UnknownEpoch(Epoch(1))));
     client.follow(&told, &Zip215).unwrap();
     assert_eq!(client.check(&later, &Zip215), Ok(()));
-    // Stolen keys of the former epoch can't replace validators that are known.
+    // Stolen keys of the previous epoch cannot replace a validator set that is already known.
     let mut forged = told.checkpoint.clone();
     forged.next = forged.next.map(|(end, _)| (end, [5, 6, 7, 8].map(public).to_vec()));
     let forged = endorse(&chain, forged, &[20, 21, 22, 23]);
     assert_eq!(client.follow(&forged, &Zip215), Err(NotProven::OtherValidators(Epoch(1))));
-    // And once the next epoch ends they prove nothing any more.
+    // Once a further epoch is known, those keys are no longer trusted at all.
     let mut ends = later.checkpoint.clone();
     ends.next = Some((Sequence(50), [20, 21, 22, 23].map(public).to_vec()));
     client.follow(&endorse(&chain, ends, &[25, 20, 21, 22]), &Zip215).unwrap();

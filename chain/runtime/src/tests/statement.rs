@@ -1,5 +1,5 @@
-//! Statements against the histories that the state has: of random transfers, issues, burns, scheduled units
-//! and fees.
+//! Checks statements against the balance histories in the state, for random transfers, issues, burns,
+//! scheduled transfers and fees.
 
 use wmall_ledger::Holding;
 
@@ -9,7 +9,7 @@ use crate::{BadStatement, Change, Statement};
 /// The block's time, the transaction, and the code and fee of its receipt.
 type Served = (Time, Transaction, (u16, u64));
 
-/// The holding of the points by a state, if there is one.
+/// Returns an account's holding of points in `state`, or an empty holding.
 fn holding(state: &BTreeMap<Key, Vec<u8>>, of: &AccountId) -> Holding {
     let none = Holding { asset: POINTS, balance: 0, entries: 0, head: [0; 32] };
     state.get(&holding_key(of, POINTS)).map_or(none, |bytes| wmall_ledger::decode(bytes).unwrap())
@@ -35,8 +35,8 @@ const FEES: FeeRule = FeeRule { asset: POINTS, base: 1, per_byte: 0, per_leaf: 2
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(200))]
 
-    /// Each account's statement leads to its history in the state. One that lacks a transaction does not, nor
-    /// does one with a transaction that is told to have cost something else.
+    /// Each account's statement matches its history in the state. It fails if a transaction is omitted or a
+    /// fee is misreported.
     #[test]
     fn a_statement_is_complete_or_refused(
         acts in proptest::collection::vec((0u8..10, 0u8..12, 0u64..400, 0u8..9), 1..50),

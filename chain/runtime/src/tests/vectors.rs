@@ -1,5 +1,5 @@
-//! Vectors that `tests/vectors/ledger.py` computes as well, by the text of docs/formats.md: an old chain must
-//! replay to these.
+//! Test vectors that `tests/vectors/ledger.py` computes independently from docs/formats.md. They must not
+//! change, or existing chains would no longer replay.
 
 use wmall_ledger::{Checkpoint, Event, Frontier, TransactionId};
 use wmall_rbft::{Ed25519Signer, Nonce};
