@@ -61,7 +61,10 @@ impl Watch {
             && let Some(missing) = proposal.batches.iter().find(|digest| !node.batches.contains_key(*digest))
         {
             let sequence = proposal.sequence;
-            self.fail(format!("node {} proposes {sequence} and has not stored {missing:?}", node.index));
+            self.fail(format!(
+                "node {} proposed sequence {sequence} without storing batch {missing:?}",
+                node.index
+            ));
         }
     }
 
@@ -78,7 +81,7 @@ impl Watch {
             Message::PrePrepare { vote, .. } | Message::Prepare(vote) => {
                 let known = disk.accepted.get(&vote.vote.sequence);
                 if known.is_some_and(|(proposal, v)| v == vote && proposal.epoch != vote.vote.epoch) {
-                    self.fail(format!("node {} votes for a proposal of another epoch", node.index));
+                    self.fail(format!("node {} voted for a proposal from another epoch", node.index));
                 }
                 kept(&vote.vote, accepted(vote))
             }
@@ -94,7 +97,7 @@ impl Watch {
             _ => true,
         };
         if !on_disk {
-            self.fail(format!("node {} sends what is not on its disk: {}", node.index, message.kind()));
+            self.fail(format!("node {} sent a message before persisting it: {}", node.index, message.kind()));
         }
     }
 
@@ -103,14 +106,14 @@ impl Watch {
         let place = (node.key, v.epoch.0, v.kind, v.view.0, v.sequence.0);
         let first = *self.votes.entry(place).or_insert(v.digest);
         if first != v.digest {
-            self.fail(format!("node {} votes twice: {:?} of {:?}", node.index, v.kind, place));
+            self.fail(format!("node {} cast conflicting {:?} votes at {:?}", node.index, v.kind, place));
         }
     }
 
     /// Execution stays within its bound beyond the real archive, whatever adversaries say of that.
     pub fn within_the_archive(&mut self, node: usize, sequence: Sequence, bound: u64) {
         if sequence.0 > bound {
-            self.fail(format!("node {node} executes {sequence}, and the archive allows {bound}"));
+            self.fail(format!("node {node} executed block {sequence}, beyond the archive bound at {bound}"));
         }
     }
 
@@ -126,27 +129,37 @@ impl Watch {
         let digest = proposal.digest(chain);
         let first = *self.blocks.entry(proposal.sequence).or_insert(digest);
         if first != digest {
-            self.fail(format!("node {}: another block {}", node.index, proposal.sequence));
+            self.fail(format!(
+                "node {} executed a conflicting block at sequence {}",
+                node.index, proposal.sequence
+            ));
         }
         for digest in &proposal.batches {
             match batches.get(digest) {
-                None => {
-                    self.fail(format!("node {}: block {} without its data", node.index, proposal.sequence))
+                None => self.fail(format!(
+                    "node {} executed block {} without its batches",
+                    node.index, proposal.sequence
+                )),
+                Some(batch) if batch.digest() != *digest => {
+                    self.fail("a batch is stored under the wrong digest".into())
                 }
-                Some(batch) if batch.digest() != *digest => self.fail("a batch under another name".into()),
                 Some(_) => {}
             }
         }
         let vote = certificate.vote;
         let about = (vote.kind, vote.sequence, vote.digest, vote.epoch);
         if about != (VoteKind::Commit, proposal.sequence, digest, proposal.epoch) {
-            self.fail(format!("node {}: a certificate of something else", node.index));
+            self.fail(format!("node {} executed a block whose certificate does not match it", node.index));
         }
         match node.sets.get(vote.epoch) {
-            None => self.fail(format!("node {}: a certificate of unknown validators", node.index)),
+            None => self
+                .fail(format!("node {} executed a block certified by an unknown validator set", node.index)),
             Some(set) => {
                 if let Err(error) = certificate.verify(chain, set, self.checker) {
-                    self.fail(format!("node {}: block {}: {error}", node.index, proposal.sequence));
+                    self.fail(format!(
+                        "node {} executed block {} with an invalid certificate: {error}",
+                        node.index, proposal.sequence
+                    ));
                 }
             }
         }
@@ -156,7 +169,7 @@ impl Watch {
     pub fn has_state(&mut self, node: usize, sequence: Sequence, state: Digest) {
         let first = *self.states.entry(sequence).or_insert(state);
         if first != state {
-            self.fail(format!("node {node}: another state at {sequence}"));
+            self.fail(format!("node {node} has a different state at sequence {sequence}"));
         }
     }
 
@@ -164,7 +177,7 @@ impl Watch {
     pub fn begins(&mut self, node: usize, set: &ValidatorSet) {
         let first = *self.epochs.entry(set.epoch().0).or_insert(set.digest());
         if first != set.digest() {
-            self.fail(format!("node {node}: other validators in epoch {}", set.epoch()));
+            self.fail(format!("node {node} has a different validator set in epoch {}", set.epoch()));
         }
     }
 
@@ -173,19 +186,30 @@ impl Watch {
         let Some(replica) = &node.replica else { return };
         let place = (replica.epoch().0, replica.view().0);
         if place < node.highest {
-            self.fail(format!("node {}: from view {:?} back to {place:?}", node.index, node.highest));
+            self.fail(format!(
+                "node {} went back from (epoch, view) {:?} to {place:?}",
+                node.index, node.highest
+            ));
         }
         node.highest = place;
         if replica.executed().0 > replica.stable().0 + window {
-            self.fail(format!("node {}: executed beyond the window", node.index));
+            self.fail(format!("node {} executed beyond the high water mark", node.index));
         }
         // Its window, a checkpoint for each of its boundaries, and one beyond for each seat.
         let log = window as usize + 8 + replica.set().size();
         if replica.log_size() > log {
-            self.fail(format!("node {}: votes of {} sequences in memory", node.index, replica.log_size()));
+            self.fail(format!(
+                "node {} holds votes for {} sequences, above the memory bound",
+                node.index,
+                replica.log_size()
+            ));
         }
         if replica.size() > bound {
-            self.fail(format!("node {}: {} entries in memory", node.index, replica.size()));
+            self.fail(format!(
+                "node {} holds {} entries, above the memory bound",
+                node.index,
+                replica.size()
+            ));
         }
     }
 

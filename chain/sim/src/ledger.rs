@@ -102,7 +102,7 @@ impl Ledger {
     /// The next block. Its batches must be there.
     pub fn execute(&mut self, block: &Committed, batches: &BTreeMap<Digest, Batch>, digest: &Digest) {
         let sequence = block.proposal.sequence;
-        assert_eq!(sequence, self.sequence.next(), "out of order");
+        assert_eq!(sequence, self.sequence.next(), "blocks must be executed in order");
         if self.end().is_some_and(|end| sequence.0 > end)
             && let Some(change) = self.change.take()
         {

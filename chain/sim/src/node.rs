@@ -100,11 +100,15 @@ impl Node {
     /// Comes up with what is on its disk; its state is that of its stable checkpoint.
     pub fn begin(&mut self, chain: ChainId, config: Config, secret: u64, now: Time) -> (Rbft, Vec<Output>) {
         let stable = self.disk.low();
-        self.ledger = self.snapshots.get(&stable).cloned().unwrap_or_else(|| panic!("no state at {stable}"));
+        self.ledger = self
+            .snapshots
+            .get(&stable)
+            .cloned()
+            .unwrap_or_else(|| panic!("no snapshot at sequence {stable}"));
         let change = self.ledger.change.clone();
         let signer = self.signer();
-        let mut replica =
-            Rbft::new(chain, config, (self.key, signer), self.disk.clone()).expect("parameters to run by");
+        let mut replica = Rbft::new(chain, config, (self.key, signer), self.disk.clone())
+            .expect("the configuration should be valid");
         let known = |(digest, batch): (&Digest, &Batch)| KnownBatch {
             digest: *digest,
             origin: batch.origin,
@@ -142,10 +146,10 @@ impl Node {
         // A log that was compacted, and read back from its bytes, is the same memory.
         let mut compacted = Durable::new(self.first.clone());
         for record in self.disk.records() {
-            let read = Record::decode(&record.encode()).expect("a record that was written");
+            let read = Record::decode(&record.encode()).expect("an encoded record should decode");
             compacted.apply(&read);
         }
-        assert_eq!(compacted, self.disk, "records that lead elsewhere");
+        assert_eq!(compacted, self.disk, "the compacted log replays to a different state");
         self.executed_at = 0;
         self.outbox = Outbox::default();
         self.syncing = 0;

@@ -48,17 +48,17 @@ counts! {
     /// Recoveries that came to their end: view, place, state and what is under way.
     Recoveries: "recoveries", 200;
     /// States that were fetched.
-    Updates: "state updates", 50;
+    Updates: "state transfers", 50;
     /// Sources that gave another state than that of the checkpoint, and were passed over.
-    LiedAboutState: "states that were none", 5;
+    LiedAboutState: "false states served", 5;
     /// Times that the state was not to be had within reach.
-    NoSource: "states not to be had", 0;
+    NoSource: "state transfers without a source", 0;
     /// Validators that have forgotten everything.
-    Forgotten: "that forgot", 10;
+    Forgotten: "disks wiped", 10;
     /// And rejoined.
     Rejoins: "rejoined", 5;
     /// Batches that were not taken.
-    Busy: "batches refused", 0;
+    Busy: "batches rejected", 0;
     /// Messages that were lost.
     Lost: "messages lost", 5_000;
     /// Messages that came twice.
@@ -68,21 +68,21 @@ counts! {
     /// Times that the network was parted.
     Partitions: "partitions", 20;
     /// Times that one was cut off just when it had prepared something.
-    Cuts: "cut off when prepared", 20;
+    Cuts: "isolations after prepare", 20;
     /// Crashes.
     Crashes: "crashes", 50;
     /// Of these, with a part of what was written and not synced gone.
-    Torn: "with writes lost", 20;
+    Torn: "crashes with lost writes", 20;
     /// Power cuts of all at once.
-    PowerCuts: "of all at once", 10;
+    PowerCuts: "cluster-wide power cuts", 10;
     /// Syncs that took longer than messages do.
     SlowSyncs: "slow syncs", 1_000;
     /// Times that the archive stood still.
-    Held: "halts of the archive", 50;
+    Held: "archive stalls", 50;
     /// Validators whose clocks are wrong, within the drift that is allowed.
-    Skewed: "wrong clocks", 50;
+    Skewed: "skewed clocks", 50;
     /// Messages that an adversary left out.
-    Omitted: "left out by adversaries", 1_000;
+    Omitted: "messages dropped by adversaries", 1_000;
     /// Batches that it kept to itself.
     Withheld: "batches withheld", 20;
     /// Votes of two kinds, said to one half and the other.
@@ -90,29 +90,29 @@ counts! {
     /// Proposals of two kinds.
     TwoProposals: "equivocating proposals", 20;
     /// Fields that were changed.
-    Changed: "fields changed", 1_000;
+    Changed: "mutated messages", 1_000;
     /// Messages repeated that were said long ago, by anybody.
     Replayed: "replays", 1_000;
     /// Of these, in a later view or epoch.
-    ReplayedLater: "across views and epochs", 100;
+    ReplayedLater: "replays across views or epochs", 100;
     /// False words to who recovers.
-    LiedToRecovering: "lies to who recovers", 100;
+    LiedToRecovering: "false recovery responses", 100;
     /// Answers about what is under way that prove nothing.
-    ForgedPqc: "forged PQC", 20;
+    ForgedPqc: "forged PQC responses", 20;
     /// Views at the end of the numbers.
-    HugeView: "huge views", 10;
+    HugeView: "huge view numbers", 10;
     /// View changes and new views with a certificate inside that proves nothing or something else.
-    NestedCertificate: "invalid certificates inside", 10;
+    NestedCertificate: "invalid nested certificates", 10;
     /// Messages that no core would say, put together of what was heard.
     Composed: "composed", 1_000;
     /// Messages of validators of which there are two.
-    Twins: "messages of twins", 5_000;
+    Twins: "messages from twins", 5_000;
     /// Equivocations that were shown.
-    Evidence: "equivocations shown", 20;
+    Evidence: "equivocations detected", 20;
     /// The judgements of the specification.
-    Reviewed: "acts judged by the specification", 20_000;
+    Reviewed: "actions checked against the specification", 20_000;
     /// Worlds whose signatures were real.
-    Sealed: "worlds of real signatures", 0;
+    Sealed: "worlds with real signatures", 0;
 }
 
 /// The result of a run.
@@ -161,7 +161,7 @@ impl Report {
     /// Faults that happened less often than they must.
     pub fn below_the_floor(&self) -> Vec<String> {
         let below = Count::ALL.iter().filter(|count| self[**count] < count.floor());
-        below.map(|c| format!("{} {}, {} at least are wanted", self[*c], c.word(), c.floor())).collect()
+        below.map(|c| format!("{} {}, expected at least {}", self[*c], c.word(), c.floor())).collect()
     }
 }
 

@@ -125,12 +125,14 @@ impl World {
                     .and_then(|key| self.by_key.get(&key))
                     .is_some_and(|n| self.nodes[*n].byzantine);
                 if !guilty && !self.nodes[index].byzantine {
-                    self.watch.fail(format!("node {index} accuses a correct one: {evidence:?}"));
+                    self.watch.fail(format!("node {index} accused a correct validator: {evidence:?}"));
                 }
             }
             Output::Diverged { sequence, .. } => {
                 if !self.nodes[index].byzantine {
-                    self.watch.fail(format!("node {index} has another state at {sequence} than a quorum"));
+                    self.watch.fail(format!(
+                        "node {index} diverged from the quorum's state at sequence {sequence}"
+                    ));
                 }
             }
             Output::Epoch(set) => {
@@ -156,13 +158,15 @@ impl World {
         }
         if block.proposal.sequence != node.ledger.sequence.next() {
             if !node.byzantine {
-                self.watch.fail(format!("node {index} executes {} out of order", block.proposal.sequence));
+                self.watch
+                    .fail(format!("node {index} executed block {} out of order", block.proposal.sequence));
             }
             return;
         }
         let correct = !node.byzantine;
         if let Some(batch) = self.nobodys(index, block).filter(|_| correct) {
-            self.watch.fail(format!("node {index} executes what nobody has asked for: {batch:?}"));
+            self.watch
+                .fail(format!("node {index} executed a batch that its origin never created: {batch:?}"));
         }
         let node = &mut self.nodes[index];
         if correct {

@@ -91,7 +91,7 @@ impl Spec {
 
     fn fail(&mut self, node: usize, what: impl std::fmt::Display) {
         if self.violation.is_none() {
-            self.violation = Some(format!("by the specification: node {node}: {what}"));
+            self.violation = Some(format!("specification violated by node {node}: {what}"));
         }
     }
 
@@ -190,12 +190,21 @@ impl Spec {
             .map(|(seat, _)| seat)
             .collect();
         if signed.len() < self.quorum(certificate.vote.epoch.0) {
-            self.fail(node, format_args!("goes by a certificate that {} have signed", signed.len()));
+            self.fail(
+                node,
+                format_args!("accepted a certificate with only {} valid signatures", signed.len()),
+            );
         }
         for seat in certificate.seats() {
             let Some(who) = set.key(seat).and_then(|key| self.correct.get(key)).copied() else { continue };
             if !self.histories.get(&who).is_some_and(|h| h.own.contains(&certificate.vote)) {
-                self.fail(node, format_args!("{who} has never cast {:?}", certificate.vote));
+                self.fail(
+                    node,
+                    format_args!(
+                        "accepted a certificate signed by node {who}, which never cast {:?}",
+                        certificate.vote
+                    ),
+                );
             }
         }
     }
@@ -248,7 +257,7 @@ impl Spec {
                 self.genuine(node, certificate);
                 let Vote { sequence, digest, .. } = certificate.vote;
                 if *self.stable.entry(sequence).or_insert(digest) != digest {
-                    self.fail(node, format_args!("a second stable checkpoint at {sequence}"));
+                    self.fail(node, format_args!("a conflicting stable checkpoint at sequence {sequence}"));
                 }
             }
             Record::Epoch { set, base, .. } => self.begins(node, set, base.0),
@@ -259,14 +268,14 @@ impl Spec {
     fn begins(&mut self, node: usize, set: &ValidatorSet, base: u64) {
         let epoch = set.epoch().0;
         if *self.bases.entry(epoch).or_insert(base) != base {
-            self.fail(node, format_args!("epoch {epoch} begins at another place"));
+            self.fail(node, format_args!("started epoch {epoch} at a different sequence than other nodes"));
         }
         self.sets.entry(epoch).or_insert_with(|| set.clone());
         let late = |vote: &&Vote| vote.epoch.0 < epoch && vote.sequence.0 > base;
         let late: Option<(usize, Vote)> =
             self.histories.iter().find_map(|(who, h)| Some((*who, *h.own.iter().find(late)?)));
         if let Some((who, vote)) = late {
-            self.fail(who, format_args!("{vote:?} beyond the end of its epoch at {base}"));
+            self.fail(who, format_args!("cast {vote:?} after the end of its epoch at sequence {base}"));
         }
     }
 
@@ -284,7 +293,7 @@ impl Spec {
         };
         let committed = history.votes.iter().any(seen) || history.proven.contains(&(sequence, digest));
         if !committed {
-            self.fail(node, format_args!("executes {sequence}, of which it has seen no quorum of commits"));
+            self.fail(node, format_args!("executed block {sequence} without a quorum of commits"));
         }
     }
 
@@ -312,12 +321,15 @@ impl Spec {
         let Vote { epoch, view, sequence, .. } = vote.vote;
         let set = self.sets.get(&epoch.0);
         if set.is_none_or(|set| primary(set, view) != vote.seat) {
-            self.fail(node, format_args!("proposes {sequence} in view {view}, which is another's"));
+            self.fail(
+                node,
+                format_args!("proposed sequence {sequence} in view {view} without being its primary"),
+            );
         }
         let history = self.history(node);
         if let Some(missing) = proposal.batches.iter().find(|b| !history.stored.contains(b)) {
             let missing = *missing;
-            self.fail(node, format_args!("proposes {sequence} with {missing}, which it has not"));
+            self.fail(node, format_args!("proposed sequence {sequence} without storing batch {missing}"));
         }
     }
 
@@ -336,13 +348,19 @@ impl Spec {
                 let prepare = Vote { kind: VoteKind::Prepare, ..v };
                 let seats = self.history(node).votes.get(&prepare).map_or(0, |s| s.count_ones() as usize);
                 if seats < quorum {
-                    self.fail(node, format_args!("commits to {v:?}, of which it knows {seats} prepares"));
+                    self.fail(node, format_args!("cast {v:?} with only {seats} prepares"));
                 }
             }
             VoteKind::Checkpoint => {
                 let executed = self.history(node).executed;
                 if v.sequence > executed || !v.sequence.0.is_multiple_of(self.interval) {
-                    self.fail(node, format_args!("a checkpoint at {}, executed {executed}", v.sequence));
+                    self.fail(
+                        node,
+                        format_args!(
+                            "voted for an invalid checkpoint at {}, having executed up to {executed}",
+                            v.sequence
+                        ),
+                    );
                 }
             }
         }
@@ -350,11 +368,11 @@ impl Spec {
         let asked = history.asked.get(&v.epoch.0).copied().unwrap_or(0);
         history.own.insert(v);
         if v.kind != VoteKind::Checkpoint && v.view.0 < asked {
-            self.fail(node, format_args!("{v:?} after it has asked for view {asked}"));
+            self.fail(node, format_args!("cast {v:?} after requesting view {asked}"));
         }
         let end = self.bases.get(&(v.epoch.0 + 1)).copied();
         if end.is_some_and(|end| v.sequence.0 > end) {
-            self.fail(node, format_args!("{v:?} beyond the end of its epoch"));
+            self.fail(node, format_args!("cast {v:?} after the end of its epoch"));
         }
     }
 
@@ -371,13 +389,13 @@ impl Spec {
         let fresh =
             history.proposed.contains(vote) && (view.0 == 0 || begun.iter().any(|b| sequence.0 > b.high));
         if proposal.is_none() && !null {
-            self.fail(node, format_args!("{vote:?} for what nobody has shown it"));
+            self.fail(node, format_args!("cast {vote:?} for an unknown proposal"));
         }
         if let Some(missing) = missing {
-            self.fail(node, format_args!("{vote:?} without batch {missing} on its disk"));
+            self.fail(node, format_args!("cast {vote:?} without storing batch {missing}"));
         }
         if !again && !fresh {
-            self.fail(node, format_args!("{vote:?} for what was not proposed to it in that view"));
+            self.fail(node, format_args!("cast {vote:?} without a pre-prepare for it in that view"));
         }
     }
 
@@ -401,7 +419,10 @@ impl Spec {
         let mut bound = history.own.iter().filter(earlier);
         let hidden = bound.find(|v| v.sequence.0 > low && !owns(v)).copied();
         if let Some(vote) = hidden {
-            self.fail(node, format_args!("asks for view {view} and is silent on its {vote:?}"));
+            self.fail(
+                node,
+                format_args!("requested view {view} without a prepared certificate for its {vote:?}"),
+            );
         }
     }
 
@@ -412,12 +433,15 @@ impl Spec {
         let all_for_it =
             new_view.changes.iter().all(|c| (c.epoch, c.view) == (new_view.epoch, new_view.view));
         if seats.len() < set.quorum() || !all_for_it {
-            self.fail(node, format_args!("begins view {} without a quorum", new_view.view));
+            self.fail(node, format_args!("started view {} without a quorum", new_view.view));
         }
         let primary = set.key(primary(&set, new_view.view)).and_then(|key| self.correct.get(key));
         let place = (new_view.epoch.0, new_view.view.0);
         if primary != Some(&node) && !self.history(node).begun.contains_key(&place) {
-            self.fail(node, format_args!("says how view {} begins and has not heard it", new_view.view));
+            self.fail(
+                node,
+                format_args!("relayed a NewView for view {} that it never received", new_view.view),
+            );
         }
         self.learn_new_view(node, new_view);
     }

@@ -35,14 +35,14 @@ impl Stormed {
         let mut rng = Rng::new(seed);
         let size = rng.pick(&[4u64, 5, 7, 10]);
         let keys: Vec<PublicKey> = (0..size).map(|n| [n as u8 + 1; 32]).collect();
-        let set = ValidatorSet::new(Epoch(0), keys.clone()).expect("a set");
+        let set = ValidatorSet::new(Epoch(0), keys.clone()).expect("the keys should form a valid set");
         let config = Config { checkpoint_interval: rng.pick(&[1, 2, 10]), ..Config::default() };
         let (chain, mut disk) = (ChainId(Digest([3; 32])), Durable::new(set));
         if rng.one_in(5) {
             disk.apply(&Record::Amnesia(Nonce(seed)));
         }
         let replica = Rbft::new(chain, config, (keys[0], Box::new(StubSigner(keys[0]))), disk.clone())
-            .expect("parameters to run by");
+            .expect("the configuration should be valid");
         let inputs = [Input::Start { secret: Nonce(seed), change: None, batches: Vec::new() }].into();
         let (asked, said) = (Nonce(0), BTreeMap::new());
         Self { chain, config, rng, keys, replica, disk, now: 0, asked, change: None, inputs, said }
@@ -70,7 +70,7 @@ impl Stormed {
         }
         let bound = window as usize + 8 + self.keys.len();
         let size = self.replica.log_size();
-        assert!(size <= bound, "{size} sequences after a {kind}");
+        assert!(size <= bound, "the log holds {size} sequences after a {kind} message, above the bound");
         (kind, taken)
     }
 

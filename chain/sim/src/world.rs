@@ -120,7 +120,7 @@ fn brief(message: &Message) -> String {
     match message {
         Message::PrePrepare { vote, .. } => format!("pre-prepare {:?}", vote.vote),
         Message::Prepare(vote) | Message::Commit(vote) | Message::Checkpoint { vote, .. } => {
-            format!("{:?} of {:?}", vote.vote, vote.seat)
+            format!("{:?} from {:?}", vote.vote, vote.seat)
         }
         Message::Stored(digests) | Message::FetchBatches(digests) => {
             format!("{} {digests:?}", message.kind())
@@ -181,7 +181,7 @@ impl World {
         // Real ones take their time: one world in so many, of few validators.
         let keys = if seed / 6 % 64 == 5 && size <= 7 { Keys::Real } else { Keys::Stub };
         let seats: Vec<PublicKey> = (0..size).map(|n| keys.key(n)).collect();
-        let set = ValidatorSet::new(Epoch(0), seats.clone()).expect("a set");
+        let set = ValidatorSet::new(Epoch(0), seats.clone()).expect("the keys should form a valid set");
         let ledger = Ledger::new(seats, config);
         // Two that are no validators yet.
         let nodes: Vec<Node> = (0..size + 2).map(|n| Node::new(n, (keys, n), &set, ledger.clone())).collect();
@@ -268,7 +268,7 @@ impl World {
         while let Some(Reverse(At(time, _, event))) = self.queue.pop() {
             if time > chaos_ms(self.report.size) + HEAL_MS {
                 let what = self.plight();
-                self.watch.fail(format!("not all is executed long after all was healed: {what}"));
+                self.watch.fail(format!("no liveness: the run did not finish long after healing: {what}"));
             }
             let refused = self.spec.as_ref().is_some_and(|spec| spec.violation.is_some());
             if self.watch.violation.is_some() || refused || (self.healed && self.is_done()) {
@@ -278,7 +278,7 @@ impl World {
             self.report[Count::Events] += 1;
             self.handle(event);
         }
-        self.watch.fail("nothing happens any more".into());
+        self.watch.fail("the event queue ran empty before the run finished".into());
     }
 
     fn finish(mut self) -> (Report, Vec<Fault>) {
@@ -347,13 +347,13 @@ impl World {
     fn missing(&self) -> String {
         let members = self.members();
         if members.is_empty() {
-            return "all are down".into();
+            return "all nodes are down".into();
         }
         for node in &members {
             let Some(replica) = &node.replica else { return format!("node {} is down", node.index) };
             if !replica.takes_part() {
                 return format!(
-                    "node {} does not take part: {}, epoch {}",
+                    "node {} is not voting: {}, epoch {}",
                     node.index,
                     replica.doing(),
                     replica.epoch()
@@ -364,7 +364,8 @@ impl World {
                     let (epoch, view) = (replica.epoch(), replica.view());
                     let place = (replica.executed(), replica.stable());
                     return format!(
-                        "node {} lacks request {request} of {}; epoch {epoch}, view {view}, executed {place:?}",
+                        "node {} has not executed request {request} of node {}; epoch {epoch}, view \
+                         {view}, (executed, stable) {place:?}",
                         node.index, other.index
                     );
                 }
@@ -479,8 +480,7 @@ impl World {
                 self.step(to, Input::Message(verified));
                 self.watch_peer(to, &from);
                 if stale && !self.nodes[to].byzantine && doing(self) != before {
-                    self.watch
-                        .fail(format!("node {to} goes by the answer to something that it has not asked"));
+                    self.watch.fail(format!("node {to} acted on a recovery response with a stale nonce"));
                 }
             }
             Err(Rejected::UnknownEpoch(epoch)) => {
@@ -492,7 +492,7 @@ impl World {
             Err(why) => {
                 let sender = self.by_key.get(&from).map(|n| &self.nodes[*n]);
                 if sender.is_some_and(|sender| !sender.byzantine) {
-                    self.watch.fail(format!("node {to} refuses what a correct one says: {why}"));
+                    self.watch.fail(format!("node {to} rejected a message from a correct node: {why}"));
                 }
             }
         }
@@ -523,7 +523,9 @@ impl World {
         let held = node.replica.as_ref().map_or([0; 3], |replica| replica.held_for(peer));
         if held.iter().zip(self.most_of_a_peer()).any(|(held, most)| *held > most) {
             let peer = self.by_key[peer];
-            self.watch.fail(format!("node {index} holds {held:?} entries because of node {peer}"));
+            self.watch.fail(format!(
+                "node {index} holds {held:?} entries for node {peer}, above the per-peer bound"
+            ));
         }
     }
 
