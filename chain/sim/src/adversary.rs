@@ -1,6 +1,5 @@
-//! The messages of a validator in an adversary's hands: some left out, different ones for different peers,
-//! fields changed and signed anew, old ones repeated, lies for those who recover. Messages of its own making
-//! are put together in `compose.rs`.
+//! Byzantine behaviour: an adversary drops its validator's messages, equivocates, mutates and re-signs
+//! fields, replays old messages, and lies to recovering peers. `compose.rs` builds entirely new messages.
 
 use wmall_rbft::{
     Digest, Epoch, Message, Nonce, PqcEntry, Proposal, PublicKey, Sequence, SignedVote, Signer, ValidatorSet,
@@ -11,51 +10,51 @@ use crate::compose::Composer;
 use crate::report::Count;
 use crate::rng::Rng;
 
-/// Messages that are remembered, to be repeated.
+/// Number of messages kept for replay.
 const REMEMBERED: usize = 64;
 
-/// One adversary's character and memory.
+/// One adversary's behaviour settings and recorded messages.
 pub struct Adversary {
     chain: wmall_rbft::ChainId,
     signer: Box<dyn Signer>,
     heard: Vec<Message>,
     composer: Composer,
-    /// How it behaves: each kind of mischief in one case of so many; never for 0.
+    /// This field and the next four: each misbehaviour happens with probability 1 in n, or never if n is 0.
     omits: u64,
     equivocates: u64,
     mutates: u64,
     replays: u64,
     composes: u64,
-    /// Whether it keeps proofs for itself: it leaves out votes that others lack for one, and tells of it in
-    /// some later view.
+    /// Whether it hides prepared certificates: it withholds prepare votes that others need for one, and
+    /// reveals it in a later view.
     hides: bool,
 }
 
-/// The messages that it sends in the place of one, and how it comes by them.
+/// The messages that an adversary sends in place of one correct message.
 #[derive(Default)]
 pub struct Said {
-    /// The messages.
+    /// The messages to send.
     pub messages: Vec<Message>,
-    /// Its deviation; none if it sends what it should.
+    /// The misbehaviours applied. Empty if it sends the correct message.
     pub acts: Vec<Count>,
 }
 
-/// Where a validator is that an adversary speaks for.
+/// Current position of the validator that an adversary controls.
 pub struct Standpoint<'a> {
-    /// The validators of its epoch.
+    /// Validator set of its epoch.
     pub set: &'a ValidatorSet,
-    /// Its key.
+    /// The validator's public key.
     pub key: PublicKey,
-    /// Its view.
+    /// The validator's current view.
     pub view: View,
-    /// Its stable checkpoint.
+    /// Sequence of the validator's stable checkpoint.
     pub stable: Sequence,
-    /// The window.
+    /// Window size in sequences.
     pub window: u64,
 }
 
 impl Adversary {
-    /// One with a character of its own.
+    /// Creates an adversary with random behaviour settings.
     pub fn new(chain: wmall_rbft::ChainId, signer: Box<dyn Signer>, rng: &mut Rng) -> Self {
         let mut often = |most: u64| if rng.one_in(3) { 0 } else { 2 + rng.roll(most) };
         let (omits, equivocates, mutates, replays) = (often(6), often(4), often(10), often(20));
@@ -64,7 +63,7 @@ impl Adversary {
         Self { chain, signer, heard, composer, omits, equivocates, mutates, replays, composes, hides }
     }
 
-    /// Remembers something that it heard or said.
+    /// Records a message for later replay or reuse.
     pub fn hears(&mut self, message: &Message, rng: &mut Rng) {
         self.composer.hears(message);
         if self.heard.len() < REMEMBERED {
@@ -75,7 +74,7 @@ impl Adversary {
         }
     }
 
-    /// The messages that it really sends to this peer, in the place of one.
+    /// Returns the messages to send to peer `to` in place of `message`.
     pub fn says(&mut self, message: Message, to: usize, at: &Standpoint<'_>, rng: &mut Rng) -> Said {
         let mut said = Said::default();
         if rng.one_in(self.replays) && !self.heard.is_empty() {
@@ -85,7 +84,7 @@ impl Adversary {
                 said.acts.push(Count::ReplayedLater);
             }
             said.messages.push(match old {
-                // In another one's name: its vote is real, and what comes with it is not.
+                // Replay another validator's genuine vote with a false archived height.
                 Message::Checkpoint { vote, .. } if rng.one_in(2) => {
                     Message::Checkpoint { vote, persisted: Sequence(u64::MAX) }
                 }
@@ -142,7 +141,7 @@ impl Adversary {
         if vote.vote.kind == VoteKind::Commit { Message::Commit(vote) } else { Message::Prepare(vote) }
     }
 
-    /// Another content in the place of a message, well signed.
+    /// Equivocates: returns a conflicting version of the message with a valid signature.
     fn otherwise(&self, message: Message) -> (Message, Option<Count>) {
         match message {
             Message::PrePrepare { mut proposal, vote } => {
@@ -240,7 +239,7 @@ impl Adversary {
         (message, Some(act))
     }
 
-    /// A view change that claims something else.
+    /// Mutates a `ViewChange` and signs it again.
     fn wish(&self, mut change: ViewChange, any: u64) -> (ViewChange, Count) {
         match any % 6 {
             0 => change.view = View(u64::MAX),
@@ -264,7 +263,7 @@ impl Adversary {
     }
 }
 
-/// The epoch and view that a message speaks of.
+/// Returns the epoch and view of a message, if it has them.
 fn place(message: &Message) -> Option<(Epoch, View)> {
     match message {
         Message::PrePrepare { vote, .. } | Message::Prepare(vote) | Message::Commit(vote) => {
@@ -276,7 +275,8 @@ fn place(message: &Message) -> Option<(Epoch, View)> {
     }
 }
 
-/// One signer too few, or a checkpoint without real signatures.
+/// Invalidates a `ViewChange`: removes a signer from a prepared certificate, or alters the checkpoint so that
+/// its signatures no longer match.
 fn spoil(change: &mut ViewChange) {
     if let Some(prepared) = change.prepared.first_mut() {
         prepared.certificate.signatures.pop();
@@ -288,7 +288,7 @@ fn spoil(change: &mut ViewChange) {
     }
 }
 
-/// A claim about what is under way that its votes do not bear out.
+/// Tampers with a PQC entry so that its votes no longer support it.
 fn forge(entry: &mut PqcEntry, any: u64) {
     match any % 3 {
         0 => entry.proposal.time_ms ^= 1,

@@ -7,7 +7,7 @@ use wmall_rbft::{
 
 use crate::rng::Rng;
 
-/// Takes any signature for good.
+/// A checker that accepts every signature.
 pub struct Believes;
 
 impl Checker for Believes {
@@ -16,26 +16,25 @@ impl Checker for Believes {
     }
 }
 
-/// Makes messages in a chain of this many validators, about places near to `around` or at the end of the
-/// numbers.
+/// Generates arbitrary messages, with values near the replica's position or at the limits of their types.
 pub struct Any<'a> {
-    /// The chain.
+    /// Id of the chain.
     pub chain: &'a wmall_rbft::ChainId,
-    /// Validators.
+    /// Number of validators.
     pub size: u64,
-    /// A sequence that the replica is at.
+    /// The replica's current sequence.
     pub around: u64,
-    /// Its epoch.
+    /// The replica's epoch.
     pub epoch: u64,
-    /// Its view.
+    /// The replica's view.
     pub view: u64,
-    /// The last question of its recovery.
+    /// Nonce of the replica's last recovery request.
     pub asked: Nonce,
-    /// Where they come from.
+    /// Source of randomness.
     pub rng: &'a mut Rng,
 }
 
-/// The state behind a block, as who executes anything has it.
+/// Returns the fake state digest after a block, which depends only on its sequence.
 pub fn state(sequence: Sequence) -> Digest {
     Digest([sequence.0 as u8 % 3; 32])
 }
@@ -74,7 +73,7 @@ impl Any<'_> {
 
     fn proposal(&mut self, sequence: Sequence) -> Proposal {
         let epoch = Epoch(self.near(self.epoch));
-        // Mostly the same one, so that several votes are for one thing now and then.
+        // Usually return the same proposal, so that votes sometimes form a quorum.
         if !self.rng.one_in(5) {
             return Proposal::null(epoch, sequence);
         }
@@ -149,14 +148,13 @@ impl Any<'_> {
         PqcEntry { proposal, committed, proposed, votes }
     }
 
-    /// One message.
+    /// Generates one message. `origin` is used if it is a batch.
     pub fn message(&mut self, origin: PublicKey) -> Message {
         let sequence = self.sequence();
         let proposal = self.proposal(sequence);
         let nonce = if self.rng.one_in(3) { Nonce(self.rng.any()) } else { self.asked };
         let epoch = Epoch(self.near(self.epoch));
-        // Votes and answers mostly, as it is among validators; wishes for another view seldom, or none would
-        // last.
+        // Favour votes and responses, as in real traffic. Keep view changes rare, or no view would last.
         let which = match self.rng.roll(80) {
             kind @ 0..16 => kind,
             16..26 => 3,

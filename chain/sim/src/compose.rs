@@ -1,7 +1,7 @@
-//! Messages that no core would say, put together of what was heard: proposals below and beyond the window,
-//! votes for what was not prepared, view changes that claim old or foreign things, new views of any quorum
-//! that wished for them, proofs of long ago for who recovers. All are signed well, by the one validator that
-//! says them.
+//! Builds messages that no correct replica would send, from parts of received messages: proposals outside the
+//! window, votes for unprepared proposals, view changes with stale or borrowed claims, new views from an
+//! arbitrary quorum, and old proofs for recovering peers. Each has a valid signature from the adversary's
+//! validator.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -14,14 +14,15 @@ use crate::adversary::Standpoint;
 use crate::ledger::{Request, encode};
 use crate::rng::Rng;
 
-/// Of each thing, so many are remembered.
+/// Number of items of each kind kept for reuse.
 const REMEMBERED: usize = 48;
-/// Requests from here on are adversaries' own.
+/// Request numbers from this value up are made up by adversaries.
 const STRANGE: u64 = 1 << 48;
-/// How many of them there are, by the number of validators: each is told by everybody to everybody.
+/// Limit on made-up batches, to be divided by the number of validators, because each batch causes all-to-all
+/// traffic.
 const MAX_STRANGE: usize = 200;
 
-/// Messages that an adversary has heard and can use again.
+/// Parts of received messages that an adversary can reuse.
 #[derive(Default)]
 pub(super) struct Composer {
     proposals: VecDeque<Proposal>,
@@ -31,9 +32,10 @@ pub(super) struct Composer {
     new_views: VecDeque<NewView>,
     nonces: VecDeque<Nonce>,
     changes: BTreeMap<(Epoch, View, Seat), ViewChange>,
-    /// Prepare votes, by their subject: a quorum of them makes a proof that the adversary alone may have.
+    /// Prepare votes, grouped by what they vote for. A quorum forms a certificate that only the adversary may
+    /// have.
     prepares: BTreeMap<(Epoch, View, Sequence, Digest), BTreeMap<Seat, SignedVote>>,
-    /// Batches that it has made up.
+    /// Number of batches made up so far.
     strange: usize,
 }
 
@@ -48,7 +50,7 @@ fn any<'a, T>(all: &'a VecDeque<T>, rng: &mut Rng) -> Option<&'a T> {
     all.get(rng.roll(all.len() as u64) as usize)
 }
 
-/// The composing validator, and where it is.
+/// The adversary's validator: its signer, index and position.
 struct Author<'a> {
     chain: &'a ChainId,
     signer: &'a dyn Signer,
@@ -63,7 +65,7 @@ impl Author<'_> {
         vote.sign(self.chain, self.seat, self.signer)
     }
 
-    /// The present view, or the next that is its own to lead.
+    /// Returns the first view at or after `from` in which this validator is the primary.
     fn own_view(&self, from: View) -> Option<View> {
         (from.0..from.0 + self.at.set.size() as u64).map(View).find(|v| self.at.set.primary(*v) == self.seat)
     }
@@ -106,7 +108,7 @@ impl Composer {
         }
     }
 
-    /// A proof of what was prepared, with its own vote added.
+    /// Returns the prepared certificates that it can form from the received votes plus its own.
     fn proves(&self, by: &Author<'_>) -> impl Iterator<Item = Prepared> {
         let (size, quorum) = (by.at.set.size(), by.at.set.quorum());
         self.proposals.iter().flat_map(move |proposal| {
@@ -135,7 +137,7 @@ impl Composer {
         }
     }
 
-    /// One of these messages; none if what it needs was not heard yet.
+    /// Builds a random message, or returns `None` if the parts for it have not been received yet.
     pub(super) fn compose(
         &mut self,
         chain: &ChainId,
@@ -156,7 +158,8 @@ impl Composer {
             4 => self.new_view(&by, rng),
             5 => self.pqc(&by, rng),
             6 => self.answer(rng),
-            // For this peer's ears only: more than the others would take of it at once.
+            // Send a batch to this peer only, so that peers hold more of its batches in total than one quota
+            // allows.
             7 if self.strange < MAX_STRANGE / at.set.size() => {
                 self.strange += 1;
                 let payload = encode(&[Request::Plain(STRANGE | rng.any() >> 20)]);
@@ -166,8 +169,8 @@ impl Composer {
         }
     }
 
-    /// In place of a wish one for the same view that claims all that it can prove was prepared, or nothing of
-    /// it.
+    /// Replaces a `ViewChange` with one for the same view that claims either every provable prepared
+    /// proposal, or none.
     pub(super) fn tells_or_hides(
         &self,
         chain: &ChainId,
@@ -181,7 +184,8 @@ impl Composer {
         Message::ViewChange(self.change(&by, wish.view, wish.stable.clone(), left_out, rng))
     }
 
-    /// A proposal of its own, at any sequence around the window, with batches that others have proposed.
+    /// Builds a pre-prepare at a random sequence in or just outside the window, with batches from another
+    /// proposal.
     fn proposal(&self, by: &Author<'_>, rng: &mut Rng) -> Option<Message> {
         let sequence = Sequence((by.at.stable.0 + rng.roll(by.at.window + 3)).saturating_sub(1));
         let known = any(&self.proposals, rng)?;
@@ -191,7 +195,7 @@ impl Composer {
         Some(Message::PrePrepare { proposal, vote })
     }
 
-    /// A vote for something that others have proposed, in this view or one beside it.
+    /// Builds a vote for a received proposal, in the current or an adjacent view.
     fn vote(&self, by: &Author<'_>, rng: &mut Rng) -> Option<Message> {
         let proposal = any(&self.proposals, rng)?;
         let view = View((by.at.view.0 + rng.roll(3)).saturating_sub(1));
@@ -201,7 +205,7 @@ impl Composer {
         Some(Message::Commit(by.vote(VoteKind::Commit, view, proposal)))
     }
 
-    /// A checkpoint that is not there.
+    /// Builds a vote for a made-up checkpoint.
     fn checkpoint(&self, by: &Author<'_>, rng: &mut Rng) -> Message {
         let sequence = Sequence(by.at.stable.0 + rng.roll(2 * by.at.window));
         let digest = any(&self.stables, rng).map_or(Digest([rng.roll(3) as u8; 32]), |c| c.vote.digest);
@@ -211,8 +215,8 @@ impl Composer {
         Message::Checkpoint { vote, persisted: Sequence(rng.any()) }
     }
 
-    /// A wish that stands on this checkpoint and claims what was prepared, but for one in so many: 1 for
-    /// nothing, 0 for all.
+    /// Builds a `ViewChange` on the checkpoint `stable`. Omits each prepared proposal with probability 1 in
+    /// `left_out`: 1 omits all, and 0 omits none.
     fn change(
         &self,
         by: &Author<'_>,
@@ -230,7 +234,7 @@ impl Composer {
             let fits = vote.epoch == epoch
                 && vote.view < view
                 && (low.0 + 1..=low.0 + by.at.window).contains(&vote.sequence.0);
-            // Of two, what was prepared first: the others know better by now.
+            // Prefer the certificate from the oldest view, which other replicas may have superseded.
             let older = claims.get(&vote.sequence).is_none_or(|c| c.certificate.vote.view > vote.view);
             if fits && older && !rng.one_in(left_out) {
                 claims.insert(vote.sequence, prepared);
@@ -242,7 +246,8 @@ impl Composer {
         change
     }
 
-    /// A view of its own, begun with any quorum of those that wished for it, its own wish made up.
+    /// Builds a `NewView` for a view that it leads, from a random quorum of the received `ViewChange`
+    /// messages and a made-up one of its own.
     fn new_view(&self, by: &Author<'_>, rng: &mut Rng) -> Option<Message> {
         let epoch = by.at.set.epoch();
         let near = by.at.view.0..=by.at.view.0 + by.at.set.size() as u64;
@@ -262,7 +267,8 @@ impl Composer {
         Some(Message::NewView(new_view))
     }
 
-    /// Claims about sequences under way, with its own votes for them; and a block whose proof is another's.
+    /// Builds a `Pqc` response: either a proposal with its own votes, or a block paired with a randomly
+    /// chosen commit certificate.
     fn pqc(&self, by: &Author<'_>, rng: &mut Rng) -> Option<Message> {
         let proposal = any(&self.proposals, rng)?.clone();
         let kinds = [VoteKind::Prepare, VoteKind::Commit];
@@ -282,7 +288,7 @@ impl Composer {
         Some(Message::Pqc(entries))
     }
 
-    /// To who recovers: how an old view began, or a checkpoint of long ago.
+    /// Builds a stale recovery response, with an old `NewView` or an old checkpoint.
     fn answer(&self, rng: &mut Rng) -> Option<Message> {
         let nonce = *any(&self.nonces, rng)?;
         if rng.one_in(2) {

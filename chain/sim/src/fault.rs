@@ -1,25 +1,25 @@
-//! The troubles of a run, by name: each loss, crash, lie or request that happens. A run can be made again
-//! with some of them and no others, and that is how a failure is shortened.
+//! Identifies each fault in a run: every message loss, crash, Byzantine action and client request. A run can
+//! be repeated with only a subset of them, which is how failures are shrunk.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-/// Kinds of trouble, and of load.
+/// A kind of injected fault or load.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum FaultKind {
     /// A message is lost on a link.
     Loss,
-    /// A message comes twice.
+    /// A message is delivered twice.
     Repeat,
-    /// A validator crashes, or the network parts or heals.
+    /// A validator crashes, or a network partition starts or heals.
     Break,
-    /// A validator that has prepared something is cut off.
+    /// A validator is isolated just after it prepared a proposal.
     Cut,
-    /// An adversary does not do as it should.
+    /// An adversary deviates from the protocol.
     Lie,
-    /// The archive stands still for a while.
+    /// The archive stalls for a while.
     Hold,
-    /// A client asks for something.
+    /// A client submits requests.
     Request,
 }
 
@@ -35,14 +35,14 @@ impl FaultKind {
     ];
 }
 
-/// The n-th of a kind in one place of a run.
+/// One fault in a run: the n-th of its kind at a given link or node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Fault {
     /// The kind of fault.
     pub kind: FaultKind,
-    /// On which link, at which node; 0 where there is only one place.
+    /// The link or node affected, or 0 for a kind that has no location.
     pub place: u32,
-    /// Its number, from 0 on.
+    /// Zero-based count among the faults of this kind and place.
     pub number: u32,
 }
 
@@ -54,17 +54,17 @@ impl fmt::Display for Fault {
 }
 
 impl Fault {
-    /// Some of them as one word, and back: as `WMALL_ONLY` takes them.
+    /// Formats faults as a comma-separated list, as `WMALL_ONLY` takes them.
     pub fn list<'a>(faults: impl IntoIterator<Item = &'a Self>) -> String {
         faults.into_iter().map(Self::to_string).collect::<Vec<_>>().join(",")
     }
 
-    /// The members of a list.
+    /// Parses a comma-separated list of faults, skipping invalid entries.
     pub fn listed(list: &str) -> BTreeSet<Self> {
         list.split(',').filter_map(Self::parse).collect()
     }
 
-    /// From what it is shown as.
+    /// Parses a fault from its `Display` form.
     fn parse(text: &str) -> Option<Self> {
         let mut parts = text.split('.');
         let word = parts.next()?;
@@ -73,33 +73,33 @@ impl Fault {
     }
 }
 
-/// The faults of a run, possible and met.
+/// Decides which faults of a run are injected, and optionally records them.
 #[derive(Debug, Clone, Default)]
 pub struct Faults {
-    /// Only these, if it says so.
+    /// If set, only these faults are injected.
     only: Option<BTreeSet<Fault>>,
     counts: BTreeMap<(FaultKind, u32), u32>,
-    /// The fault, if it is to be remembered.
+    /// The faults injected so far, if recording is on.
     struck: Option<Vec<Fault>>,
 }
 
 impl Faults {
-    /// All that the seed brings.
+    /// Injects every fault that the seed generates.
     pub fn all() -> Self {
         Self::default()
     }
 
-    /// All, and remembered.
+    /// Injects every fault, and records them.
     pub fn remembered() -> Self {
         Self { struck: Some(Vec::new()), ..Self::default() }
     }
 
-    /// These and no others; remembered.
+    /// Injects only these faults, and records them.
     pub fn only(these: BTreeSet<Fault>) -> Self {
         Self { only: Some(these), ..Self::remembered() }
     }
 
-    /// A trouble is due in a place. Whether it happens.
+    /// Counts a fault that the seed generated at `place`, and returns whether to inject it.
     pub fn strikes(&mut self, kind: FaultKind, place: usize) -> bool {
         let place = place as u32;
         let count = self.counts.entry((kind, place)).or_default();
@@ -112,7 +112,7 @@ impl Faults {
         happens
     }
 
-    /// The fault.
+    /// Returns the recorded faults.
     pub fn into_struck(self) -> Vec<Fault> {
         self.struck.unwrap_or_default()
     }

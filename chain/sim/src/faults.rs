@@ -1,5 +1,5 @@
-//! The troubles of a world: clients ask, validators crash and forget, the network parts, the archive stands
-//! still; and in the end all of that is over.
+//! Injects load and faults into a world: client requests, crashes, disk loss, partitions and archive stalls.
+//! Finally heals everything.
 
 use wmall_rbft::{Input, Nonce, Sequence};
 
@@ -11,7 +11,7 @@ use crate::streams::Stream;
 use crate::world::{Event, World, chaos_ms};
 
 impl World {
-    /// A client asks some validator for something.
+    /// Submits client requests to a random validator.
     pub(super) fn client(&mut self) {
         let mut rng = self.streams.once(Stream::Client);
         let index = rng.roll(self.report.size as u64) as usize;
@@ -28,7 +28,7 @@ impl World {
             self.submit(index, &requests);
         }
         if self.now < chaos_ms(self.report.size) + 2_000 {
-            // A block of many validators is many messages.
+            // Slow down with more validators, since each block takes more messages.
             let pause = 20 + self.streams.of(Stream::Client).roll(self.mix.pause_ms);
             let ms = pause * (1 + self.report.size as u64 / 6);
             self.later(ms, Event::Client);
@@ -47,11 +47,11 @@ impl World {
         let choice = rng.roll(self.mix.crashes + self.mix.partitions);
         if choice < self.mix.crashes {
             let index = rng.roll(self.nodes.len() as u64) as usize;
-            // Now and then the power of all of them.
+            // Occasionally cut the power to all nodes.
             let all = rng.one_in(8);
             self.report[Count::PowerCuts] += u64::from(all);
             for index in if all { 0..self.nodes.len() } else { index..index + 1 } {
-                // Amid a sync, or between two.
+                // Crash either during the next sync, or right now.
                 if !all && self.mix.sync_ms > 0 && rng.one_in(2) {
                     self.nodes[index].doomed = true;
                 } else {
@@ -70,7 +70,7 @@ impl World {
             return;
         }
         self.report[Count::Crashes] += 1;
-        // Of what was written and not synced, some of it from the first on may be there all the same.
+        // A prefix of the unsynced records may survive the crash.
         let torn = rng.roll(self.nodes[index].unsynced.len() as u64 + 1) as usize;
         self.report[Count::Torn] += u64::from(torn < self.nodes[index].unsynced.len());
         for record in self.nodes[index].crash(torn) {
@@ -79,7 +79,8 @@ impl World {
             }
         }
         self.trace(|| format!("{index} crashes"));
-        // With the adversaries, up to F: more need an operator.
+        // Nodes that lost their disks and adversaries together must not exceed F. More would need an
+        // operator.
         let (set, seats) = (&self.genesis.0, 0..self.report.size);
         let faulty = self.nodes[seats].iter().filter(|n| n.byzantine).count() + self.silent.len();
         let forgets = self.mix.amnesia && faulty < set.faulty() && rng.one_in(2);
@@ -94,7 +95,8 @@ impl World {
         self.later(ms, Event::Restart { node: index });
     }
 
-    /// Somebody archives what is stable, and the others see it.
+    /// Archives the chain up to the highest stable checkpoint unless the archive stalls, and notifies all
+    /// nodes.
     pub(super) fn archive(&mut self) {
         let stable =
             self.correct().filter_map(|n| n.replica.as_ref()).map(|r| r.stable().0).max().unwrap_or(0);
@@ -113,8 +115,8 @@ impl World {
         self.later(300, Event::Archive);
     }
 
-    /// Links are good, everybody is up; only the adversaries stay what they are. Batches that correct
-    /// validators hold by now must be executed.
+    /// Heals the network and restarts all nodes; only the adversaries keep misbehaving. Every batch that a
+    /// correct validator holds at this point must eventually be executed.
     pub(super) fn heal(&mut self) {
         self.healed = true;
         self.parted = None;

@@ -1,5 +1,5 @@
-//! The invariants, checked while the world runs. It knows nothing of how the core works: only what was sent,
-//! and what was executed.
+//! Invariants checked during a run. The checks observe what nodes send, store and execute, and do not rely on
+//! the core's internals.
 
 use std::collections::BTreeMap;
 
@@ -10,39 +10,40 @@ use wmall_rbft::{
 
 use crate::node::Node;
 
-/// A place in the votes of one validator: epoch, kind, view, sequence.
+/// Identifies a vote that a validator may cast only once: key, epoch, kind, view and sequence.
 type VoteSlot = (PublicKey, u64, VoteKind, u64, u64);
 
-/// The watcher.
+/// The invariant checker.
 pub struct Watch {
     checker: &'static dyn Checker,
-    /// The block of each sequence.
+    /// Digest of the block executed at each sequence.
     blocks: BTreeMap<Sequence, Digest>,
-    /// States at sequences.
+    /// State digest after each sequence.
     states: BTreeMap<Sequence, Digest>,
-    /// Votes of correct validators.
+    /// Digest that each correct validator voted for in each slot.
     votes: BTreeMap<VoteSlot, Digest>,
-    /// Validators of epochs.
+    /// Digest of each epoch's validator set.
     epochs: BTreeMap<u64, Digest>,
-    /// The first thing that did not hold.
+    /// The first invariant violation, if any.
     pub violation: Option<String>,
 }
 
 impl Watch {
-    /// One that has seen nothing yet.
+    /// Creates a checker with no history.
     pub fn new(checker: &'static dyn Checker) -> Self {
         let (blocks, states, votes, epochs) = Default::default();
         Self { checker, blocks, states, votes, epochs, violation: None }
     }
 
-    /// Notes that something does not hold.
+    /// Records a violation, unless one is already recorded.
     pub fn fail(&mut self, what: String) {
         if self.violation.is_none() {
             self.violation = Some(what);
         }
     }
 
-    /// A correct validator sends a message: it votes for one thing in one place, and only for what it has.
+    /// Checks a message from a correct validator: it must not equivocate, and may propose only batches that
+    /// it has stored.
     pub fn sent(&mut self, node: &Node, message: &Message) {
         self.promised(node, message);
         match message {
@@ -68,7 +69,7 @@ impl Watch {
         }
     }
 
-    /// A promise is sent only once it is on disk.
+    /// Checks that a vote or view is on disk before it is sent.
     fn promised(&mut self, node: &Node, message: &Message) {
         let disk = &node.disk;
         let kept = |vote: &wmall_rbft::Vote, found: Option<&SignedVote>| {
@@ -86,7 +87,7 @@ impl Watch {
                 kept(&vote.vote, accepted(vote))
             }
             Message::Commit(vote) => kept(&vote.vote, prepared(vote)),
-            // A validator that has forgotten its promises may hear of them from others, and repeat them.
+            // A validator that lost its vote log may learn its old votes from peers, and relay them.
             Message::Pqc(_) if disk.amnesia.is_some() => true,
             Message::Pqc(entries) => entries.iter().flat_map(|entry| &entry.votes).all(|vote| {
                 let prepare = vote.vote.kind == VoteKind::Prepare;
@@ -110,14 +111,16 @@ impl Watch {
         }
     }
 
-    /// Execution stays within its bound beyond the real archive, whatever adversaries say of that.
+    /// Checks that execution stays within the bound above the real archived height, whatever adversaries
+    /// report.
     pub fn within_the_archive(&mut self, node: usize, sequence: Sequence, bound: u64) {
         if sequence.0 > bound {
             self.fail(format!("node {node} executed block {sequence}, beyond the archive bound at {bound}"));
         }
     }
 
-    /// A correct validator executes a block.
+    /// Checks a block that a correct validator executes: agreement, stored batches and a valid commit
+    /// certificate.
     pub fn executes(
         &mut self,
         node: &Node,
@@ -165,7 +168,7 @@ impl Watch {
         }
     }
 
-    /// A correct validator has a state.
+    /// Checks that correct validators agree on the state after `sequence`.
     pub fn has_state(&mut self, node: usize, sequence: Sequence, state: Digest) {
         let first = *self.states.entry(sequence).or_insert(state);
         if first != state {
@@ -173,7 +176,7 @@ impl Watch {
         }
     }
 
-    /// A correct validator begins an epoch.
+    /// Checks that correct validators agree on the validator set of a new epoch.
     pub fn begins(&mut self, node: usize, set: &ValidatorSet) {
         let first = *self.epochs.entry(set.epoch().0).or_insert(set.digest());
         if first != set.digest() {
@@ -181,7 +184,8 @@ impl Watch {
         }
     }
 
-    /// After every step of a correct validator.
+    /// Checks a correct validator after each step: its view never decreases, and its execution and memory
+    /// stay within bounds.
     pub fn stepped(&mut self, node: &mut Node, window: u64, bound: usize) {
         let Some(replica) = &node.replica else { return };
         let place = (replica.epoch().0, replica.view().0);
@@ -195,7 +199,7 @@ impl Watch {
         if replica.executed().0 > replica.stable().0 + window {
             self.fail(format!("node {} executed beyond the high water mark", node.index));
         }
-        // Its window, a checkpoint for each of its boundaries, and one beyond for each seat.
+        // The window, a checkpoint for each boundary in it, and one checkpoint per validator beyond it.
         let log = window as usize + 8 + replica.set().size();
         if replica.log_size() > log {
             self.fail(format!(
@@ -213,7 +217,7 @@ impl Watch {
         }
     }
 
-    /// The highest block that anybody has executed.
+    /// Returns the highest sequence that a correct validator has executed.
     pub fn height(&self) -> Sequence {
         self.blocks.keys().next_back().copied().unwrap_or_default()
     }

@@ -1,17 +1,17 @@
-//! The signers of a world: stubs that cannot be forged in it and cost next to nothing; in some worlds
-//! ed25519, so that no result rests on what only the stubs do.
+//! Signature schemes for a world. Most worlds use cheap stubs that the simulated adversaries cannot forge.
+//! Some use ed25519, so that no result depends on the stubs.
 
 use ed25519_zebra::{SigningKey, VerificationKey};
 use wmall_rbft::{Checker, Ed25519Signer, PublicKey, Signer, Zip215};
 
 use crate::stub::{StubChecker, StubSigner};
 
-/// The keys of a world.
+/// The signature scheme of a world.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Keys {
-    /// Of stubs.
+    /// Fast fake signatures.
     Stub,
-    /// Of ed25519.
+    /// Real ed25519 signatures.
     Real,
 }
 
@@ -22,7 +22,7 @@ fn secret(n: usize) -> SigningKey {
 }
 
 impl Keys {
-    /// The key of a validator, by its number.
+    /// Returns the public key of node `n`.
     pub fn key(self, n: usize) -> PublicKey {
         match self {
             Self::Stub => {
@@ -35,7 +35,7 @@ impl Keys {
         }
     }
 
-    /// The signer with that key.
+    /// Returns the signer of node `n`.
     pub fn signer(self, n: usize) -> Box<dyn Signer> {
         match self {
             Self::Stub => Box::new(StubSigner(self.key(n))),
@@ -43,7 +43,7 @@ impl Keys {
         }
     }
 
-    /// The checker of signatures.
+    /// Returns the signature verifier.
     pub fn checker(self) -> &'static dyn Checker {
         match self {
             Self::Stub => &StubChecker,

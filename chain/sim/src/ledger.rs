@@ -1,22 +1,22 @@
-//! The ledger of a replica in a simulation: requests with numbers, each once; changes of the validators;
-//! rejoining.
+//! A minimal ledger for simulated replicas: numbered requests that execute once each, validator set changes
+//! and rejoins.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use wmall_rbft::{Batch, Committed, Config, Digest, Nonce, PublicKey, Sequence, SetChange};
 
-/// Something that a client asks for.
+/// A request in a batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Request {
-    /// Anything.
+    /// An ordinary request with a unique number.
     Plain(u64),
-    /// Another key in a seat.
+    /// Replaces the key at a validator index.
     Swap(u16, PublicKey),
-    /// A validator that has forgotten its promises.
+    /// Rejoins a validator that lost its vote log.
     Rejoin(PublicKey, Nonce),
 }
 
-/// The requests of a batch as its payload.
+/// Encodes requests as a batch payload.
 pub fn encode(requests: &[Request]) -> Vec<u8> {
     let mut out = Vec::new();
     for request in requests {
@@ -40,7 +40,7 @@ pub fn encode(requests: &[Request]) -> Vec<u8> {
     out
 }
 
-/// The requests of a payload; what makes no sense ends it.
+/// Decodes a batch payload, stopping at the first malformed request.
 pub fn decode(mut bytes: &[u8]) -> Vec<Request> {
     fn take<const N: usize>(bytes: &mut &[u8]) -> Option<[u8; N]> {
         let (head, rest) = bytes.split_first_chunk::<N>()?;
@@ -65,41 +65,41 @@ pub fn decode(mut bytes: &[u8]) -> Vec<Request> {
     requests
 }
 
-/// A state.
+/// The state of the simulated ledger.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Ledger {
-    /// The last sequence that is in it.
+    /// Last executed sequence.
     pub sequence: Sequence,
-    /// Its digest.
+    /// Digest of the state.
     pub digest: Digest,
-    /// The validators of its epoch.
+    /// Validator keys of the current epoch.
     pub keys: Vec<PublicKey>,
-    /// The change that is due.
+    /// The pending validator set change, if any.
     pub change: Option<SetChange>,
-    /// Requests that it has executed.
+    /// Numbers of the executed requests.
     pub done: BTreeSet<u64>,
     config: Config,
 }
 
 impl Ledger {
-    /// The genesis.
+    /// Returns the genesis state.
     pub fn new(keys: Vec<PublicKey>, config: Config) -> Self {
         let (sequence, digest) = (Sequence(0), Digest([0; 32]));
         Self { sequence, digest, keys, change: None, done: BTreeSet::new(), config }
     }
 
-    /// The last sequence of the epoch, if it is to end.
+    /// Returns the last sequence of the epoch, if a change is pending.
     fn end(&self) -> Option<u64> {
         Some(self.config.epoch_end(self.change.as_ref()?.asked()).0)
     }
 
-    /// Whether everything in a batch is executed. Each batch has a plain request in it.
+    /// Whether all plain requests in a batch have been executed. Every batch has at least one.
     pub fn has_all_of(&self, batch: &Batch) -> bool {
         let done = |request| if let Request::Plain(n) = request { self.done.contains(&n) } else { true };
         decode(&batch.payload).into_iter().all(done)
     }
 
-    /// The next block. Its batches must be there.
+    /// Executes the next block. `batches` must contain all its batches.
     pub fn execute(&mut self, block: &Committed, batches: &BTreeMap<Digest, Batch>, digest: &Digest) {
         let sequence = block.proposal.sequence;
         assert_eq!(sequence, self.sequence.next(), "blocks must be executed in order");
@@ -126,7 +126,7 @@ impl Ledger {
         let keys = self.keys.clone();
         match request {
             Request::Plain(n) => drop(self.done.insert(n)),
-            // One change an epoch; who comes late asks again.
+            // Only one change per epoch. A later request has to be resubmitted.
             _ if self.change.is_some() => {}
             Request::Swap(seat, key) => {
                 let mut keys = keys;

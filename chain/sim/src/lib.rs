@@ -1,4 +1,5 @@
-//! The simulator of the consensus core: one seed, one world, replayed exactly.
+//! Deterministic simulator for the consensus core. Each seed defines one simulated world, which replays
+//! exactly.
 
 mod adversary;
 mod arbitrary;

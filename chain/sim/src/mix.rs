@@ -1,8 +1,8 @@
-//! The mix of faults of a seed: some have one kind of trouble, some have all.
+//! The fault mix of a seed. Some seeds have one kind of fault, and others have all.
 
 use crate::rng::Rng;
 
-/// Kinds of messages that links may have something against.
+/// Groups of message types that the network may selectively drop.
 const HUSHED: [&[&str]; 8] = [
     &["prepare"],
     &["commit", "pqc"],
@@ -13,41 +13,42 @@ const HUSHED: [&[&str]; 8] = [
     &["pre_prepare", "pqc"],
     &["batch"],
 ];
-/// The settings that a seed draws.
+/// Fault settings drawn from a seed.
 #[derive(Debug, Clone, Copy)]
 pub struct Mix {
-    /// One message in so many is lost; none for 0.
+    /// One in this many messages is lost. 0 disables loss.
     pub loss: u64,
-    /// Kinds of messages of which two in three are lost.
+    /// Message types that are dropped two times out of three.
     pub hushed: &'static [&'static str],
-    /// One in so many comes twice.
+    /// One in this many messages is duplicated. 0 disables duplication.
     pub repeat: u64,
-    /// The longest that a message takes.
+    /// Maximum message delay in milliseconds.
     pub delay_ms: u64,
-    /// The longest that a sync takes.
+    /// Maximum duration of a disk sync in milliseconds.
     pub sync_ms: u64,
-    /// The longest that it takes to execute a block.
+    /// Maximum execution time of a block in milliseconds.
     pub execute_ms: u64,
-    /// In one case of so many, who has prepared something is cut off at once, before others hear of it.
+    /// With probability 1 in this number, a node is isolated just after it prepares a proposal, before it can
+    /// tell its peers. 0 disables this.
     pub cuts: u64,
-    /// The longest that clients pause.
+    /// Maximum pause between client requests in milliseconds.
     pub pause_ms: u64,
-    /// Crashes, against the number of partitions.
+    /// Weight of crashes, relative to `partitions`.
     pub crashes: u64,
-    /// Partitions, against the number of crashes.
+    /// Weight of partitions, relative to `crashes`.
     pub partitions: u64,
-    /// Validators change.
+    /// Whether clients request validator set changes.
     pub changes: bool,
-    /// A validator that crashes may have forgotten everything.
+    /// Whether a crash may wipe a validator's disk.
     pub amnesia: bool,
-    /// The archive may hold the chain up: in so many of a hundred cases it stands still where it could go on.
+    /// Percentage of archive rounds that stall, which may pause the chain.
     pub archive: u64,
-    /// The most that a clock is ahead of the slowest one at the beginning.
+    /// Maximum initial clock skew in milliseconds.
     pub skew_ms: u64,
 }
 
 impl Mix {
-    /// The mix of a world of so many validators.
+    /// Draws the settings for a world of `size` validators.
     pub fn draw(size: usize, rng: &mut Rng) -> Self {
         Self {
             loss: if rng.one_in(3) { 0 } else { 5 + rng.roll(60) },

@@ -1,4 +1,4 @@
-//! A simulated validator: the core, a disk that forgets what was not synced, and a ledger.
+//! A simulated validator: the consensus core, a disk that loses unsynced writes in a crash, and a ledger.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,62 +10,62 @@ use wmall_rbft::{
 use crate::keys::Keys;
 use crate::ledger::{Ledger, Request, decode};
 
-/// The validator.
+/// One simulated node.
 pub struct Node {
-    /// Its place among all that there are, validators or not.
+    /// Index among all nodes, including those outside the validator set.
     pub index: usize,
-    /// Its key, and whose of the world's that is: twins share one.
+    /// The node's public key. Twins share one.
     pub key: PublicKey,
     pub(super) seal: (Keys, usize),
-    /// Whether it is run by an adversary.
+    /// Whether an adversary controls the node.
     pub byzantine: bool,
-    /// The core; none while it is down.
+    /// The consensus core, or `None` while the node is down.
     pub replica: Option<Rbft>,
-    /// It crashes amid its next sync.
+    /// Whether the node will crash during its next sync.
     pub doomed: bool,
-    /// Told from earlier lives of it.
+    /// Incarnation number, incremented by each crash so that stale events are ignored.
     pub life: u64,
-    /// The validators that its memory begins with.
+    /// The validator set from which the node's log is replayed.
     pub first: ValidatorSet,
-    /// The durable records.
+    /// State rebuilt from the synced records.
     pub disk: Durable,
-    /// Records that are written and not synced.
+    /// Records that are written but not yet synced.
     pub unsynced: Vec<Record>,
-    /// How many of those the sync under way covers; 0 if there is none.
+    /// Number of unsynced records that the running sync covers, or 0 if none is running.
     pub syncing: usize,
-    /// The effects to come, behind the records that they wait for.
+    /// Outputs that wait for their records to be synced.
     pub outbox: Outbox,
-    /// Whether it is being done.
+    /// Whether the outbox is being drained. Guards against re-entry.
     pub draining: bool,
     /// Batches on disk.
     pub batches: BTreeMap<Digest, Batch>,
-    /// The state.
+    /// The node's ledger state.
     pub ledger: Ledger,
-    /// States at boundaries.
+    /// Ledger states at checkpoint boundaries.
     pub snapshots: BTreeMap<Sequence, Ledger>,
-    /// Validators that it can judge.
+    /// Validator sets that the node verifies messages against.
     pub sets: ValidatorSets,
-    /// When its last execution ends.
+    /// Virtual time at which the node's last block execution finishes.
     pub executed_at: u64,
-    /// The last question of its recovery.
+    /// Nonce of the node's last recovery request.
     pub asked: Option<Nonce>,
-    /// The checkpoint whose state it looks for.
+    /// Checkpoint whose state the node is fetching.
     pub fetching: Option<Sequence>,
-    /// Whether it has come up after a crash and not found its place yet.
+    /// Whether the node has restarted after a crash and is still recovering.
     pub recovers: bool,
-    /// When it is ticked next.
+    /// Time of the node's next tick.
     pub tick_at: Option<Time>,
-    /// Requests that it has on disk, and that have to be executed in the end.
+    /// Requests that the node has stored, and that must eventually be executed.
     pub taken: BTreeSet<u64>,
-    /// How far its clock is ahead at the beginning, and how fast it goes, in thousandths.
+    /// Initial clock offset in milliseconds. `rate` is the clock's speed in thousandths.
     pub ahead_ms: u64,
     pub rate: u64,
-    /// The highest epoch and view of this life, and on disk of the ones before.
+    /// Highest epoch and view reached in this incarnation, or persisted by an earlier one.
     pub highest: (u64, u64),
 }
 
 impl Node {
-    /// A validator with this disk.
+    /// Creates a stopped node with an empty disk.
     pub fn new(index: usize, (keys, number): (Keys, usize), set: &ValidatorSet, ledger: Ledger) -> Self {
         Self {
             index,
@@ -97,7 +97,7 @@ impl Node {
         }
     }
 
-    /// Comes up with what is on its disk; its state is that of its stable checkpoint.
+    /// Starts a replica from the node's disk, with the ledger at the stable checkpoint.
     pub fn begin(&mut self, chain: ChainId, config: Config, secret: u64, now: Time) -> (Rbft, Vec<Output>) {
         let stable = self.disk.low();
         self.ledger = self
@@ -119,31 +119,31 @@ impl Node {
         (replica, outputs)
     }
 
-    /// The requests of a batch must be executed in the end.
+    /// Records that the requests in a batch must eventually be executed.
     pub fn takes(&mut self, batch: &Batch) {
         let plain = |request| if let Request::Plain(n) = request { Some(n) } else { None };
         self.taken.extend(decode(&batch.payload).into_iter().filter_map(plain));
     }
 
-    /// Signs as this validator.
+    /// Returns a signer for this node's key.
     pub fn signer(&self) -> Box<dyn Signer> {
         let (keys, number) = self.seal;
         keys.signer(number)
     }
 
-    /// Batches on disk of which the state has everything.
+    /// Returns the stored batches whose requests have all been executed.
     pub fn done(&self) -> Vec<Digest> {
         self.batches.iter().filter(|(_, b)| self.ledger.has_all_of(b)).map(|(digest, _)| *digest).collect()
     }
 
-    /// Loses what was not synced, but for so many records; returns those.
+    /// Crashes the node. Only the first `torn` unsynced records survive, and are returned.
     pub fn crash(&mut self, torn: usize) -> Vec<Record> {
         self.replica = None;
         self.life += 1;
         self.unsynced.truncate(torn);
         let kept = std::mem::take(&mut self.unsynced);
         kept.iter().for_each(|record| self.disk.apply(record));
-        // A log that was compacted, and read back from its bytes, is the same memory.
+        // Compacting the log, then encoding and replaying it, must give the same state.
         let mut compacted = Durable::new(self.first.clone());
         for record in self.disk.records() {
             let read = Record::decode(&record.encode()).expect("an encoded record should decode");
@@ -155,12 +155,12 @@ impl Node {
         self.syncing = 0;
         self.tick_at = None;
         self.fetching = None;
-        // Records that were not synced have been told to no peer.
+        // No peer has learned of the records that were lost.
         self.highest = (self.disk.set.epoch().0, self.disk.view.0);
         kept
     }
 
-    /// Loses everything, and knows it.
+    /// Wipes the node's disk, and marks it as having lost its vote log.
     pub fn forget(&mut self, set: &ValidatorSet, ledger: Ledger, nonce: Nonce) {
         self.first = set.clone();
         self.disk = Durable::new(set.clone());

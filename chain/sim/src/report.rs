@@ -1,30 +1,31 @@
-//! The sums of many runs: without faults met they would prove little.
+//! Counters summed over many runs. They show that faults really occurred, without which a passing run proves
+//! little.
 
 use std::fmt;
 use std::ops::{Index, IndexMut};
 
-/// Declares what is counted: its name for people, and how often the seeds of `make test` must meet it at each
-/// number of validators.
+/// Declares the counters, each with its label and the minimum that a full run must reach for every validator
+/// count.
 macro_rules! counts {
     ($($(#[$doc:meta])* $name:ident: $word:literal, $floor:literal;)*) => {
-        /// The counted things.
+        /// A counter in a report.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
         pub enum Count {
             $($(#[$doc])* $name,)*
         }
 
         impl Count {
-            /// All of them.
+            /// Every counter.
             pub const ALL: &'static [Self] = &[$(Self::$name,)*];
 
-            /// For people.
+            /// Returns the label for printed reports.
             pub fn word(self) -> &'static str {
                 match self {
                     $(Self::$name => $word,)*
                 }
             }
 
-            /// How often it must happen at each number of validators in the seeds of `make test`.
+            /// Returns the minimum that a full run must reach for every validator count.
             pub fn floor(self) -> u64 {
                 match self {
                     $(Self::$name => $floor,)*
@@ -35,93 +36,93 @@ macro_rules! counts {
 }
 
 counts! {
-    /// Events.
+    /// Simulation events processed.
     Events: "events", 7_000_000;
-    /// Blocks of the chain.
+    /// Blocks executed.
     Blocks: "blocks", 500;
-    /// Checkpoints that became stable, at all nodes.
+    /// Checkpoints that became stable, summed over all nodes.
     Checkpoints: "checkpoints", 500;
-    /// Views that were entered, at all nodes.
+    /// Views entered, summed over all nodes.
     Views: "views", 50;
-    /// Epochs that began, at all nodes.
+    /// Epochs started, summed over all nodes.
     Epochs: "epochs", 50;
-    /// Recoveries that came to their end: view, place, state and what is under way.
+    /// Recoveries completed after a crash.
     Recoveries: "recoveries", 200;
-    /// States that were fetched.
+    /// State transfers completed.
     Updates: "state transfers", 50;
-    /// Sources that gave another state than that of the checkpoint, and were passed over.
+    /// State transfers in which an adversary served its newest state instead of the requested one.
     LiedAboutState: "false states served", 5;
-    /// Times that the state was not to be had within reach.
+    /// State transfer attempts that found no reachable source.
     NoSource: "state transfers without a source", 0;
-    /// Validators that have forgotten everything.
+    /// Validators whose disks were wiped.
     Forgotten: "disks wiped", 10;
-    /// And rejoined.
+    /// Validators that rejoined after a disk wipe.
     Rejoins: "rejoined", 5;
-    /// Batches that were not taken.
+    /// Submitted batches that were not accepted.
     Busy: "batches rejected", 0;
     /// Messages that were lost.
     Lost: "messages lost", 5_000;
-    /// Messages that came twice.
+    /// Messages that were duplicated.
     Repeated: "repeated", 5_000;
-    /// Messages that were overtaken on their link.
+    /// Messages that were reordered on their link.
     Overtaken: "overtaken", 5_000;
-    /// Times that the network was parted.
+    /// Network partitions.
     Partitions: "partitions", 20;
-    /// Times that one was cut off just when it had prepared something.
+    /// Times that a node was isolated just after preparing a proposal.
     Cuts: "isolations after prepare", 20;
-    /// Crashes.
+    /// Node crashes.
     Crashes: "crashes", 50;
-    /// Of these, with a part of what was written and not synced gone.
+    /// Crashes that lost unsynced writes.
     Torn: "crashes with lost writes", 20;
-    /// Power cuts of all at once.
+    /// Simultaneous crashes of all nodes.
     PowerCuts: "cluster-wide power cuts", 10;
-    /// Syncs that took longer than messages do.
+    /// Syncs that took longer than the maximum message delay.
     SlowSyncs: "slow syncs", 1_000;
-    /// Times that the archive stood still.
+    /// Times that the archive stalled.
     Held: "archive stalls", 50;
-    /// Validators whose clocks are wrong, within the drift that is allowed.
+    /// Nodes with a skewed clock, within the allowed drift.
     Skewed: "skewed clocks", 50;
-    /// Messages that an adversary left out.
+    /// Messages that an adversary dropped.
     Omitted: "messages dropped by adversaries", 1_000;
-    /// Batches that it kept to itself.
+    /// Batches that an adversary withheld.
     Withheld: "batches withheld", 20;
-    /// Votes of two kinds, said to one half and the other.
+    /// Conflicting votes sent to half of the peers.
     Equivocated: "equivocations", 1_000;
-    /// Proposals of two kinds.
+    /// Conflicting proposals sent to half of the peers.
     TwoProposals: "equivocating proposals", 20;
-    /// Fields that were changed.
+    /// Messages with a mutated field.
     Changed: "mutated messages", 1_000;
-    /// Messages repeated that were said long ago, by anybody.
+    /// Old messages from any sender that an adversary replayed.
     Replayed: "replays", 1_000;
-    /// Of these, in a later view or epoch.
+    /// Replays in a later view or epoch.
     ReplayedLater: "replays across views or epochs", 100;
-    /// False words to who recovers.
+    /// False responses to recovery requests.
     LiedToRecovering: "false recovery responses", 100;
-    /// Answers about what is under way that prove nothing.
+    /// `Pqc` responses that were tampered with.
     ForgedPqc: "forged PQC responses", 20;
-    /// Views at the end of the numbers.
+    /// View changes to view `u64::MAX`.
     HugeView: "huge view numbers", 10;
-    /// View changes and new views with a certificate inside that proves nothing or something else.
+    /// `ViewChange` and `NewView` messages that contain an invalid or mismatched certificate.
     NestedCertificate: "invalid nested certificates", 10;
-    /// Messages that no core would say, put together of what was heard.
+    /// Messages that an adversary built from parts of received ones.
     Composed: "composed", 1_000;
-    /// Messages of validators of which there are two.
+    /// Messages sent by twins: pairs of nodes that share a key.
     Twins: "messages from twins", 5_000;
-    /// Equivocations that were shown.
+    /// Equivocations that a replica detected and reported.
     Evidence: "equivocations detected", 20;
-    /// The judgements of the specification.
+    /// Actions checked against the specification.
     Reviewed: "actions checked against the specification", 20_000;
-    /// Worlds whose signatures were real.
+    /// Worlds that used real ed25519 signatures.
     Sealed: "worlds with real signatures", 0;
 }
 
-/// The result of a run.
+/// The counters and the verdict of a run.
 #[derive(Debug, Clone)]
 pub struct Report {
-    /// Validators.
+    /// Number of validators.
     pub size: usize,
     counts: Vec<u64>,
-    /// The broken invariant.
+    /// The invariant violation, if the run failed.
     pub violation: Option<String>,
 }
 
@@ -146,19 +147,19 @@ impl IndexMut<Count> for Report {
 }
 
 impl Report {
-    /// Of so many validators.
+    /// Creates an empty report for `size` validators.
     pub fn of(size: usize) -> Self {
         Self { size, ..Self::default() }
     }
 
-    /// Adds what another run came to.
+    /// Adds the counters of another run.
     pub fn add(&mut self, other: &Self) {
         for (sum, more) in self.counts.iter_mut().zip(&other.counts) {
             *sum += more;
         }
     }
 
-    /// Faults that happened less often than they must.
+    /// Describes each counter that is below its required minimum.
     pub fn below_the_floor(&self) -> Vec<String> {
         let below = Count::ALL.iter().filter(|count| self[**count] < count.floor());
         below.map(|c| format!("{} {}, expected at least {}", self[*c], c.word(), c.floor())).collect()

@@ -1,16 +1,16 @@
-//! A small generator: one seed, one run.
+//! A small seeded random number generator, so that runs are reproducible.
 
-/// Rolls.
+/// A SplitMix64 generator.
 #[derive(Debug, Clone)]
 pub struct Rng(u64);
 
 impl Rng {
-    /// From a seed.
+    /// Creates a generator from a seed.
     pub fn new(seed: u64) -> Self {
         Self(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) ^ 0x1234_5678_9abc_def0)
     }
 
-    /// Any number (SplitMix64).
+    /// Returns a random `u64`.
     pub fn any(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut z = self.0;
@@ -19,17 +19,17 @@ impl Rng {
         z ^ (z >> 31)
     }
 
-    /// From 0 up to and without `sides`.
+    /// Returns a random number in `0..sides`, or 0 if `sides` is 0.
     pub fn roll(&mut self, sides: u64) -> u64 {
         self.any() % sides.max(1)
     }
 
-    /// In one case of so many; never for 0.
+    /// Returns true with probability 1 in `n`, and never if `n` is 0.
     pub fn one_in(&mut self, n: u64) -> bool {
         n > 0 && self.roll(n) == 0
     }
 
-    /// One of these.
+    /// Returns a random element of `of`.
     pub fn pick<T: Copy>(&mut self, of: &[T]) -> T {
         of[self.roll(of.len() as u64) as usize]
     }

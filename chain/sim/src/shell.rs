@@ -1,5 +1,5 @@
-//! The effects that a validator's core asks for, carried out in the world: syncs, sends, executions, states
-//! fetched. The shell that the real one will be, without its disks and sockets.
+//! Performs a replica's outputs in the simulated world: syncs, sends, block execution and state transfers. It
+//! plays the role of the real validator's engine, without disks or sockets.
 
 use wmall_rbft::{Batch, Certificate, Committed, Digest, Input, Message, Output, Record, To};
 
@@ -12,8 +12,8 @@ use crate::streams::Stream;
 use crate::world::{Event, World};
 
 impl World {
-    /// Does what a core asks for, in order: records are written at once, and what stands behind one waits
-    /// until that is synced. A step that comes of doing it puts what it asks for behind all that waits.
+    /// Performs a replica's outputs in order. Records are written immediately, and later outputs wait until
+    /// they are synced. Outputs of any step that this triggers are queued after those already waiting.
     pub(super) fn perform(&mut self, index: usize, outputs: Vec<Output>) {
         for record in self.nodes[index].outbox.take(outputs) {
             self.write(index, record);
@@ -35,7 +35,8 @@ impl World {
         self.nodes[index].unsynced.push(record);
     }
 
-    /// Begins a sync of what is written, unless one is under way: what is written meanwhile needs another.
+    /// Starts syncing the written records, unless a sync is running. Records written meanwhile need another
+    /// sync.
     fn sync(&mut self, index: usize) {
         let node = &mut self.nodes[index];
         if node.syncing > 0 || node.unsynced.is_empty() {
@@ -73,7 +74,7 @@ impl World {
         self.drain(index);
     }
 
-    /// Does what need not wait any more. Doing it may make the core ask for more, which this goes on with.
+    /// Performs the outputs that are no longer waiting for a sync, including any new ones that they cause.
     fn drain(&mut self, index: usize) {
         if std::mem::replace(&mut self.nodes[index].draining, true) {
             return;
@@ -106,7 +107,7 @@ impl World {
             Output::Execute(block) => self.execute(index, &block),
             Output::SyncState(certificate) => {
                 let node = &mut self.nodes[index];
-                // Asked again, it looks on for the same.
+                // A repeated request for the same checkpoint starts no second search.
                 if node.fetching.replace(certificate.vote.sequence) != Some(certificate.vote.sequence) {
                     self.look_for_state(index, certificate);
                 }
@@ -118,7 +119,7 @@ impl World {
             }
             Output::Evidence(evidence) => {
                 self.report[Count::Evidence] += 1;
-                // By the time that it is shown another epoch may have begun.
+                // Use the epoch of the vote, since a new epoch may have started by now.
                 let set = self.nodes[index].sets.get(evidence.first.vote.epoch);
                 let equivocators = set.and_then(|set| set.key(evidence.seat).copied());
                 let guilty = equivocators
@@ -153,7 +154,7 @@ impl World {
         self.trace(|| format!("{index} executes {} {:?}", block.proposal.sequence, block.proposal.batches));
         let node = &mut self.nodes[index];
         if block.proposal.sequence <= node.ledger.sequence {
-            // A state that was fetched has overtaken it.
+            // A state transfer has already covered this block.
             return;
         }
         if block.proposal.sequence != node.ledger.sequence.next() {
@@ -187,8 +188,7 @@ impl World {
             (node.ledger.sequence, node.ledger.digest, node.ledger.change.clone());
         if sequence.0.is_multiple_of(self.config.checkpoint_interval) {
             node.snapshots.insert(sequence, node.ledger.clone());
-            // Records older than the stable checkpoint are not needed any more, but for the one that it
-            // stands on.
+            // Prune the snapshots below the stable checkpoint.
             let stable = node.disk.low();
             node.snapshots.retain(|at, _| *at >= stable);
             if !node.byzantine {
@@ -210,7 +210,8 @@ impl World {
         self.at(at, Event::Executed { node: index, life, input: Box::new(input) });
     }
 
-    /// A batch of a block that its origin, a correct one, has never made.
+    /// Returns a batch of the block that names a correct validator as its origin, but that this validator
+    /// never created.
     fn nobodys(&self, index: usize, block: &Committed) -> Option<Digest> {
         let held = block.proposal.batches.iter().filter_map(|digest| self.nodes[index].batches.get(digest));
         let made = |batch: &Batch| {
@@ -220,15 +221,15 @@ impl World {
         held.filter(|batch| !made(batch)).map(Batch::digest).next()
     }
 
-    /// Asks somebody for the state of a checkpoint in a while.
+    /// Schedules an attempt to fetch the state of a checkpoint, after a random delay.
     fn look_for_state(&mut self, index: usize, certificate: Certificate) {
         let ms = 5 + self.streams.of(Stream::Node(index)).roll(200);
         let life = self.nodes[index].life;
         self.later(ms, Event::Update { node: index, life, certificate: Box::new(certificate) });
     }
 
-    /// Asks the store or one of those within reach that have the state, or pretend to. A state with another
-    /// digest is refused.
+    /// Fetches a checkpoint's state from the archive, or from a reachable peer that has it or claims to.
+    /// Rejects a state with the wrong digest.
     fn ask_for_state(&mut self, index: usize, certificate: &Certificate) -> Option<Ledger> {
         let wanted = (certificate.vote.sequence, certificate.vote.digest);
         let apart = |n: usize| self.parted.as_ref().is_some_and(|halves| halves[n] != halves[index]);
@@ -236,7 +237,7 @@ impl World {
         let within_reach = |n: &&Node| n.index != index && n.replica.is_some() && !apart(n.index) && has(n);
         let mut sources: Vec<Option<usize>> =
             self.nodes.iter().filter(within_reach).map(|n| Some(n.index)).collect();
-        // Archived blocks can be executed again from there.
+        // The archive is a source too, since archived blocks can be replayed.
         sources.extend((wanted.0.0 <= self.archive_up_to).then_some(None));
         if sources.is_empty() {
             self.report[Count::NoSource] += 1;
@@ -247,7 +248,7 @@ impl World {
         };
         let mut state = self.nodes[peer].snapshots.get(&wanted.0);
         if self.nodes[peer].byzantine && self.faults.strikes(FaultKind::Lie, peer) {
-            // The newest that it has, under the wanted name.
+            // The adversary passes off its newest state as the requested one.
             state = self.nodes[peer].snapshots.values().next_back();
             self.report[Count::LiedAboutState] += 1;
         }
@@ -303,7 +304,7 @@ impl World {
         }
     }
 
-    /// The messages that an adversary really sends; others send what they should.
+    /// Returns the messages that a node really sends: the original, unless it is an adversary.
     fn said(&mut self, from: usize, to: usize, message: &Message) -> Vec<Message> {
         let node = &self.nodes[from];
         if let Some(adversary) = self.adversaries.get_mut(&from)

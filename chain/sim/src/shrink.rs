@@ -1,6 +1,6 @@
-//! A failure shortened: of the thousands of troubles of a run, those without which it does not fail (delta
-//! debugging: Zeller and Hildebrandt 2002, by complements only). Failures that need an unlikely order of
-//! messages are found again by trying other orders.
+//! Shrinks a failing run from thousands of faults to those needed to reproduce it (delta debugging, Zeller
+//! and Hildebrandt 2002, using complements only). Several message orders are tried, since a failure may
+//! depend on an unlikely one.
 
 use std::collections::BTreeSet;
 
@@ -9,29 +9,30 @@ use wmall_rbft::Bug;
 use crate::fault::Fault;
 use crate::world::{Run, run_with};
 
-/// Orders of messages that are tried with the troubles of one kind taken away, and with some of them.
+/// Number of message orders to try when removing all faults of one kind, and when removing a chunk of faults.
 const ORDERS: [u64; 2] = [12, 3];
 
-/// The remainder of a failure.
+/// A shrunk failure.
 #[derive(Debug, Clone)]
 pub struct Shrunk {
-    /// The troubles that are enough, and the order of messages.
+    /// The remaining faults and the message order that reproduce the failure.
     pub run: Run,
-    /// How many there were.
+    /// Number of faults before shrinking.
     pub of: usize,
-    /// How many runs it took.
+    /// Number of runs that shrinking took.
     pub runs: usize,
-    /// How it fails with those only.
+    /// The violation that the shrunk run produces.
     pub violation: String,
 }
 
 impl Shrunk {
-    /// The troubles that are enough.
+    /// Returns the remaining faults.
     pub fn kept(&self) -> &BTreeSet<Fault> {
         self.run.only.as_ref().unwrap_or(const { &BTreeSet::new() })
     }
 
-    /// Whether it fails with these only, in some of so many orders of messages; then that is what is left.
+    /// Tries up to `orders` message orders with only the faults in `rest`. If one still fails, adopts that
+    /// run and returns true.
     fn goes_without(&mut self, rest: &BTreeSet<Fault>, orders: u64, most: usize) -> bool {
         let from = self.run.order;
         for order in from..from + orders {
@@ -42,7 +43,7 @@ impl Shrunk {
             let run = Run { order, only: Some(rest.clone()), ..self.run };
             let (report, struck) = run_with(&run);
             if let Some(violation) = report.violation {
-                // Events that did not happen any more are gone with it.
+                // Also drop the faults that no longer occurred.
                 self.run = Run { only: Some(struck.into_iter().collect()), ..run };
                 self.violation = violation;
                 return true;
@@ -52,8 +53,8 @@ impl Shrunk {
     }
 }
 
-/// Takes troubles away from the run of a seed for as long as it fails, in at most so many runs. None if it
-/// does not fail.
+/// Removes faults from a seed's run while it still fails, using at most `most` runs. Returns `None` if the
+/// seed does not fail.
 pub fn shrink(seed: u64, bug: Option<Bug>, most: usize) -> Option<Shrunk> {
     let run = Run { seed, bug, ..Run::default() };
     let (report, struck) = run_with(&run);
@@ -78,7 +79,7 @@ pub fn shrink(seed: u64, bug: Option<Bug>, most: usize) -> Option<Shrunk> {
                 at += size;
             }
         }
-        // With less around it, what was needed before may not be any more.
+        // Repeat the last pass after any removal, since other faults may have become unnecessary.
         size = if size == 1 && less { 1 } else { size.min(shrunk.kept().len()) / 2 };
     }
     Some(shrunk)

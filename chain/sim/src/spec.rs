@@ -1,10 +1,9 @@
-//! The rules of the protocol, written as predicates over the history of messages (PBFT, section 4; README.md
-//! of the core for where this one differs), and from that alone: a second opinion that shares no code with
-//! the core's rules. It remembers what each correct validator has heard, written down and said, and holds
-//! everything that it says against that.
+//! An independent specification of the protocol, written as predicates over the message history (PBFT section
+//! 4; the core's README.md lists the deviations). It shares no code with the core's rules. It records what
+//! each correct validator has received, persisted and sent, and checks each message that it sends against
+//! that history.
 //!
-//! It judges safety only. That something is said at all is the world's business: there, what is not executed
-//! in the end is a violation.
+//! It checks safety only. The world checks liveness, by requiring that every request is executed in the end.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,59 +12,60 @@ use wmall_rbft::{
     Record, Seat, Sequence, SignedVote, ValidatorSet, View, ViewChange, Vote, VoteKind,
 };
 
-/// Whose turn it is: each seat's, one view after another.
+/// Returns the primary of a view: validators take turns in index order.
 fn primary(set: &ValidatorSet, view: View) -> Seat {
     Seat((view.0 % set.size() as u64) as u16)
 }
 
-/// How a view begins, by its view changes: what is proposed again, from behind the first to the last
-/// sequence.
+/// The start of a view, derived from its `ViewChange` messages: max-s, and the proposals that it repeats (the
+/// set O).
 struct Beginning {
     high: u64,
     again: BTreeMap<u64, Digest>,
 }
 
-/// The history of one validator: messages heard, records written, messages sent.
+/// The history of one validator: messages received, records persisted and messages sent.
 #[derive(Default)]
 struct History {
-    /// Whose votes it knows, a bit for each seat.
+    /// For each vote, a bitmap of the validators known to have cast it.
     votes: BTreeMap<Vote, u64>,
-    /// Votes of primaries that came with their proposals.
+    /// Prepare votes of primaries that arrived with their proposals, that is, pre-prepares.
     proposed: BTreeSet<Vote>,
-    /// How views began, by epoch and view; more than one way if a primary says different things.
+    /// The known starts of each epoch and view. There may be several if a primary equivocates.
     begun: BTreeMap<(u64, u64), Vec<Beginning>>,
-    /// Blocks of which it has heard the proof.
+    /// Blocks whose commit certificate the validator has received.
     proven: BTreeSet<(Sequence, Digest)>,
-    /// Its own votes.
+    /// Votes that the validator has cast.
     own: BTreeSet<Vote>,
-    /// The highest view that it has asked for, by epoch.
+    /// Highest view that the validator has requested in each epoch.
     asked: BTreeMap<u64, u64>,
-    /// Batches on its disk, ever.
+    /// Every batch that the validator has ever stored.
     stored: BTreeSet<Digest>,
     executed: Sequence,
 }
 
-/// The oracle.
+/// Checks the actions of correct validators against the specification.
 pub struct Spec {
     chain: ChainId,
     checker: &'static dyn Checker,
     interval: u64,
     sets: BTreeMap<u64, ValidatorSet>,
-    /// Behind which sequence an epoch begins.
+    /// Last sequence before each epoch.
     bases: BTreeMap<u64, u64>,
     proposals: BTreeMap<Digest, Proposal>,
     stable: BTreeMap<Sequence, Digest>,
-    /// The correct validators, by key.
+    /// Node index of each correct validator, by key.
     correct: BTreeMap<PublicKey, usize>,
     histories: BTreeMap<usize, History>,
-    /// The first thing that is not allowed.
+    /// The first violation, if any.
     pub violation: Option<String>,
-    /// Things said that were judged.
+    /// Number of actions checked.
     pub judged: u64,
 }
 
 impl Spec {
-    /// For a chain that begins with this set, and these correct validators, by key.
+    /// Creates a checker for a chain with this genesis set. `correct` maps the keys of the correct validators
+    /// to node indexes.
     pub fn new(
         chain: ChainId,
         checker: &'static dyn Checker,
@@ -100,12 +100,11 @@ impl Spec {
     }
 
     fn quorum(&self, epoch: u64) -> usize {
-        // So many that any two such groups share one who is correct, of the (n - 1) / 3 that may not be: more
-        // than half of all and those.
+        // More than (n + f) / 2 with f = (n - 1) / 3, so that any two quorums share a correct validator.
         self.sets.get(&epoch).map_or(usize::MAX, |set| (set.size() + (set.size() - 1) / 3) / 2 + 1)
     }
 
-    // Learns from a message.
+    // Recording the contents of messages.
 
     fn learn_vote(&mut self, node: usize, vote: &SignedVote) {
         *self.history(node).votes.entry(vote.vote).or_default() |= 1 << vote.seat.0.min(63);
@@ -161,8 +160,8 @@ impl Spec {
         }
     }
 
-    /// PBFT, section 4.4: min-s is the highest stable checkpoint, max-s the highest prepared proposal, and
-    /// between them each sequence gets what was prepared in the highest view, or nothing.
+    /// PBFT section 4.4: min-s is the highest stable checkpoint, and max-s the highest prepared sequence.
+    /// Each sequence between them gets the proposal prepared in the highest view, or a null proposal.
     fn beginning(&self, new_view: &NewView) -> Option<Beginning> {
         let epoch = new_view.epoch.0;
         let base = *self.bases.get(&epoch)?;
@@ -180,7 +179,8 @@ impl Spec {
         Some(Beginning { high, again: (low + 1..=high).map(|n| (n, of(n))).collect() })
     }
 
-    /// A quorum has signed, and what it says of correct validators they have really said.
+    /// Checks that a certificate has a quorum of valid signatures, and that each correct signer really cast
+    /// the vote.
     fn genuine(&mut self, node: usize, certificate: &Certificate) {
         let Some(set) = self.sets.get(&certificate.vote.epoch.0).cloned() else { return };
         let (said, seats) = (certificate.vote.signing_bytes(&self.chain), certificate.seats());
@@ -209,37 +209,38 @@ impl Spec {
         }
     }
 
-    // Takes an input.
+    // Events reported by the world.
 
-    /// A correct validator hears a message, whose signatures check out.
+    /// Records a verified message that a correct validator received.
     pub fn hears(&mut self, node: usize, message: &Message) {
         self.learn(node, message);
     }
 
-    /// A batch is on its disk.
+    /// Records that a node stored a batch.
     pub fn stores(&mut self, node: usize, batch: Digest) {
         self.history(node).stored.insert(batch);
     }
 
-    /// It has fetched a state.
+    /// Records that a node completed a state transfer to `sequence`.
     pub fn updates(&mut self, node: usize, sequence: Sequence) {
         let executed = &mut self.history(node).executed;
         *executed = sequence.max(*executed);
     }
 
-    /// It begins again from the state of this sequence.
+    /// Records that a node restarted from the state at `sequence`.
     pub fn restarts(&mut self, node: usize, sequence: Sequence) {
         self.history(node).executed = sequence;
     }
 
-    /// It writes something down, to be said behind that.
+    /// Checks and records a log record that a node has persisted, before the messages that depend on it are
+    /// sent.
     pub fn keeps(&mut self, node: usize, record: &Record) {
         match record {
             Record::Accepted { proposal, vote } => {
                 self.learn_proposal(proposal);
                 let set = self.sets.get(&vote.vote.epoch.0);
                 if set.is_some_and(|set| primary(set, vote.vote.view) == vote.seat) {
-                    // It is the primary's own, and goes out when it is on disk.
+                    // This is the primary's own pre-prepare, which it sends once it is on disk.
                     self.history(node).proposed.insert(vote.vote);
                 }
                 self.judge_vote(node, vote);
@@ -250,7 +251,7 @@ impl Spec {
                 self.judge_vote(node, vote);
             }
             Record::Stable(certificate) => {
-                // A crash may have come between its own vote for that and the sending.
+                // The node may have crashed between casting its checkpoint vote and sending it.
                 if self.histories.get(&node).is_some_and(|h| h.executed >= certificate.vote.sequence) {
                     self.history(node).own.insert(certificate.vote);
                 }
@@ -279,7 +280,7 @@ impl Spec {
         }
     }
 
-    /// It executes a block.
+    /// Checks that a node executes a block only after seeing a quorum of commits for it.
     pub fn executes(&mut self, node: usize, block: &Committed) {
         self.judged += 1;
         let (sequence, digest) = (block.proposal.sequence, block.proposal.digest(&self.chain));
@@ -297,7 +298,7 @@ impl Spec {
         }
     }
 
-    /// It says something.
+    /// Checks a message that a correct validator sends.
     pub fn says(&mut self, node: usize, message: &Message) {
         self.judged += 1;
         match message {
@@ -315,7 +316,7 @@ impl Spec {
         }
     }
 
-    // Checks an output.
+    // Rules for outgoing messages.
 
     fn judge_proposal(&mut self, node: usize, proposal: &Proposal, vote: &SignedVote) {
         let Vote { epoch, view, sequence, .. } = vote.vote;
@@ -376,8 +377,8 @@ impl Spec {
         }
     }
 
-    /// A prepare is for what the primary has proposed in a view that has begun, or for what the view began
-    /// with; and all its batches are here.
+    /// Checks a prepare vote. It must be for a pre-prepare in a view that has started, or for a proposal from
+    /// the `NewView`, and all its batches must be stored.
     fn judge_prepare(&mut self, node: usize, vote: &Vote) {
         let Vote { epoch, view, sequence, digest, .. } = *vote;
         let null = Proposal::null(epoch, sequence).digest(&self.chain) == digest;
@@ -399,7 +400,8 @@ impl Spec {
         }
     }
 
-    /// A view change owns up to every commit vote above its checkpoint (PBFT, section 4.4: the set P).
+    /// Checks that a `ViewChange` has a prepared certificate for each of the sender's commit votes above its
+    /// checkpoint (PBFT section 4.4: the set P).
     fn judge_change(&mut self, node: usize, change: &ViewChange) {
         let (epoch, view) = (change.epoch.0, change.view.0);
         let stable = change.stable.as_ref().map_or(0, |c| c.vote.sequence.0);
@@ -414,7 +416,8 @@ impl Spec {
             let mut here = change.prepared.iter().filter(|p| p.proposal.sequence == vote.sequence);
             here.any(|p| p.certificate.vote.view >= vote.view)
         };
-        // Its own promises in that view may be on its disk by the time that this goes out.
+        // Only earlier views count: votes in the requested view may already be on disk when this message is
+        // sent.
         let earlier = |v: &&Vote| v.kind == VoteKind::Commit && v.epoch.0 == epoch && v.view.0 < view;
         let mut bound = history.own.iter().filter(earlier);
         let hidden = bound.find(|v| v.sequence.0 > low && !owns(v)).copied();
@@ -426,7 +429,8 @@ impl Spec {
         }
     }
 
-    /// A view begins by a quorum that wants it. Others than its primary hand on what they have heard of that.
+    /// Checks that a `NewView` has a quorum of `ViewChange` messages for its view. A backup may only relay
+    /// one that it received.
     fn judge_new_view(&mut self, node: usize, new_view: &NewView) {
         let Some(set) = self.sets.get(&new_view.epoch.0).cloned() else { return };
         let seats: BTreeSet<_> = new_view.changes.iter().map(|c| c.seat).collect();

@@ -1,5 +1,5 @@
-//! One replica in a storm of messages that no correct replica would send, with valid signatures, and a shell
-//! that gives any input that a shell may give.
+//! Fuzzes one replica with validly signed messages that no correct replica would send, and with any input
+//! that an engine may legally give.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -12,7 +12,7 @@ use crate::arbitrary::{Any, Believes, state};
 use crate::rng::Rng;
 use crate::stub::StubSigner;
 
-/// The replica, of the first seat.
+/// A replica under fuzzing, initially with validator index 0.
 pub struct Stormed {
     chain: ChainId,
     config: Config,
@@ -22,15 +22,15 @@ pub struct Stormed {
     disk: Durable,
     now: u64,
     asked: Nonce,
-    /// The change that is due, in every block until the epoch ends.
+    /// The pending validator set change, reported with every block until the epoch ends.
     change: Option<SetChange>,
     inputs: VecDeque<Input>,
-    /// How often it has said or done what.
+    /// Number of outputs of each kind so far.
     pub said: BTreeMap<&'static str, u64>,
 }
 
 impl Stormed {
-    /// One of many.
+    /// Creates a replica with a configuration drawn from `seed`.
     pub fn new(seed: u64) -> Self {
         let mut rng = Rng::new(seed);
         let size = rng.pick(&[4u64, 5, 7, 10]);
@@ -48,7 +48,8 @@ impl Stormed {
         Self { chain, config, rng, keys, replica, disk, now: 0, asked, change: None, inputs, said }
     }
 
-    /// Something comes. Of what kind that is, and whether it is taken.
+    /// Delivers one arbitrary message and a tick. Returns the message type, and whether it passed
+    /// verification.
     pub fn hear(&mut self) -> (&'static str, bool) {
         self.now += self.rng.roll(100);
         let (around, epoch, view) =

@@ -1,28 +1,28 @@
-//! Chance, one stream for each thing it decides of: what is decided in one place changes nothing in another,
-//! so that a run with some of its troubles taken away is still the same run otherwise.
+//! Independent random streams, one per source of decisions. A draw from one stream does not affect the
+//! others, so removing some faults leaves the rest of a run unchanged.
 
 use std::collections::BTreeMap;
 
 use crate::rng::Rng;
 
-/// Decisions of the run.
+/// A source of random decisions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Stream {
-    /// The fate of messages on the link between two nodes.
+    /// Loss, duplication and delay on the link between two nodes.
     Link(usize, usize),
-    /// How long a node's disk takes, what its secret is, when it is cut off.
+    /// A node's disk and execution latency, its nonce seed, and when it is isolated.
     Node(usize),
-    /// The messages of an adversary.
+    /// An adversary's behaviour.
     Lie(usize),
-    /// The requests of clients.
+    /// Client requests.
     Client,
-    /// The faults.
+    /// Crashes and partitions.
     Fault,
-    /// Whether the archive stands still.
+    /// Archive stalls.
     Archive,
 }
 
-/// The streams of a seed.
+/// The random streams of one seed.
 #[derive(Debug, Clone)]
 pub(super) struct Streams {
     seed: u64,
@@ -31,12 +31,13 @@ pub(super) struct Streams {
 }
 
 impl Streams {
-    /// Of a seed; in another `order`, links and disks are faster and slower at other times.
+    /// Creates the streams of a seed. A different `order` changes only the link and node streams, and so the
+    /// timing of messages and disks.
     pub(super) fn new(seed: u64, order: u64) -> Self {
         Self { seed, order, rng: BTreeMap::new() }
     }
 
-    /// The dice of a stream.
+    /// Returns the generator of a stream.
     pub(super) fn of(&mut self, stream: Stream) -> &mut Rng {
         let other = if matches!(stream, Stream::Link(..) | Stream::Node(_)) { self.order } else { 0 };
         let seed = self.seed ^ other << 40;
@@ -54,7 +55,8 @@ impl Streams {
         })
     }
 
-    /// Dice for one thing that happens, however often they are rolled.
+    /// Returns a separate generator for one event, so that the stream advances by one draw however many the
+    /// event makes.
     pub(super) fn once(&mut self, stream: Stream) -> Rng {
         Rng::new(self.of(stream).any())
     }

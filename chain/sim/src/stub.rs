@@ -1,12 +1,12 @@
-//! Signatures for simulations: they cost next to nothing, and can't be forged, since each signer is private
-//! to its node.
+//! Fake signatures for simulations. They are very cheap, and cannot be forged there because each node has
+//! only its own signer.
 
 use wmall_rbft::{Checker, PublicKey, Signature, Signer};
 
-/// Signs as this key.
+/// Produces fake signatures for this key.
 pub struct StubSigner(pub PublicKey);
 
-/// Checks what [`StubSigner`] signs.
+/// Verifies the signatures of a [`StubSigner`].
 pub struct StubChecker;
 
 fn mix(key: &PublicKey, bytes: &[u8]) -> u64 {

@@ -1,6 +1,6 @@
-//! Validators of which there are two: both do as they should, with one key, and each is heard by some of the
-//! others only (Bano et al., "Twins: BFT Systems Made Robust", 2021). No lie that can be thought of is needed
-//! for what such a pair does: it votes for two things, leads two views, forgets.
+//! Twins: two correct replicas that share a key, each connected to only some of the other nodes (Bano et al.,
+//! "Twins: BFT Systems Made Robust", 2021). Such a pair equivocates, proposes conflicting blocks and appears
+//! to lose its votes, without any hand-written attack.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,17 +9,17 @@ use crate::report::Count;
 use crate::rng::Rng;
 use crate::world::World;
 
-/// The pairs of a world, and who hears whom.
+/// The twin pairs of a world, and which nodes each twin is connected to.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Twins {
-    /// From the one that has the seat's number to the other.
+    /// Maps the index of each original node to that of its twin.
     second: BTreeMap<usize, usize>,
-    /// Nodes that the second ones hear and are heard by; all others belong to the first ones.
+    /// Nodes connected to the second twins. All others are connected to the original nodes.
     audience: BTreeSet<usize>,
 }
 
 impl World {
-    /// Adversaries become twins. The audience of each twin is drawn.
+    /// Replaces each adversary with a pair of twins, and splits the other nodes randomly between them.
     pub(super) fn make_twins(&mut self, rng: &mut Rng) {
         let seats: Vec<usize> = std::mem::take(&mut self.adversaries).into_keys().collect();
         if seats.is_empty() {
@@ -41,7 +41,8 @@ impl World {
         }
     }
 
-    /// The twin that gets a message to a seat; none if the two nodes do not hear each other.
+    /// Returns the node that receives a message addressed to `to`, which may be its twin. Returns `None` if
+    /// the two are not connected.
     pub(super) fn audience(&mut self, from: usize, to: usize) -> Option<usize> {
         if self.twins.second.is_empty() {
             return Some(to);
@@ -59,7 +60,7 @@ impl World {
         }
     }
 
-    /// Some that heard the one hear the other from now on.
+    /// Moves some nodes from one twin's side to the other's.
     pub(super) fn change_audience(&mut self, rng: &mut Rng) {
         let fixed: Vec<usize> = self.twins.second.iter().flat_map(|(a, b)| [*a, *b]).collect();
         for index in (0..self.nodes.len()).filter(|n| !fixed.contains(n)) {
@@ -69,7 +70,7 @@ impl World {
         }
     }
 
-    /// Whether there are any.
+    /// Whether the world has twins.
     pub(super) fn has_twins(&self) -> bool {
         !self.twins.second.is_empty()
     }

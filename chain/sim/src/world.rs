@@ -1,6 +1,6 @@
-//! The world of one seed: a queue of events in virtual time, links that lose, repeat, delay and part, disks
-//! that are slow and forget, adversaries; then everything heals but them, and what correct validators hold
-//! must be executed by all.
+//! The simulated world of one seed: an event queue in virtual time, links that drop, duplicate, delay and
+//! partition, slow disks that lose writes, and adversaries. All but the adversaries then heal, and every
+//! correct validator must execute every request that any of them holds.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
@@ -23,13 +23,14 @@ use crate::spec::Spec;
 use crate::streams::{Stream, Streams};
 use crate::twins::Twins;
 
-/// Numbers of validators that seeds draw from.
+/// Validator counts that seeds choose from.
 pub const SIZES: [usize; 6] = [4, 5, 6, 7, 10, 21];
-/// How long there are faults, in virtual milliseconds; a third of it where a block is a thousand messages.
+/// Returns the duration of the fault phase in virtual milliseconds. It is shorter for large sets, where a
+/// block takes a thousand messages.
 pub(super) fn chaos_ms(size: usize) -> u64 {
     if size > 10 { 7_000 } else { 20_000 }
 }
-/// And how long there is after that for everything to be executed.
+/// Time allowed after healing for all requests to execute, in virtual milliseconds.
 const HEAL_MS: u64 = 300_000;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -67,7 +68,7 @@ impl Ord for At {
     }
 }
 
-/// The world.
+/// The state of one simulation run.
 pub struct World {
     pub(super) chain: ChainId,
     pub(super) config: Config,
@@ -82,30 +83,30 @@ pub struct World {
     pub(super) adversaries: BTreeMap<usize, Adversary>,
     pub(super) twins: Twins,
     pub(super) faults: Faults,
-    /// Judges some of the worlds.
+    /// The specification checker, which only some worlds use.
     pub(super) spec: Option<Spec>,
-    /// Halves between which nothing passes, by node; none if all is well.
+    /// Each node's side of the network partition, if there is one.
     pub(super) parted: Option<Vec<bool>>,
-    /// The nodes that are cut off, and until when.
+    /// The isolated node, and the time until which it is isolated.
     pub(super) cut: (usize, u64),
     pub(super) watch: Watch,
     pub(super) report: Report,
     pub(super) bug: Option<Bug>,
     pub(super) genesis: (ValidatorSet, Ledger),
-    /// States that correct ones have had, by their digests: what is archived leads to these.
+    /// Checkpoint states that correct nodes reached, by sequence and digest. The archive serves these.
     pub(super) states: BTreeMap<(Sequence, Digest), Ledger>,
-    /// Batches that correct validators have made of their clients' requests.
+    /// Batches that correct validators created from client requests.
     pub(super) made: BTreeSet<Digest>,
     pub(super) requests: u64,
     pub(super) healed: bool,
     pub(super) archive_up_to: u64,
-    /// Virtual milliseconds of which a trace is printed: `WMALL_TRACE=from-to`.
+    /// Range of virtual milliseconds to print a trace for, from `WMALL_TRACE=from-to`.
     pub(super) traced: std::ops::Range<u64>,
-    /// Validators that have forgotten and not rejoined yet.
+    /// Validators that lost their disks and have not yet rejoined.
     pub(super) silent: BTreeSet<usize>,
-    /// When each link delivers what was sent last.
+    /// Delivery time of the last message sent on each link.
     pub(super) links: BTreeMap<(usize, usize), u64>,
-    /// How far the chain had come when all was executed first; all that must be final.
+    /// Chain height when all requests were first executed. The run ends once that height is stable.
     complete: Option<Sequence>,
 }
 
@@ -115,7 +116,7 @@ fn traced() -> std::ops::Range<u64> {
     from.parse().unwrap_or(0)..to.parse().unwrap_or(0)
 }
 
-/// A line of a trace.
+/// Summarizes a message for the trace.
 fn brief(message: &Message) -> String {
     match message {
         Message::PrePrepare { vote, .. } => format!("pre-prepare {:?}", vote.vote),
@@ -129,27 +130,27 @@ fn brief(message: &Message) -> String {
     }
 }
 
-/// Runs a seed, and says what came of it.
+/// Runs a seed and returns its report.
 pub fn run(seed: u64, bug: Option<Bug>) -> Report {
     let mut world = World::new(&Run { seed, bug, ..Run::default() }, Faults::all());
     world.go();
     world.finish().0
 }
 
-/// A run of a seed that differs from the usual one.
+/// Parameters of a run, for variations on a seed.
 #[derive(Debug, Clone, Default)]
 pub struct Run {
-    /// The seed.
+    /// The seed that defines the world.
     pub seed: u64,
-    /// The planted bug.
+    /// The bug to inject into the correct replicas, if any.
     pub bug: Option<Bug>,
-    /// Another order of messages, with the same troubles; 0 for the seed's own.
+    /// Selects another message order for the same faults. 0 is the seed's default.
     pub order: u64,
-    /// Only these of its troubles.
+    /// If set, only these faults are injected.
     pub only: Option<BTreeSet<Fault>>,
 }
 
-/// Makes a run, and says what came of it, and which troubles happened.
+/// Performs a run, and returns its report and the faults that were injected.
 pub fn run_with(run: &Run) -> (Report, Vec<Fault>) {
     let faults = run.only.clone().map_or_else(Faults::remembered, Faults::only);
     let mut world = World::new(run, faults);
@@ -171,19 +172,19 @@ impl World {
             resend_ms: 400,
             batches_per_seat: rng.pick(&[4, 32, 32]),
             idle_ms: 100,
-            // A long one fills the window, which view changes and checkpoints have to cope with.
+            // A long pipeline fills the window, which stresses view changes and checkpoints.
             pipeline: [1, 2, 1000, 1000][(seed / SIZES.len() as u64 % 4) as usize],
         };
         let mix = Mix::draw(size, &mut rng);
         let config =
             Config { archive_bound: if mix.archive > 0 { 4 * config.window() } else { 100_000 }, ..config };
         let chain = ChainId(Digest([3; 32]));
-        // Real ones take their time: one world in so many, of few validators.
+        // Real signatures are slow, so only one in 64 of the small worlds uses them.
         let keys = if seed / 6 % 64 == 5 && size <= 7 { Keys::Real } else { Keys::Stub };
         let seats: Vec<PublicKey> = (0..size).map(|n| keys.key(n)).collect();
         let set = ValidatorSet::new(Epoch(0), seats.clone()).expect("the keys should form a valid set");
         let ledger = Ledger::new(seats, config);
-        // Two that are no validators yet.
+        // Add two spare nodes that can join the validator set later.
         let nodes: Vec<Node> = (0..size + 2).map(|n| Node::new(n, (keys, n), &set, ledger.clone())).collect();
         let by_key = nodes.iter().map(|n| (n.key, n.index)).collect();
         let mut report = Report::of(size);
@@ -295,10 +296,10 @@ impl World {
         self.nodes.iter().filter(|n| !n.byzantine)
     }
 
-    /// Every request that a correct validator has on disk is executed by every correct one that is a
-    /// validator now, and all of that is final.
+    /// Whether all correct current validators have executed every request that any of them stored, and those
+    /// blocks are final.
     fn is_done(&mut self) -> bool {
-        // Looked at now and then: it costs.
+        // The check is expensive, so run it only every 64 events.
         if !self.report[Count::Events].is_multiple_of(64) || !self.missing().is_empty() {
             return false;
         }
@@ -309,14 +310,14 @@ impl World {
         stable.into_iter().all(|stable| stable >= complete)
     }
 
-    /// Correct ones that are validators now.
+    /// Returns the correct nodes in the latest validator set.
     fn members(&self) -> Vec<&Node> {
         let newest = self.correct().filter_map(|n| n.replica.as_ref()).max_by_key(|r| r.epoch());
         let Some(newest) = newest else { return Vec::new() };
         self.correct().filter(|n| newest.set().seat_of(&n.key).is_some()).collect()
     }
 
-    /// A node's clock, which may be wrong; and when it shows a time.
+    /// Returns a node's possibly skewed clock reading. `when` is the inverse.
     fn clock(&self, index: usize) -> Time {
         let node = &self.nodes[index];
         Time(self.now * node.rate / 1000 + node.ahead_ms)
@@ -327,7 +328,7 @@ impl World {
         (clock.0.saturating_sub(node.ahead_ms) as u128 * 1000).div_ceil(u128::from(node.rate)) as u64
     }
 
-    /// The missing requests, and the state of all validators.
+    /// Describes the missing requests and the state of every node.
     fn plight(&self) -> String {
         let one = |node: &Node| {
             let Some(r) = &node.replica else { return format!("\n  {}: down", node.index) };
@@ -506,8 +507,8 @@ impl World {
         self.watch_step(index);
     }
 
-    /// The most that one peer may make another hold: its votes of a window, a checkpoint vote for each
-    /// boundary and one beyond, a view change, batches on its two accounts, and its reports of batches.
+    /// Returns the limits on what one peer may make a replica hold: votes (a window of votes, a checkpoint
+    /// vote per boundary and one beyond, and a view change), batches in its two accounts, and batch reports.
     fn most_of_a_peer(&self) -> [usize; 3] {
         let batches = self.config.batches_per_seat;
         [3 * self.config.window() as usize + 8, 2 * batches, self.config.reports_per_seat()]
@@ -516,7 +517,7 @@ impl World {
     fn watch_peer(&mut self, index: usize, peer: &PublicKey) {
         let node = &self.nodes[index];
         let adversary = self.by_key.get(peer).is_some_and(|n| self.nodes[*n].byzantine);
-        // Of correct ones a sample is enough.
+        // For correct peers, a sample is enough.
         if node.byzantine || !(adversary || self.report[Count::Events].is_multiple_of(16)) {
             return;
         }
@@ -545,7 +546,7 @@ impl World {
         }
         if !node.byzantine {
             self.watch.stepped(node, window, bound);
-            // A look at everything, now and then.
+            // Periodically compare the replica's indexes with a full recomputation.
             if self.report[Count::Events].is_multiple_of(64)
                 && let Some(Err(why)) = node.replica.as_ref().map(wmall_rbft::Rbft::recount)
             {

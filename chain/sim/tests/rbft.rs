@@ -1,5 +1,5 @@
-//! The consensus core in simulation: seeds draw the number of validators, the load, the faults and the
-//! adversaries.
+//! Simulation tests of the consensus core. Each seed determines the number of validators, the load, the
+//! faults and the adversaries.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
@@ -9,24 +9,24 @@ use std::time::Instant;
 use wmall_rbft::Bug;
 use wmall_rbft_sim::{Count, Fault, Report, Run, SIZES, Stormed, run, run_with, shrink};
 
-/// Seeds of `make test`; `WMALL_SEEDS` and `WMALL_FROM` choose others.
+/// Number of seeds that `make test` runs. `WMALL_SEEDS` and `WMALL_FROM` select others.
 const SEEDS: u64 = 100;
-/// From this many seeds on, a run must also have met every kind of fault often enough.
+/// A run of at least this many seeds must also reach the minimum count of every kind of fault.
 const FULL_RUN: u64 = 5_000;
-/// Runs that shortening a failure may take.
+/// Maximum number of runs spent on shrinking a failure.
 const SHORTENING: usize = 400;
-/// Seeds within which each planted bug must be found.
+/// Number of seeds within which each injected bug must be found.
 const HUNT: u64 = FULL_RUN;
 
 fn number(name: &str, otherwise: u64) -> u64 {
     std::env::var(name).ok().and_then(|n| n.parse().ok()).unwrap_or(otherwise)
 }
 
-/// A line after so many seeds: what a run that is cut short has shown.
+/// Number of seeds between progress lines, so that an interrupted run still shows results.
 const TELL_EVERY: u64 = 1_000;
 
-/// Runs seeds on all processors. The first failure ends it, and is shown with as few faults as still lead to
-/// it.
+/// Runs seeds on all CPU cores. Stops at the first failure, and reports it shrunk to as few faults as
+/// possible.
 fn run_all(from: u64, seeds: u64) -> (BTreeMap<usize, Report>, Vec<String>) {
     let next = AtomicU64::new(from);
     let (done, events, found) = (AtomicU64::new(0), AtomicU64::new(0), Mutex::new(Vec::new()));
@@ -63,7 +63,7 @@ fn run_all(from: u64, seeds: u64) -> (BTreeMap<usize, Report>, Vec<String>) {
     (sums, found.into_inner().unwrap())
 }
 
-/// Says what went wrong, and with how little.
+/// Shrinks a failure, and describes how to reproduce it.
 fn explain(seed: u64, violation: &str) -> String {
     let again = format!("WMALL_FROM={seed} WMALL_SEEDS=1");
     let Some(shrunk) = shrink(seed, None, SHORTENING) else {
@@ -81,7 +81,7 @@ fn explain(seed: u64, violation: &str) -> String {
     )
 }
 
-/// A seed, with only the troubles that `WMALL_ONLY` names if it names any.
+/// Runs a seed, with only the faults in `WMALL_ONLY` if that is set.
 fn run_one(seed: u64) -> Report {
     match std::env::var("WMALL_ONLY") {
         Ok(list) => {
@@ -112,23 +112,22 @@ fn no_seed_breaks_what_must_hold() {
     if seeds < FULL_RUN {
         return;
     }
-    // Seeds that meet no trouble show nothing.
+    // A pass proves nothing unless the faults really occurred.
     for (size, sum) in &sums {
         let below = sum.below_the_floor();
         assert!(below.is_empty(), "N = {size}: {below:?}");
     }
     assert_eq!(sums.len(), SIZES.len());
     assert!(all[Count::Events] >= 50_000_000, "only {} events", all[Count::Events]);
-    // Of many validators somebody always has a state.
+    // Checked over all sizes, because in a large set some node always has the state.
     let missed = all[Count::NoSource];
     assert!(missed >= 100, "only {missed} times nobody had a state");
     let sealed = all[Count::Sealed];
     assert!(sealed >= 20, "only {sealed} worlds had real signatures");
 }
 
-/// Any message with any signature leads to an answer or a refusal, to no panic, and to bounded memory. The
-/// replica takes part in all of it: it recovers, votes, wishes, executes, forgets, and goes from epoch to
-/// epoch.
+/// No message, whatever its content and signature, may cause a panic or unbounded memory use. Meanwhile the
+/// replica recovers, votes, changes views, executes, rejoins and changes epochs.
 #[test]
 fn any_message_is_taken_or_refused_in_any_state() {
     const A_LIFE: u64 = 1_500;
@@ -157,7 +156,7 @@ fn any_message_is_taken_or_refused_in_any_state() {
     }
 }
 
-/// Each bug is found by the seeds of a full run, not by ones made for it.
+/// The ordinary seeds of a full run must find each bug, without seeds tailored to it.
 #[test]
 #[ignore = "soak: tests the simulator"]
 fn every_planted_bug_is_found() {
@@ -186,7 +185,7 @@ fn every_planted_bug_is_found() {
     assert!(missed.is_empty(), "not found in {seeds} seeds: {missed:?}");
 }
 
-/// A failure is told with what is needed for it, and that fails again in the same way.
+/// A shrunk failure keeps only the faults that it needs, and reproduces the same violation.
 #[test]
 fn a_failure_is_shortened_and_shows_itself_again() {
     let bug = Some(Bug::CheckpointByFew);
