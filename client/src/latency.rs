@@ -13,11 +13,11 @@ use wmall_proto::DiskId;
 /// Number of recent reads kept for the percentile.
 const SAMPLES: usize = 256;
 /// Minimum number of samples before the percentile is used.
-const ENOUGH: usize = 16;
+const MIN_SAMPLES: usize = 16;
 /// Maximum hedge delay. Also the delay used until there are enough samples.
-const LATEST: Duration = Duration::from_millis(500);
+const MAX_HEDGE_DELAY: Duration = Duration::from_millis(500);
 /// Minimum hedge delay, because each hedge costs a second read.
-const EARLIEST: Duration = Duration::from_millis(10);
+const MIN_HEDGE_DELAY: Duration = Duration::from_millis(10);
 /// A disk is slow if its average latency exceeds the median of the other disks by this factor.
 const SLOW: f64 = 4.0;
 /// Weight of a new sample in a disk's moving average.
@@ -59,7 +59,7 @@ impl Latency {
 
     /// Records a read that was cancelled after `took` because its hedge was faster. Its full duration is
     /// unknown, so it can only raise the disk's average and is not a sample for the percentile.
-    pub(crate) fn record_beaten(&mut self, disk: DiskId, bytes: u32, took: Duration, now: Instant) {
+    pub(crate) fn record_cancelled_sample(&mut self, disk: DiskId, bytes: u32, took: Duration, now: Instant) {
         let seconds = scaled(took, bytes);
         if self.disks.get(&disk).is_none_or(|d| d.mean < seconds) {
             self.weigh(disk, seconds, now);
@@ -74,14 +74,14 @@ impl Latency {
 
     /// Returns how long to wait for a read of `bytes` before hedging: the 95th percentile of recent reads,
     /// clamped.
-    pub(crate) fn late_after(&self, bytes: u32) -> Duration {
-        if self.recent.len() < ENOUGH {
-            return LATEST;
+    pub(crate) fn hedge_delay(&self, bytes: u32) -> Duration {
+        if self.recent.len() < MIN_SAMPLES {
+            return MAX_HEDGE_DELAY;
         }
         let mut times: Vec<f64> = self.recent.iter().copied().collect();
         let p95 = *times.select_nth_unstable_by((self.recent.len() - 1) * 95 / 100, f64::total_cmp).1;
         let seconds = p95 * f64::from(bytes.div_ceil(1 << 20).max(1));
-        Duration::from_secs_f64(seconds).clamp(EARLIEST, LATEST)
+        Duration::from_secs_f64(seconds).clamp(MIN_HEDGE_DELAY, MAX_HEDGE_DELAY)
     }
 
     /// Returns whether a disk is much slower than the others.
@@ -96,7 +96,7 @@ impl Latency {
             return false;
         }
         others.sort_by(f64::total_cmp);
-        let median = others[others.len() / 2].max(EARLIEST.as_secs_f64() / 10.0);
+        let median = others[others.len() / 2].max(MIN_HEDGE_DELAY.as_secs_f64() / 10.0);
         own.mean > SLOW * median
     }
 }
@@ -108,15 +108,15 @@ mod tests {
     #[test]
     fn a_read_is_late_at_the_95th_percentile_within_bounds() {
         let (mut latency, now) = (Latency::default(), Instant::now());
-        assert_eq!(latency.late_after(1000), LATEST, "nothing is known yet");
+        assert_eq!(latency.hedge_delay(1000), MAX_HEDGE_DELAY, "nothing is known yet");
         for i in 0..100 {
             latency.record(DiskId(i % 3), 1000, Duration::from_millis(20 + u64::from(i)), now);
         }
-        let late = latency.late_after(1000);
+        let late = latency.hedge_delay(1000);
         assert!(Duration::from_millis(113) < late && late < Duration::from_millis(117), "{late:?}");
-        assert_eq!(latency.late_after(16 << 20), LATEST);
+        assert_eq!(latency.hedge_delay(16 << 20), MAX_HEDGE_DELAY);
         (0..SAMPLES).for_each(|_| latency.record(DiskId(0), 1000, Duration::from_micros(50), now));
-        assert_eq!(latency.late_after(1000), EARLIEST);
+        assert_eq!(latency.hedge_delay(1000), MIN_HEDGE_DELAY);
     }
 
     /// Returns statistics in which disks 0 to 2 respond in 5 ms.
@@ -144,14 +144,16 @@ mod tests {
     fn a_disk_that_never_answers_is_seen_by_the_hedges_that_beat_it_and_tried_again_later() {
         let now = Instant::now();
         let mut latency = three_that_are_fast(now);
-        let usual = latency.late_after(1 << 20);
+        let usual = latency.hedge_delay(1 << 20);
         latency.record(DiskId(3), 1 << 20, Duration::from_millis(5), now);
-        (0..20).for_each(|_| latency.record_beaten(DiskId(3), 1 << 20, Duration::from_millis(60), now));
+        (0..20).for_each(|_| {
+            latency.record_cancelled_sample(DiskId(3), 1 << 20, Duration::from_millis(60), now)
+        });
         assert!(latency.is_slow(DiskId(3), now));
-        assert_eq!(latency.late_after(1 << 20), usual, "what is usual is what reads that ended took");
+        assert_eq!(latency.hedge_delay(1 << 20), usual, "what is usual is what reads that ended took");
         assert!(!latency.is_slow(DiskId(3), now + RETRY + Duration::from_secs(1)));
         // A read that is cancelled early must not lower a slow disk's average.
-        latency.record_beaten(DiskId(3), 1 << 20, Duration::from_millis(1), now);
+        latency.record_cancelled_sample(DiskId(3), 1 << 20, Duration::from_millis(1), now);
         assert!(latency.is_slow(DiskId(3), now));
     }
 }

@@ -57,7 +57,7 @@ impl TopologyCache {
     }
 
     /// Returns whether the last reading of the cluster's clock is more recent than `lately`.
-    pub(crate) fn has_heard_time_within(&self, lately: Duration) -> bool {
+    pub(crate) fn has_clock_reading_within(&self, lately: Duration) -> bool {
         self.lock().time.is_some_and(|(_, at)| at.elapsed() < lately)
     }
 
@@ -100,16 +100,16 @@ impl TopologyCache {
     }
 
     /// Records a read that was cancelled after `took`. Ignores it if it had not yet reached the hedge delay.
-    pub(crate) fn record_given_up(&self, disk: DiskId, bytes: u32, took: Duration) {
+    pub(crate) fn record_cancelled_read(&self, disk: DiskId, bytes: u32, took: Duration) {
         let mut known = self.lock();
-        if took >= known.latency.late_after(bytes) {
-            known.latency.record_beaten(disk, bytes, took, Instant::now());
+        if took >= known.latency.hedge_delay(bytes) {
+            known.latency.record_cancelled_sample(disk, bytes, took, Instant::now());
         }
     }
 
     /// Returns how long to wait for a read of `bytes` before hedging.
-    pub(crate) fn late_after(&self, bytes: u32) -> Duration {
-        self.lock().latency.late_after(bytes)
+    pub(crate) fn hedge_delay(&self, bytes: u32) -> Duration {
+        self.lock().latency.hedge_delay(bytes)
     }
 
     /// Lists the slots of a replica set for a writer: healthy ones first, then slow ones, then unresponsive

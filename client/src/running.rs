@@ -10,17 +10,17 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 /// Interval between ticks.
-pub(crate) const LOOK: Duration = Duration::from_millis(250);
+pub(crate) const TICK_INTERVAL: Duration = Duration::from_millis(250);
 /// A gap between ticks of at least this length means that the process was suspended. Load causes shorter
 /// delays.
 const STOPPED: Duration = Duration::from_secs(3);
 
 /// The clock of running time.
 #[derive(Debug)]
-pub(crate) struct Running(Mutex<Looks>);
+pub(crate) struct Running(Mutex<TickState>);
 
 #[derive(Debug, Clone, Copy)]
-struct Looks {
+struct TickState {
     last: Instant,
     ran: Duration,
     stopped: Duration,
@@ -37,10 +37,10 @@ pub(crate) struct Moment {
 
 impl Running {
     pub(crate) fn new() -> Self {
-        Self(Mutex::new(Looks::new(Instant::now())))
+        Self(Mutex::new(TickState::new(Instant::now())))
     }
 
-    fn looks(&self) -> MutexGuard<'_, Looks> {
+    fn looks(&self) -> MutexGuard<'_, TickState> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -61,15 +61,15 @@ impl Running {
     }
 
     /// Ticks the clock until the task is aborted.
-    pub(crate) async fn keep_looking(&self) {
+    pub(crate) async fn keep_ticking(&self) {
         loop {
-            tokio::time::sleep(LOOK).await;
+            tokio::time::sleep(TICK_INTERVAL).await;
             self.now();
         }
     }
 }
 
-impl Looks {
+impl TickState {
     fn new(now: Instant) -> Self {
         Self { last: now, ran: Duration::ZERO, stopped: Duration::ZERO }
     }
@@ -79,8 +79,8 @@ impl Looks {
         self.last = self.last.max(now);
         match gap >= STOPPED {
             true => {
-                self.ran += LOOK;
-                self.stopped += gap - LOOK;
+                self.ran += TICK_INTERVAL;
+                self.stopped += gap - TICK_INTERVAL;
             }
             false => self.ran += gap,
         }
@@ -93,10 +93,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn time_in_which_nobody_looked_does_not_count() {
+    fn suspended_time_does_not_count() {
         let start = Instant::now();
         let at = |ms: u64| start + Duration::from_millis(ms);
-        let mut looks = Looks::new(start);
+        let mut looks = TickState::new(start);
         let moment = |ran, stopped| Moment {
             ran: Duration::from_millis(ran),
             stopped: Duration::from_millis(stopped),

@@ -26,7 +26,7 @@ const MAP_TRIES: usize = 5;
 const RENEWAL: Duration = Duration::from_secs(2);
 
 /// Maximum age of the cluster clock reading that a request id is based on. An older one is refreshed first.
-const HEARD_TIME: Duration = Duration::from_secs(5);
+const MAX_CLOCK_READING_AGE: Duration = Duration::from_secs(5);
 
 /// Upper limit on retrying a command, whatever the configured timeout. The metadata nodes remember a
 /// command's response for this long.
@@ -36,7 +36,7 @@ const LONGEST_RETRY: Duration = Duration::from_millis(LONGEST_RETRY_MS);
 pub type Progress = Arc<dyn Fn(u64) + Send + Sync>;
 
 /// A request made this soon after a cluster map refresh shares its timeout with that refresh.
-const AT_ONCE: Duration = Duration::from_secs(1);
+const SHARED_TIMEOUT_WINDOW: Duration = Duration::from_secs(1);
 
 /// A client of the storage cluster. Clones are cheap and share their connections.
 ///
@@ -104,7 +104,7 @@ impl Wait {
 
     /// Returns whether the cluster map arrived too long ago for the next request to share its timeout.
     fn is_over(&self) -> bool {
-        self.map_at.is_some_and(|at| at.elapsed() >= AT_ONCE)
+        self.map_at.is_some_and(|at| at.elapsed() >= SHARED_TIMEOUT_WINDOW)
     }
 }
 
@@ -164,7 +164,7 @@ impl Client {
         let running = Arc::new(Running::new());
         let looking = tokio::spawn({
             let running = running.clone();
-            async move { running.keep_looking().await }
+            async move { running.keep_ticking().await }
         });
         let inner = ClientInner {
             renewal,
@@ -267,7 +267,7 @@ impl ClientInner {
     }
 
     async fn new_request(&self) -> Result<RequestId, RpcError> {
-        if !self.map.has_heard_time_within(HEARD_TIME) {
+        if !self.map.has_clock_reading_within(MAX_CLOCK_READING_AGE) {
             // The refresh and the command share one timeout. If the refresh fails, the command would fail
             // too.
             self.refresh().await?;

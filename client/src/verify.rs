@@ -79,7 +79,7 @@ impl VerifyReport {
 
     /// Counts a piece as unchecked or bad, depending on the error that checking it returned.
     fn count(&mut self, error: &RpcError) {
-        match says_nothing_of_a_piece(error.code) {
+        match is_node_error(error.code) {
             true => self.pieces_unasked += 1,
             false => self.pieces_bad += 1,
         }
@@ -170,7 +170,7 @@ impl ClientInner {
         let mut view = self.chunk_view(pool, chunk).await?;
         for _ in 0..MAX_MOVES {
             let seen = self.map.topology().row_of(pool, &chunk).map(|(_, row)| row.version);
-            let report = self.look_at_chunk(&view, pool, chunk, length, deep).await?;
+            let report = self.verify_chunk_once(&view, pool, chunk, length, deep).await?;
             if report.is_good() && report.is_complete() {
                 return Ok(report);
             }
@@ -181,10 +181,10 @@ impl ClientInner {
             }
             view = now;
         }
-        self.look_at_chunk(&view, pool, chunk, length, deep).await
+        self.verify_chunk_once(&view, pool, chunk, length, deep).await
     }
 
-    async fn look_at_chunk(
+    async fn verify_chunk_once(
         self: &Arc<Self>,
         view: &ChunkView,
         pool: PoolId,
@@ -297,7 +297,7 @@ impl ClientInner {
 }
 
 /// Returns whether an error concerns the node (its clock, its load or the network) rather than the piece.
-fn says_nothing_of_a_piece(code: ErrorCode) -> bool {
+fn is_node_error(code: ErrorCode) -> bool {
     code.is_transient() || code == ErrorCode::Denied
 }
 

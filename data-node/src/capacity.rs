@@ -65,7 +65,7 @@ mod tests {
     }
 
     #[test]
-    fn a_disk_can_have_what_its_file_system_has_and_no_more_than_it_may() {
+    fn capacity_is_limited_by_free_space_and_max_bytes() {
         assert_eq!(capacities(&[disk(100, 20, (1, 500))], 10), [100]);
         assert_eq!(capacities(&[disk(100, 20, (1, 30))], 10), [40]);
         assert_eq!(capacities(&[disk(100, 20, (1, 5))], 10), [20], "what it has stays");

@@ -42,7 +42,7 @@ const RETRY: Duration = Duration::from_millis(300);
 const DENIED_RETRY: Duration = Duration::from_secs(5);
 /// Minimum interval between saves of the cluster map. The map changes often during backfill, and a slightly
 /// stale copy is good enough.
-const KEEP_EVERY: Duration = Duration::from_secs(3);
+const SAVE_MAP_INTERVAL: Duration = Duration::from_secs(3);
 /// Maximum number of pieces per `CheckCommitted` request.
 const CHECK_PAGE: usize = 4096;
 /// Interval between reconciliation scans of staged pieces. These also find pieces that reappeared after a
@@ -52,7 +52,7 @@ const SWEEP_EVERY: Duration = Duration::from_secs(3600);
 const REPORT_PAGE: usize = 1024;
 
 /// Sentinel for an unknown feed epoch. The metadata nodes never use this value.
-const NOWHERE: u64 = u64::MAX - 1;
+const UNKNOWN_EPOCH: u64 = u64::MAX - 1;
 
 /// Cursor of a reconciliation scan, which asks the metadata nodes which pieces are committed, one page per
 /// heartbeat.
@@ -96,10 +96,10 @@ pub(crate) struct HeartbeatLoop {
 ///
 /// Feed items must not be applied twice, and a rebuilt index must not replay the whole feed, because a
 /// deleted chunk may have been stored again. If the disks' positions differ or one is missing, returns the
-/// `NOWHERE` epoch, which triggers a full reconciliation scan.
-fn start_of(places: &[Option<(u64, u64)>]) -> (u64, u64) {
+/// `UNKNOWN_EPOCH` epoch, which triggers a full reconciliation scan.
+fn resume_position(places: &[Option<(u64, u64)>]) -> (u64, u64) {
     let first = places.first().copied().flatten();
-    first.filter(|_| places.iter().all(|p| *p == first)).unwrap_or((0, NOWHERE))
+    first.filter(|_| places.iter().all(|p| *p == first)).unwrap_or((0, UNKNOWN_EPOCH))
 }
 
 /// Caps an upload fence at the latest value that is plausible by this node's clock. A later reconciliation
@@ -128,8 +128,8 @@ impl HeartbeatLoop {
         ready: Arc<AtomicBool>,
     ) -> Self {
         let places: Vec<_> = disks.iter().map(|d| d.feed().ok().flatten()).collect();
-        let (feed, feed_epoch) = start_of(&places);
-        disks.iter().for_each(|d| d.set_walking(feed_epoch == NOWHERE));
+        let (feed, feed_epoch) = resume_position(&places);
+        disks.iter().for_each(|d| d.set_walking(feed_epoch == UNKNOWN_EPOCH));
         let (walk, start) = (None, map.get().topology.version);
         let gauges = disks.iter().map(|_| Gauge::default()).collect();
         Self {
@@ -279,7 +279,7 @@ impl HeartbeatLoop {
             facts: ProcessFacts { changed_settings: live::changed(), ..self.endpoint.facts(now_ms()) },
             disks,
             topology: self.map.version(),
-            topology_epoch: self.epoch.unwrap_or(NOWHERE),
+            topology_epoch: self.epoch.unwrap_or(UNKNOWN_EPOCH),
             feed: self.feed,
             feed_epoch: self.feed_epoch,
         };
@@ -302,8 +302,8 @@ impl HeartbeatLoop {
         self.endpoint.set_revoked(&topology.revoked);
         self.metadata.learn(&topology.members);
         self.metadata.compare_seeds(&topology.members);
-        self.keep_map();
-        self.report_rotten().await?;
+        self.save_map();
+        self.report_disk_problems().await?;
         self.sweep |= self.swept.elapsed() >= SWEEP_EVERY;
         if self.walk.is_none() && std::mem::take(&mut self.sweep) {
             self.walk = Some(Walk { all: false, disk: 0, after: None });
@@ -331,7 +331,7 @@ impl HeartbeatLoop {
                 false
             }
         };
-        let walking = self.walk_on().await?;
+        let walking = self.reconcile_next_page().await?;
         // Notify backfill last, so that it fetches no piece that a pending feed item would delete.
         self.work.send_replace(work);
         Ok(more || walking)
@@ -349,10 +349,10 @@ impl HeartbeatLoop {
 
     /// Saves the latest cluster map in each disk's directory, in the background since a disk may be slow.
     /// Skips a directory without a superblock, which may be an empty mount point.
-    fn keep_map(&mut self) {
+    fn save_map(&mut self) {
         let map = self.map.get().topology;
         let idle = self.keeping.as_ref().is_none_or(JoinHandle::is_finished);
-        if !idle || map.version == self.kept.0 || self.kept.1.elapsed() < KEEP_EVERY {
+        if !idle || map.version == self.kept.0 || self.kept.1.elapsed() < SAVE_MAP_INTERVAL {
             return;
         }
         self.kept = (map.version, Instant::now());
@@ -385,7 +385,7 @@ impl HeartbeatLoop {
 
     /// Reconciles the next page of the current scan with the metadata nodes. Returns true if the scan is not
     /// finished. Heartbeats continue between pages.
-    async fn walk_on(&mut self) -> Result<bool, RpcError> {
+    async fn reconcile_next_page(&mut self) -> Result<bool, RpcError> {
         let Some(walk) = &mut self.walk else { return Ok(false) };
         let Some(disk) = self.disks.get(walk.disk) else {
             let was_whole = walk.all;
@@ -423,7 +423,7 @@ impl HeartbeatLoop {
 
     /// Reports corrupt and missing pieces, which become repair tickets. Also reports the loss of unidentified
     /// data, which marks the disk's slots dirty.
-    async fn report_rotten(&self) -> Result<(), RpcError> {
+    async fn report_disk_problems(&self) -> Result<(), RpcError> {
         for disk in self.disks.iter() {
             let Some(id) = disk.id() else { continue };
             if disk.lost() && !disk.usage().failed {
@@ -459,7 +459,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_fence_goes_no_further_than_this_node_s_clock_bears_out() {
+    fn fence_is_capped_by_the_local_clock() {
         const DAY: u64 = 86_400_000;
         let now = 1000 * DAY;
         assert_eq!(bounded_fence(999 * DAY, DAY, now), 999 * DAY);
@@ -469,10 +469,14 @@ mod tests {
 
     #[test]
     fn the_feed_goes_on_only_where_all_disks_stand_at_one_place() {
-        assert_eq!(start_of(&[Some((7, 3)), Some((7, 3))]), (7, 3));
+        assert_eq!(resume_position(&[Some((7, 3)), Some((7, 3))]), (7, 3));
         for places in [vec![Some((7, 3)), Some((6, 3))], vec![Some((7, 3)), None], vec![None], vec![]] {
-            assert_eq!(start_of(&places), (0, NOWHERE), "{places:?}");
+            assert_eq!(resume_position(&places), (0, UNKNOWN_EPOCH), "{places:?}");
         }
-        assert_eq!(start_of(&[Some((7, 3)), Some((7, 4))]), (0, NOWHERE), "another epoch of the metadata");
+        assert_eq!(
+            resume_position(&[Some((7, 3)), Some((7, 4))]),
+            (0, UNKNOWN_EPOCH),
+            "another epoch of the metadata"
+        );
     }
 }

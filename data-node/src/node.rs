@@ -191,7 +191,7 @@ fn open_disks(config: &Config, cluster: ClusterId) -> Result<Vec<Arc<DiskStore>>
                     }
                     (source, _) => source,
                 };
-                let starved = source.is_of_process();
+                let starved = source.is_resource_exhaustion();
                 let error = RunError::Disk { name: disk.name.to_string(), source };
                 if starved {
                     // The disk is not at fault: it will open once the process has more file descriptors or
@@ -217,13 +217,13 @@ fn open_disks(config: &Config, cluster: ClusterId) -> Result<Vec<Arc<DiskStore>>
 /// It first waits a few heartbeats, so that the leader learns of the failure. The disks' pieces then do not
 /// count until they have been rechecked after a restart.
 async fn all_disks_failed(disks: &[Arc<DiskStore>]) {
-    const LOOK: Duration = Duration::from_millis(200);
-    const LAST_WORDS: Duration = Duration::from_secs(4);
-    let mut look = tokio::time::interval(LOOK);
+    const POLL_INTERVAL: Duration = Duration::from_millis(200);
+    const REPORT_GRACE: Duration = Duration::from_secs(4);
+    let mut look = tokio::time::interval(POLL_INTERVAL);
     loop {
         look.tick().await;
         if disks.iter().all(|disk| disk.usage().failed) {
-            tokio::time::sleep(LAST_WORDS).await;
+            tokio::time::sleep(REPORT_GRACE).await;
             return;
         }
     }

@@ -22,7 +22,7 @@ use wmall_transport::{Body, Endpoint, Holder, Members, check_length};
 
 use crate::disk::{DiskStore, Look, PieceHeader, PieceState};
 use crate::relay::Relays;
-use crate::room::{Berth, IntakeRoom, LOOK, STEP};
+use crate::room::{IntakeRoom, POLL_INTERVAL, PutReservation, STEP};
 use crate::topology_cache::{TopologyCache, TopologyView};
 
 /// Timeout for receiving the bytes of a chunk.
@@ -82,7 +82,7 @@ impl PutHandler {
         check_form(from, &request, scheme)?;
         let disk = self.disk_of(row, request.slot)?;
         check_upload(&disk, &request, self.map.now_ms())?;
-        disk.check_room()?;
+        disk.check_writable()?;
         let cuts = scheme.is_striped() && request.shard.is_none();
         let pieces = if cuts { scheme.stored_bytes(u64::from(request.length)) } else { 0 };
         let room = if from == Role::Data { &self.relay_room } else { &self.room };
@@ -106,7 +106,7 @@ impl PutHandler {
             let Received { parts, crc } = receive(&request, body, &relays, &berth).await?;
             (request.shard, parts, crc)
         };
-        berth.has_all();
+        berth.stop_growing();
         relays.close();
         let header = PieceHeader {
             pool: request.pool,
@@ -178,12 +178,12 @@ async fn receive(
     request: &PutRequest,
     body: &mut Body,
     relays: &Relays,
-    berth: &Berth,
+    berth: &PutReservation,
 ) -> Result<Received, RpcError> {
     let _frame = Frame::enter("receiving");
     let mut hasher = PartHasher::default();
     let (mut crc, mut held) = (0, None::<Bytes>);
-    let receiving = take_in(body, request.length as usize, berth, |part: &Bytes| {
+    let receiving = read_body(body, request.length as usize, berth, |part: &Bytes| {
         hasher.update(part);
         crc = crc32c::crc32c_append(crc, part);
         // Hold back the last part until the hash is verified, so that no relay completes with bad data.
@@ -203,10 +203,10 @@ async fn receive(
 
 /// Reads `length` bytes, reserving memory before each step. Fails if the sender is too slow while other puts
 /// wait for memory.
-async fn take_in(
+async fn read_body(
     body: &mut Body,
     length: usize,
-    berth: &Berth,
+    berth: &PutReservation,
     mut each: impl FnMut(&Bytes) + Send,
 ) -> Result<Vec<Bytes>, RpcError> {
     let (mut parts, mut received, mut room) = (Vec::new(), 0, 0);
@@ -217,7 +217,7 @@ async fn take_in(
         }
         // At the end, try to read one more byte to detect a body that is too long.
         let most = (room - received).max(1);
-        let next = match tokio::time::timeout(LOOK, body.next_of(most)).await {
+        let next = match tokio::time::timeout(POLL_INTERVAL, body.next_of(most)).await {
             Ok(next) => next?,
             Err(_) => {
                 berth.check_pace(received as u64)?;
@@ -350,7 +350,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_shard_that_is_known_to_be_right_replaces_a_staged_one_and_no_committed_one() {
+    async fn verified_shard_replaces_staged_but_not_committed_shard() {
         let folder = tempfile::tempdir().unwrap();
         Superblock::format(folder.path()).unwrap();
         let (name, path) = ("d1".parse().unwrap(), folder.path().to_path_buf());

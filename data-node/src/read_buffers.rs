@@ -8,7 +8,7 @@ use bytes::Bytes;
 /// Bytes per read from the page cache. Copying this much takes about as long as waking a thread.
 pub(crate) const CACHED_PART: usize = 256 << 10;
 /// Maximum number of idle buffers in the pool.
-const KEPT: usize = 48;
+const MAX_IDLE_BUFFERS: usize = 48;
 
 /// Pool of idle buffers, each of [`CACHED_PART`] bytes.
 #[derive(Clone, Default)]
@@ -48,7 +48,7 @@ impl AsRef<[u8]> for Lent {
 impl Drop for Lent {
     fn drop(&mut self) {
         let mut free = self.home.free();
-        if free.len() < KEPT {
+        if free.len() < MAX_IDLE_BUFFERS {
             free.push(std::mem::take(&mut self.bytes));
         }
     }
@@ -72,6 +72,6 @@ mod tests {
         assert_eq!(unacknowledged, [1, 1][..]);
         assert_eq!(buffers.fill(CACHED_PART, |buffer| buffer[0] != 2), None, "it is the second one again");
         drop((0..100).map(filled).collect::<Vec<_>>());
-        assert_eq!(buffers.free().len(), KEPT);
+        assert_eq!(buffers.free().len(), MAX_IDLE_BUFFERS);
     }
 }

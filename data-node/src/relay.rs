@@ -19,7 +19,7 @@ use wmall_proto::rpc::{DataRequest, PutRequest, Response, SlotFailure};
 use wmall_proto::{ErrorCode, PgRow, RpcError};
 use wmall_transport::{Endpoint, Target};
 
-use crate::room::Berth;
+use crate::room::PutReservation;
 use crate::topology_cache::TopologyView;
 
 /// Timeout for a put and its relays, measured from the start of the put. Shorter than the client's timeout.
@@ -33,7 +33,7 @@ const STRAGGLER_GRACE: Duration = Duration::from_millis(300);
 pub(crate) struct Relays {
     endpoint: Endpoint,
     /// The put's memory reservation, which every relay holds until it finishes.
-    room: Arc<Berth>,
+    room: Arc<PutReservation>,
     begun: Instant,
     feeds: Vec<Feed>,
     running: JoinSet<(u8, Result<SignedReceipt, RpcError>)>,
@@ -47,7 +47,7 @@ struct Feed {
 }
 
 impl Relays {
-    pub(crate) fn new(endpoint: Endpoint, room: Arc<Berth>, begun: Instant) -> Self {
+    pub(crate) fn new(endpoint: Endpoint, room: Arc<PutReservation>, begun: Instant) -> Self {
         Self { endpoint, room, begun, feeds: Vec::new(), running: JoinSet::new(), failures: Vec::new() }
     }
 

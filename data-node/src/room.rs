@@ -9,7 +9,7 @@
 //! - The oldest put that still needs memory may exceed the budget. Only one put at a time does so, and the
 //!   next waits until it has finished. Memory use is therefore at most [`ARRIVED`] plus one chunk and its
 //!   shards.
-//! - A put whose sender is slower than [`PACE`] while another principal waits is rejected, so the next put
+//! - A put whose sender is slower than [`MIN_BYTES_PER_SECOND`] while another principal waits is rejected, so the next put
 //!   becomes the oldest.
 //! - A primary waits for its relays, so relayed puts have a separate budget that client puts cannot use.
 //! - A relayed put arrives only as fast as its primary can reserve memory. If that stalls it, it is rejected
@@ -41,15 +41,17 @@ pub(crate) const STEP: usize = 256 << 10;
 /// How long a put waits for its principal's other puts to free up announced bytes.
 const ROOM_TIMEOUT: Duration = Duration::from_secs(5);
 /// Minimum rate, in bytes per second, that a sender must sustain while other principals wait.
-const PACE: u64 = 256 << 10;
+const MIN_BYTES_PER_SECOND: u64 = 256 << 10;
 /// Grace period at the start of a put, during which its rate is not checked.
 const SETTLING: Duration = Duration::from_secs(1);
 /// Interval between checks of whether a put has become the oldest or is too slow.
-pub(crate) const LOOK: Duration = Duration::from_millis(250);
+pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Returns whether a sender is too slow and must be rejected.
 fn is_too_slow(received: u64, elapsed: Duration, others_wait: bool) -> bool {
-    others_wait && elapsed > SETTLING && u128::from(received) * 1000 < u128::from(PACE) * elapsed.as_millis()
+    others_wait
+        && elapsed > SETTLING
+        && u128::from(received) * 1000 < u128::from(MIN_BYTES_PER_SECOND) * elapsed.as_millis()
 }
 
 /// The puts that still need memory, in arrival order, and the number of waiting puts per principal.
@@ -74,7 +76,7 @@ pub(crate) struct IntakeRoom {
 }
 
 /// One put's reservation in the memory budget, released on drop.
-pub(crate) struct Berth {
+pub(crate) struct PutReservation {
     room: Arc<IntakeRoom>,
     holder: Holder,
     number: u64,
@@ -109,7 +111,11 @@ impl IntakeRoom {
     }
 
     /// Admits a put that announces `bytes`, waiting until that fits within its principal's limit.
-    pub(crate) async fn begin(self: &Arc<Self>, holder: &Holder, bytes: u64) -> Result<Arc<Berth>, RpcError> {
+    pub(crate) async fn begin(
+        self: &Arc<Self>,
+        holder: &Holder,
+        bytes: u64,
+    ) -> Result<Arc<PutReservation>, RpcError> {
         // A put that exceeds the limit by itself takes the principal's whole allowance.
         let bytes = bytes.min(self.most_announced);
         let announced = self.announced.take(holder.clone(), false, bytes, ROOM_TIMEOUT).await;
@@ -125,11 +131,11 @@ impl IntakeRoom {
         drop(queue);
         let (room, holder, begun) = (self.clone(), holder.clone(), Instant::now());
         let waited_ms = AtomicU64::new(0);
-        Ok(Arc::new(Berth { room, holder, number, begun, waited_ms, _announced, arrived }))
+        Ok(Arc::new(PutReservation { room, holder, number, begun, waited_ms, _announced, arrived }))
     }
 }
 
-impl Berth {
+impl PutReservation {
     /// Grows the reservation to `bytes` in total, waiting for other puts to finish if the budget is
     /// exhausted.
     pub(crate) async fn reach(&self, bytes: u64) {
@@ -154,7 +160,7 @@ impl Berth {
             }
             // Poll as well: when an older put stops growing, this one may become the oldest without any
             // memory being released.
-            let _ = tokio::time::timeout(LOOK, given).await;
+            let _ = tokio::time::timeout(POLL_INTERVAL, given).await;
         }
     }
 
@@ -165,13 +171,15 @@ impl Berth {
         if !is_too_slow(received, self.begun.elapsed().saturating_sub(waited), others_wait) {
             return Ok(());
         }
-        let reason =
-            format!("the chunk is arriving at less than {} KiB/s while other puts are waiting", PACE >> 10);
+        let reason = format!(
+            "the chunk is arriving at less than {} KiB/s while other puts are waiting",
+            MIN_BYTES_PER_SECOND >> 10
+        );
         Err(RpcError::new(ErrorCode::Busy, reason).hint("send fewer chunks concurrently, and try again"))
     }
 
     /// Records that the put needs no more memory.
-    pub(crate) fn has_all(&self) {
+    pub(crate) fn stop_growing(&self) {
         self.room.queue().growing.remove(&self.number);
     }
 
@@ -188,7 +196,7 @@ impl Berth {
     }
 }
 
-impl Drop for Berth {
+impl Drop for PutReservation {
     fn drop(&mut self) {
         let mut queue = self.room.queue();
         queue.growing.remove(&self.number);
@@ -197,10 +205,10 @@ impl Drop for Berth {
 }
 
 /// Guard that counts a put as waiting for memory until it is dropped.
-struct Waiting<'a>(&'a Berth);
+struct Waiting<'a>(&'a PutReservation);
 
 impl<'a> Waiting<'a> {
-    fn new(berth: &'a Berth) -> Self {
+    fn new(berth: &'a PutReservation) -> Self {
         *berth.room.queue().waiting.entry(berth.holder.clone()).or_insert(0) += 1;
         Self(berth)
     }
@@ -231,8 +239,8 @@ mod tests {
     #[test]
     fn a_sender_is_too_slow_only_for_others_and_only_in_the_long_run() {
         let seconds = Duration::from_secs;
-        assert!(is_too_slow(2 * PACE - 1, seconds(2), true));
-        assert!(!is_too_slow(2 * PACE, seconds(2), true));
+        assert!(is_too_slow(2 * MIN_BYTES_PER_SECOND - 1, seconds(2), true));
+        assert!(!is_too_slow(2 * MIN_BYTES_PER_SECOND, seconds(2), true));
         assert!(!is_too_slow(0, seconds(2), false), "nobody waits");
         assert!(!is_too_slow(0, seconds(1), true), "it has just begun");
     }
@@ -270,7 +278,7 @@ mod tests {
                 berth.reach(16 * MIB).await;
                 let taken = room.arrived.standing(&berth.holder).room;
                 assert!(taken <= ARRIVED.room + 16 * MIB, "{taken}");
-                berth.has_all();
+                berth.stop_growing();
             });
         }
         let ended = tokio::time::timeout(Duration::from_secs(600), running.join_all()).await;
@@ -300,7 +308,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn relays_of_one_primary_are_slow_for_each_other() {
+    async fn slow_relay_yields_to_relays_of_the_same_primary() {
         let primary = holder("data-1");
         for (room, slow_for_its_own) in [(IntakeRoom::of_users(), false), (IntakeRoom::of_relays(), true)] {
             *room.queue().waiting.entry(primary.clone()).or_insert(0) += 1;

@@ -37,7 +37,7 @@ const READS: Bounds = Bounds { room: 64, most: 40, kept: 24, first: 4, reserve: 
 /// Concurrency limits for `CheckPiece` requests, each of which reads and hashes a whole piece.
 const CHECKS: Bounds = Bounds { room: 16, most: 4, kept: 8, first: 2, reserve: 4 };
 /// How long a read or check waits for a permit.
-const TURN: Duration = Duration::from_secs(10);
+const PERMIT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Rate limit for reporting to the metadata nodes the intact shards whose digest a caller disputes.
 const DOUBTS: Rate = Rate { a_second: 5, burst: 100 };
 /// Bytes per disk read when streaming a piece.
@@ -63,7 +63,7 @@ impl ReadRooms {
 /// Move the permit into the thread that reads. A cancelled caller must not release it while a hung disk still
 /// blocks that thread.
 async fn turn(room: &Room<Holder>, holder: &Holder) -> Result<Reservation<Holder>, RpcError> {
-    let turn = room.take(holder.clone(), holder.role.is_privileged(), 1, TURN).await;
+    let turn = room.take(holder.clone(), holder.role.is_privileged(), 1, PERMIT_TIMEOUT).await;
     let busy = |_| {
         RpcError::new(ErrorCode::Busy, format!("{holder} has too many reads in flight on this data node"))
     };

@@ -124,9 +124,9 @@ pub(crate) fn snapshot_files(folder: &Path) -> std::io::Result<Vec<PathBuf>> {
 }
 
 /// Interval between scans of the backup directory.
-const LOOK: Duration = Duration::from_secs(10);
+const POLL_INTERVAL: Duration = Duration::from_secs(10);
 /// After verifying a backup, the next verification waits this many times as long as that one took.
-const READ_BACK_REST: u32 = 20;
+const VERIFY_PAUSE_FACTOR: u32 = 20;
 
 /// Writes backups on schedule until aborted. In between, scans the backup directory and verifies existing
 /// backups. A failure is logged and recorded in `watch`, and a later round retries.
@@ -144,7 +144,7 @@ pub(crate) async fn run(
     let (mut tried, mut failed) = (Instant::now(), false);
     let (mut last, mut next) = (None, Instant::now());
     loop {
-        tokio::time::sleep(LOOK.min(every)).await;
+        tokio::time::sleep(POLL_INTERVAL.min(every)).await;
         let (folder, own) = (config.dir.clone(), member.clone());
         let looking = tokio::task::spawn_blocking(move || newest_of(&folder, &own));
         let newest =
@@ -154,7 +154,7 @@ pub(crate) async fn run(
             let begun = Instant::now();
             let task = wmall_traces::task("backup verification", None, None);
             last = read_back(&config.dir, &member, last, &snapshots, &watch).instrument(task).await;
-            next = Instant::now() + begun.elapsed() * READ_BACK_REST;
+            next = Instant::now() + begun.elapsed() * VERIFY_PAUSE_FACTOR;
         }
         let since_try = (tried.elapsed().as_millis() as u64, failed);
         let is_due = watch::is_due(every_ms, clock.now_ms(), newest.unwrap_or_default(), since_try);
@@ -233,7 +233,7 @@ fn named(file: &Path) -> Option<(u64, &str)> {
 
 /// Returns the files to delete so that the newest `keep` remain. Each member's newest backup is always kept,
 /// because the member schedules its next backup from it.
-fn too_many(files: &[PathBuf], keep: usize) -> Vec<&PathBuf> {
+fn files_to_prune(files: &[PathBuf], keep: usize) -> Vec<&PathBuf> {
     let mut members = BTreeSet::new();
     let newest_first = files.iter().rev().enumerate();
     let gone = newest_first.filter(|(n, file)| {
@@ -273,7 +273,7 @@ fn backup_once(
     fs::rename(&temporary, &path)?;
     File::open(&config.dir)?.sync_all()?;
     let files = snapshot_files(&config.dir)?;
-    for old in too_many(&files, config.keep.max(1)) {
+    for old in files_to_prune(&files, config.keep.max(1)) {
         // Another member that shares the directory may have deleted it already.
         match fs::remove_file(old) {
             Err(error) if error.kind() != std::io::ErrorKind::NotFound => return Err(error.into()),
@@ -367,7 +367,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_newest_file_is_the_member_s_own_and_a_folder_that_is_none_is_told() {
+    fn newest_backup_is_per_member_and_a_non_directory_is_an_error() {
         let folder = tempfile::tempdir().unwrap();
         let newest = |member| newest_of(folder.path(), member).ok();
         assert_eq!(newest("metadata-1"), Some(None));
@@ -411,11 +411,11 @@ mod tests {
     }
 
     #[test]
-    fn members_that_share_a_folder_do_not_let_go_of_the_newest_of_another() {
+    fn pruning_keeps_the_newest_backup_of_each_member() {
         let file = |at: u64, member: &str| PathBuf::from(format!("{at:013}-{:020}-{member}.snap", at));
         let files = [file(1, "m-1"), file(2, "m-2"), file(3, "m-2"), file(4, "m-3"), file(5, "m-3")];
-        assert_eq!(too_many(&files, 2), [&files[1]]);
-        assert_eq!(too_many(&files, 9), Vec::<&PathBuf>::new());
+        assert_eq!(files_to_prune(&files, 2), [&files[1]]);
+        assert_eq!(files_to_prune(&files, 9), Vec::<&PathBuf>::new());
         assert_eq!(newest_of(Path::new("/nowhere"), "m-1").unwrap(), None);
     }
 }

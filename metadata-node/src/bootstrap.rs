@@ -23,7 +23,7 @@ use crate::types::{Member, Raft};
 const ROUND: Duration = Duration::from_secs(1);
 const PAUSE: Duration = Duration::from_millis(150);
 /// Interval between log messages about members that have not responded.
-const SAY_EVERY: Duration = Duration::from_secs(10);
+const LOG_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The next bootstrap step, decided from the other members' responses.
 #[derive(Debug, PartialEq, Eq)]
@@ -76,7 +76,7 @@ pub(crate) async fn begin(
                 return Ok(());
             }
             Verdict::Follow => {}
-            Verdict::Wait(silent) if said.elapsed() >= SAY_EVERY => {
+            Verdict::Wait(silent) if said.elapsed() >= LOG_INTERVAL => {
                 said = Instant::now();
                 let silent: Vec<&str> = silent.iter().map(NodeName::as_str).collect();
                 tracing::info!(
@@ -109,7 +109,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_cluster_begins_when_all_have_said_who_they_are_and_only_if_none_knows_one() {
+    fn bootstrap_needs_all_members_and_no_existing_cluster() {
         let born = Born { id: 2, incarnation: Incarnation([2; 16]) };
         let name = |i: u8| NodeName::new(format!("metadata-{i}")).unwrap();
         let fresh = |i: u8| (name(i), (Incarnation([i; 16]), None));

@@ -17,7 +17,7 @@ use wmall_transport::{Endpoint, Members};
 use crate::raft::SnapshotFolder;
 
 /// Timeout for downloading a snapshot.
-const RECEIVING: Duration = Duration::from_secs(1800);
+const DOWNLOAD_TIMEOUT: Duration = Duration::from_secs(1800);
 /// Delay between attempts.
 const PAUSE: Duration = Duration::from_secs(2);
 
@@ -49,7 +49,8 @@ pub(crate) async fn fetch_snapshot(
 }
 
 async fn fetch_once(members: &Members, snapshots: &SnapshotFolder) -> Result<(), RpcError> {
-    let mut reply = members.open(&MetadataRequest::Snapshot { local: false }.into(), RECEIVING).await?;
+    let mut reply =
+        members.open(&MetadataRequest::Snapshot { local: false }.into(), DOWNLOAD_TIMEOUT).await?;
     let Response::Snapshot { length } = reply.response else {
         return Err(RpcError::internal("unexpected response to a snapshot request"));
     };
@@ -65,7 +66,7 @@ async fn fetch_once(members: &Members, snapshots: &SnapshotFolder) -> Result<(),
         Ok::<_, RpcError>(())
     };
     let late = |_| RpcError::new(ErrorCode::Timeout, "timed out while downloading the snapshot");
-    tokio::time::timeout(RECEIVING, receiving).await.map_err(late)??;
+    tokio::time::timeout(DOWNLOAD_TIMEOUT, receiving).await.map_err(late)??;
     if received != length {
         let reason = format!("the snapshot download ended after {received} of {length} bytes");
         return Err(RpcError::new(ErrorCode::Unreachable, reason));

@@ -14,7 +14,7 @@ mod catch_up;
 mod check;
 mod config;
 mod dashboard;
-mod gauge;
+mod free_space;
 mod init;
 mod join;
 mod leader;

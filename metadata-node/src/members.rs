@@ -25,7 +25,7 @@ const PAUSE: Duration = Duration::from_millis(200);
 const MAX_MEMBERS: usize = 5;
 
 /// Timeout for asking a prospective member for its incarnation.
-const GREETING: Duration = Duration::from_secs(2);
+const HELLO_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Handle for changing the Raft membership.
 #[derive(Clone)]
@@ -133,7 +133,7 @@ impl Members {
                 let target =
                     target(&member).ok_or_else(|| RpcError::internal("the member's name is invalid"))?;
                 let level = self.state.feature_level();
-                self.peers.greet(&target, level, GREETING).await?
+                self.peers.greet(&target, level, HELLO_TIMEOUT).await?
             }
         };
         self.raft.add_learner(id, member, true).await.map_err(|e| refused(&e))?;

@@ -16,7 +16,7 @@ const STATES: [NodeState; 3] = [NodeState::Up, NodeState::Suspect, NodeState::Do
 /// Values of the `kind` label of `wmall_capacity_bytes`.
 const CAPACITY: [&str; 2] = ["needed", "usable"];
 /// Values of the `kind` label of `wmall_disk_bytes`.
-const OF_DISK: [&str; 2] = ["held", "capacity"];
+const DISK_KINDS: [&str; 2] = ["held", "capacity"];
 /// Thresholds in `wmall_forecast_seconds`: the `ratio` label and its value in parts per million.
 const RATIOS: [(&str, u64); 3] = [("0.70", 700_000), ("0.85", 850_000), ("1.00", 1_000_000)];
 
@@ -216,7 +216,7 @@ impl ClusterMetrics {
         self.disks.reset();
         for node in &status.nodes {
             for disk in &node.disks {
-                for (kind, bytes) in OF_DISK.into_iter().zip([disk.used_bytes, disk.capacity_bytes]) {
+                for (kind, bytes) in DISK_KINDS.into_iter().zip([disk.used_bytes, disk.capacity_bytes]) {
                     let labels = [node.zone.as_str(), node.name.as_str(), &disk.name, kind];
                     set(&self.disks.with_label_values(&labels), bytes);
                 }

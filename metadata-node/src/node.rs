@@ -46,7 +46,7 @@ async fn run_node(config: Config, shutdown: Shutdown) -> Result<(), RunError> {
     let born = load_born(&config)?.ok_or_else(no_member)?;
     let _lock = FolderLock::acquire(&folder)?;
     // Handle the ballast file first: on a full volume, nothing else can be opened until it is released.
-    let ballast = gauge::ballast(&folder, &config.raw.volume);
+    let ballast = free_space::ballast(&folder, &config.raw.volume);
     let lifetimes = Lifetimes {
         node: Duration::from_millis(config.raw.node_certificate_ms),
         user: Duration::from_millis(config.raw.user_certificate_ms),
@@ -95,7 +95,7 @@ async fn run_node(config: Config, shutdown: Shutdown) -> Result<(), RunError> {
     let outcome = tokio::select! {
         () = endpoint.serve(service) => Ok(()),
         stopped = beginning => stopped.map_err(RunError::NotAMember),
-        outgrown = once_seen(|| check_level(&config, &state).err()) => Err(outgrown),
+        outgrown = poll_until_some(|| check_level(&config, &state).err()) => Err(outgrown),
         () = shutdown.requested() => Ok(()),
         failed = storage_failed(&state, &parts.raft) => Err(failed),
     };
@@ -198,7 +198,7 @@ fn check_level(config: &Config, state: &State) -> Result<(), RunError> {
 async fn storage_failed(state: &State, raft: &Raft) -> RunError {
     tokio::select! {
         // A failed state database cannot be trusted, and only a restart rebuilds it.
-        why = once_seen(|| state.failed()) => RunError::ViewFailed(why),
+        why = poll_until_some(|| state.failed()) => RunError::ViewFailed(why),
         why = raft_died(raft) => match state.failed() {
             // A state database failure also stops Raft, so report it as the root cause.
             Some(error) => RunError::ViewFailed(error),
@@ -208,13 +208,13 @@ async fn storage_failed(state: &State, raft: &Raft) -> RunError {
 }
 
 /// Calls `look` every 500 ms until it returns a value.
-async fn once_seen<T>(look: impl Fn() -> Option<T>) -> T {
-    const LOOK: Duration = Duration::from_millis(500);
+async fn poll_until_some<T>(look: impl Fn() -> Option<T>) -> T {
+    const POLL_INTERVAL: Duration = Duration::from_millis(500);
     loop {
         if let Some(seen) = look() {
             return seen;
         }
-        tokio::time::sleep(LOOK).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 

@@ -106,9 +106,9 @@ impl Parts {
         let machine = Machine::new(state.clone(), snapshots.clone());
         let map_versions = machine.map_versions();
         let raft = start_raft(config, &peers, log, machine, snapshots).await?;
-        peers.take_part(raft.clone());
-        clock.take_part(raft.clone());
-        volumes.take_part(raft.clone());
+        peers.attach_raft(raft.clone());
+        clock.attach_raft(raft.clone());
+        volumes.attach_raft(raft.clone());
         let liveness = Arc::new(Liveness::new(
             Duration::from_millis(config.raw.suspect_after_ms),
             Duration::from_millis(config.raw.down_after_ms),
@@ -176,7 +176,7 @@ impl Parts {
         let mut tasks = vec![
             tokio::spawn(watch_leadership(raft.clone(), self.liveness.clone())),
             tokio::spawn(crate::raft::snapshots_by_bytes(raft.clone(), log, snapshots.clone())),
-            tokio::spawn(step_aside(raft.clone(), self.clock.clone(), self.peers.clone())),
+            tokio::spawn(avoid_leading_while_skewed(raft.clone(), self.clock.clone(), self.peers.clone())),
             tokio::spawn(self.collector().run()),
             tokio::spawn(self.repairer.clone().run(self.proposer.clone())),
             tokio::spawn(self.challenger(challenges).run()),
@@ -184,12 +184,12 @@ impl Parts {
             tokio::spawn(refuse_revoked(state.clone(), self.map_versions.clone(), self.endpoint.clone())),
         ];
         let (folder, volumes) = (raw.data_dir.clone(), self.volumes.clone());
-        tasks.push(tokio::spawn(gauge::watch_data(folder, raw.volume, ballast, volumes.clone())));
+        tasks.push(tokio::spawn(free_space::watch_data(folder, raw.volume, ballast, volumes.clone())));
         if let Some(backups) = raw.backup.clone() {
             let (name, written) = (raw.name.to_string(), (state, snapshots));
             let (clock, watch) = (self.clock.clone(), self.backups.clone());
             tasks.push(tokio::spawn(backup::run(backups.clone(), name, written, clock, watch)));
-            tasks.push(tokio::spawn(gauge::watch_backups(backups, volumes)));
+            tasks.push(tokio::spawn(free_space::watch_backups(backups, volumes)));
         }
         let announcing = own_address::announce(self.config.clone(), self.members(), self.endpoint.clone());
         tasks.push(tokio::spawn(announcing));
@@ -357,12 +357,12 @@ async fn refuse_revoked(state: Arc<State>, mut versions: watch::Receiver<u64>, e
 
 /// Keeps this member from leading while its clock is badly skewed. It does not stand for election, and if it
 /// is the leader it stops sending appends, so that the others elect a new one.
-async fn step_aside(raft: Raft, clock: Arc<ClusterClock>, peers: Arc<Peers>) {
-    const LOOK: Duration = Duration::from_secs(1);
+async fn avoid_leading_while_skewed(raft: Raft, clock: Arc<ClusterClock>, peers: Arc<Peers>) {
+    const POLL_INTERVAL: Duration = Duration::from_secs(1);
     let mut aside = false;
     loop {
-        tokio::time::sleep(LOOK).await;
-        let now = clock.steps_aside();
+        tokio::time::sleep(POLL_INTERVAL).await;
+        let now = clock.is_too_skewed_to_lead();
         if now != aside {
             tracing::warn!(
                 aside = now,
@@ -371,7 +371,7 @@ async fn step_aside(raft: Raft, clock: Arc<ClusterClock>, peers: Arc<Peers>) {
             );
             aside = now;
             raft.runtime_config().elect(!aside);
-            peers.fall_silent(aside);
+            peers.suppress_appends(aside);
         }
     }
 }

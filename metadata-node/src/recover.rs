@@ -111,7 +111,7 @@ impl Survivor {
         if building.exists() {
             fs::remove_dir_all(&building).map_err(cannot_change(&building))?;
         }
-        let begun = self.begin_in(&building, own).await;
+        let begun = self.build_recovered_dir(&building, own).await;
         let snapshot = begun.inspect_err(|_| {
             let _ = fs::remove_dir_all(&building);
         })?;
@@ -126,7 +126,11 @@ impl Survivor {
     }
 
     /// Builds the complete data directory of the recovered cluster in `folder`.
-    async fn begin_in(&mut self, folder: &Path, mut own: Member) -> Result<SnapshotSummary, RecoverError> {
+    async fn build_recovered_dir(
+        &mut self,
+        folder: &Path,
+        mut own: Member,
+    ) -> Result<SnapshotSummary, RecoverError> {
         let mut config: Config = self.config.clone();
         config.raw.data_dir = folder.to_path_buf();
         let id = config.id;
@@ -135,7 +139,7 @@ impl Survivor {
         let born = Born::new(id);
         own.incarnation = born.incarnation;
         crate::init::prepare(&config)?;
-        let (snapshots, state) = self.carry_over(folder).await?;
+        let (snapshots, state) = self.replay_into(folder).await?;
         state.begin_again(Membership {
             configs: vec![BTreeSet::from([id])],
             nodes: BTreeMap::from([(id, own)]),

@@ -174,7 +174,7 @@ impl Survivor {
 
     /// Creates a state database and a snapshot directory in `folder`, and applies this member's whole log to
     /// that database.
-    pub(crate) async fn carry_over(
+    pub(crate) async fn replay_into(
         &mut self,
         folder: &Path,
     ) -> Result<(Arc<SnapshotFolder>, Arc<State>), SurvivorError> {
@@ -203,7 +203,7 @@ impl Survivor {
     pub async fn save(mut self, out: &Path) -> Result<SnapshotSummary, SurvivorError> {
         let building = ScratchFolder::beside(out).map_err(cannot_write(out))?;
         let file = OutFile::create(out).map_err(cannot_write(out))?;
-        let (snapshots, state) = self.carry_over(building.path()).await?;
+        let (snapshots, state) = self.replay_into(building.path()).await?;
         let staged = file.staged(&building);
         snapshots.write(&state, &staged)?;
         let summary = SnapshotFolder::summary(&staged)?;

@@ -219,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn a_member_reads_as_it_is_written() {
+    fn metadata_address_round_trips() {
         let member: MetadataAddress = "metadata-1=meta-1:7400".parse().unwrap();
         assert_eq!(member.to_string().parse(), Ok(member));
         assert!("metadata-1".parse::<MetadataAddress>().is_err());

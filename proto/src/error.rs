@@ -229,7 +229,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_verdict_is_no_ones_own_view() {
+    fn only_peer_specific_errors_count_as_own_view() {
         use ErrorCode as E;
         let passing =
             [E::NotLeader, E::NoQuorum, E::Unreachable, E::Timeout, E::Busy, E::ShuttingDown, E::StaleRow];

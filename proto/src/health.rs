@@ -6,18 +6,18 @@
 
 mod bounds;
 mod disks;
-mod room;
+mod processes;
+mod space;
 mod spans;
 mod table;
-mod upkeep;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 pub use bounds::*;
+pub use processes::heard;
 pub use spans::span;
 pub use table::TABLE;
-pub use upkeep::heard;
 
 use crate::status::ClusterStatus;
 

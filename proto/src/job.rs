@@ -226,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn the_time_left_goes_by_the_time_that_it_ran() {
+    fn eta_is_based_on_running_time() {
         // The first quarter took 1.5 s, so three times that remains.
         assert_eq!(JobView::eta(&job(100), 75, 2000), Some(4500));
         assert_eq!(JobView::eta(&job(100), 100, 2000), None, "nothing is done yet");

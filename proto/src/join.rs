@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn a_token_survives_being_copied_and_no_damage() {
+    fn token_round_trips_and_damage_is_detected() {
         let text = token().to_string();
         assert_eq!(format!(" {text}\n").parse(), Ok(token()));
         assert_eq!("hello".parse::<JoinToken>(), Err(TokenError::Prefix));

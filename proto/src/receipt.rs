@@ -202,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn a_forged_path_leads_nowhere() {
+    fn forged_merkle_path_is_rejected() {
         let (cluster, receipt) = sample();
         let public = VerificationKey::from(&key());
         let batch: Vec<Receipt> = (0..6).map(|slot| Receipt { slot, ..receipt }).collect();
@@ -228,7 +228,7 @@ mod tests {
 
     /// A signature is bound to the disk's id and incarnation.
     #[test]
-    fn what_one_disk_signed_is_no_promise_of_another() {
+    fn signature_is_bound_to_disk_and_incarnation() {
         let (cluster, receipt) = sample();
         let public = VerificationKey::from(&key());
         let batch: Vec<Receipt> = (0..2).map(|slot| Receipt { slot, ..receipt }).collect();

@@ -1,6 +1,6 @@
 //! Admission control: limits how much of a shared resource each principal may use.
 //!
-//! [`Bounds`] and [`Ledger`] are pure. `transport/src/room.rs` shares a ledger between tasks.
+//! [`Bounds`] and [`Ledger`] are pure. `transport/src/space.rs` shares a ledger between tasks.
 
 use std::collections::BTreeMap;
 
@@ -192,7 +192,7 @@ mod tests {
         /// Whatever other principals do, a new principal can allocate `first` and the reserve stays free,
         /// provided that there are fewer than `kept / first` other principals.
         #[test]
-        fn nobody_takes_another_ones_first_or_the_reserve(
+        fn heavy_users_cannot_starve_newcomers_or_use_the_reserve(
             acts in proptest::collection::vec((0u8..2, 1u64..70, any::<bool>()), 1..200),
         ) {
             let mut ledger = Ledger::new(BOUNDS);

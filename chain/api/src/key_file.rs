@@ -15,13 +15,13 @@ use crate::files::{FileError, at, malformed, read_key, write_new};
 
 const HEAD: &str = "wmall ed25519 secret key v1";
 /// Permission bits that must be clear on a key file: all group and world access.
-const OTHERS: u32 = 0o077;
+const FORBIDDEN_MODE_BITS: u32 = 0o077;
 /// Permission bits that must be clear on a systemd credential. systemd grants read access with an ACL, which
 /// appears as group read permission.
-const OTHERS_OF_CREDENTIAL: u32 = 0o037;
+const FORBIDDEN_CREDENTIAL_MODE_BITS: u32 = 0o037;
 
 /// Returns 32 random bytes from the operating system.
-pub(crate) fn draw() -> std::io::Result<[u8; 32]> {
+pub(crate) fn random_bytes() -> std::io::Result<[u8; 32]> {
     let (mut bytes, mut filled) = ([0u8; 32], 0);
     while filled < bytes.len() {
         filled += getrandom(&mut bytes[filled..], GetRandomFlags::empty())?;
@@ -36,7 +36,7 @@ pub struct KeyFile(SigningKey);
 impl KeyFile {
     /// Generates a random key.
     pub fn generate() -> std::io::Result<Self> {
-        Ok(Self::of_seed(draw()?))
+        Ok(Self::of_seed(random_bytes()?))
     }
 
     /// Reads a key file. Rejects a file that other users can access.
@@ -44,7 +44,7 @@ impl KeyFile {
         let mode = fs::metadata(path).map_err(at(path))?.permissions().mode();
         let credentials = std::env::var_os("CREDENTIALS_DIRECTORY");
         let is_credential = credentials.is_some_and(|folder| path.starts_with(folder));
-        if mode & (if is_credential { OTHERS_OF_CREDENTIAL } else { OTHERS }) != 0 {
+        if mode & (if is_credential { FORBIDDEN_CREDENTIAL_MODE_BITS } else { FORBIDDEN_MODE_BITS }) != 0 {
             return Err(malformed(
                 path,
                 "other users can access this key file; restrict it with `chmod 600`",

@@ -10,7 +10,7 @@ use std::str::FromStr;
 
 use crate::encoded::Hex;
 use crate::files::{FileError, at, malformed, read};
-use crate::key_file::draw;
+use crate::key_file::random_bytes;
 
 /// A secret access token. It is shown once, on creation; the validator stores only its hash.
 #[derive(Clone, PartialEq, Eq)]
@@ -46,7 +46,7 @@ impl Token {
                 format!("{name} already has a token; remove its line from this file first"),
             ));
         }
-        let token = Self(draw().map_err(at(path))?);
+        let token = Self(random_bytes().map_err(at(path))?);
         let right = if is_operator { " operator" } else { "" };
         // Usually this only appends. A file that an editor saved in another encoding is rewritten.
         let lines = known.lines().map(String::from).chain([format!("{name} {}{right}", token.hash())]);

@@ -7,7 +7,7 @@
 
 use wmall_ledger::{KeyRange, part_bits};
 
-use crate::snapshot::{HEAD, Leaf};
+use crate::snapshot::{LEAF_HEADER_BYTES, Leaf};
 
 /// The size in bytes above which a part is split.
 pub const MAX_PART_BYTES: usize = 64 << 20;
@@ -25,7 +25,7 @@ pub struct PartCutter {
 }
 
 fn size((_, value): &Leaf) -> usize {
-    HEAD + value.len()
+    LEAF_HEADER_BYTES + value.len()
 }
 
 impl PartCutter {

@@ -22,7 +22,7 @@ const VERSION_2: Sequence = Sequence(u64::MAX);
 /// Maximum size of a snapshot index in bytes.
 pub const MAX_INDEX: u64 = 32 << 20;
 /// Bytes that precede a leaf's value in a part: the 32-byte key and a 4-byte length.
-pub(crate) const HEAD: usize = 36;
+pub(crate) const LEAF_HEADER_BYTES: usize = 36;
 
 /// A leaf of the state tree: a key and its value.
 pub type Leaf = (Key, Vec<u8>);
@@ -169,7 +169,7 @@ pub fn write_leaf(part: &mut Vec<u8>, (key, value): &Leaf) {
 }
 
 fn read_leaves(mut bytes: &[u8]) -> Option<Vec<Leaf>> {
-    let mut leaves = Vec::with_capacity(bytes.len() / (2 * HEAD));
+    let mut leaves = Vec::with_capacity(bytes.len() / (2 * LEAF_HEADER_BYTES));
     while !bytes.is_empty() {
         let (key, rest) = bytes.split_first_chunk::<32>()?;
         let (length, rest) = rest.split_first_chunk::<4>()?;

@@ -223,7 +223,7 @@ fn a_longer_segment_begins_with_the_bytes_of_a_shorter_one() {
 
 /// Validators of different releases must write identical files.
 #[test]
-fn the_bytes_of_a_segment_are_for_good() {
+fn segment_encoding_is_stable() {
     let chain = golden();
     let bytes = segment(&chain, SegmentStart::genesis(&chain.id, chain.time), 100);
     let known = "bafkr4ig7x6gktqyni54solr4upnytykiu45ud6lvgyqnxnxait7kvuyjlu";

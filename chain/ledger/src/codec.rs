@@ -46,7 +46,7 @@ pub(crate) fn length<T: Encode>(value: &T) -> usize {
 /// Returns [`Malformed`] if the bytes are invalid or truncated, have trailing data, or claim a length above
 /// the limit.
 pub fn decode<T: Decode<()>>(bytes: &[u8]) -> Result<T, Malformed> {
-    all_of(
+    reject_trailing_bytes(
         bytes,
         match bytes.len() < LONG {
             true => bincode::decode_from_slice(bytes, config::<LIMIT>()),
@@ -57,7 +57,7 @@ pub fn decode<T: Decode<()>>(bytes: &[u8]) -> Result<T, Malformed> {
 
 /// Like `decode`, but the value may borrow from `bytes`.
 pub(crate) fn decode_in_place<'a, T: BorrowDecode<'a, ()>>(bytes: &'a [u8]) -> Result<T, Malformed> {
-    all_of(
+    reject_trailing_bytes(
         bytes,
         match bytes.len() < LONG {
             true => bincode::borrow_decode_from_slice(bytes, config::<LIMIT>()),
@@ -66,7 +66,7 @@ pub(crate) fn decode_in_place<'a, T: BorrowDecode<'a, ()>>(bytes: &'a [u8]) -> R
     )
 }
 
-fn all_of<T>(bytes: &[u8], decoded: Result<(T, usize), DecodeError>) -> Result<T, Malformed> {
+fn reject_trailing_bytes<T>(bytes: &[u8], decoded: Result<(T, usize), DecodeError>) -> Result<T, Malformed> {
     let (value, used) = decoded.map_err(|e| Malformed(wmall_rbft::describe_decode_error(e)))?;
     match bytes.len().checked_sub(used) {
         Some(0) => Ok(value),

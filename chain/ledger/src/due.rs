@@ -100,14 +100,14 @@ pub(crate) fn pop(state: &mut Overlay<'_>, now: Time) -> Option<Due> {
     let last: Option<Due> = state.read(&keys::due(end));
     state.remove(keys::due(end));
     if let Some(last) = last.filter(|_| end > 0) {
-        sink(state, last, end);
+        sift_down(state, last, end);
     }
     Queue { length: end, next }.keep(state);
     Some(first)
 }
 
 /// Sifts `due` down from the vacant root of a heap of `length` entries.
-fn sink(state: &mut Overlay<'_>, due: Due, length: u64) {
+fn sift_down(state: &mut Overlay<'_>, due: Due, length: u64) {
     let mut place = 0u64;
     loop {
         let left = place.saturating_mul(2).saturating_add(1);

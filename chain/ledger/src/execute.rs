@@ -110,7 +110,7 @@ pub fn execute(runtime: &dyn Runtime, below: &dyn State, block: &Block) -> Resul
     let (change, wake_at) = (Seats::of(&state).change()?, due::next(&state));
     let writes = state.finish()?;
     debug_assert_eq!(
-        supply::changed_alone(below, &writes)?,
+        supply::unbalanced_assets(below, &writes)?,
         [],
         "an asset's supply must equal the sum of its balances"
     );

@@ -232,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn a_list_goes_on_as_a_longer_one_and_as_no_other() {
+    fn consistency_proof_verifies_only_the_true_extension() {
         let hashes: Vec<Digest> = (0..40u8).map(|i| Digest([i; 32])).collect();
         let mut changed = hashes.clone();
         changed[0] = Digest([99; 32]);

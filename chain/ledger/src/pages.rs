@@ -19,9 +19,9 @@ use nomt_core::hasher::NodeHasher;
 use nomt_core::trie::{InternalData, Node, NodeKind, TERMINATOR};
 use wmall_rbft::Digest;
 
-use self::nodes::{Nodes, Present};
+use self::nodes::{Nodes, UpdatedLeaf};
 pub use self::page::is_inner;
-use self::page::{Below, FAN, Leaf, Page, Shortcut, write_inner, write_leaves};
+use self::page::{ChildSummary, FANOUT, Leaf, Page, Shortcut, write_inner, write_leaves};
 pub use self::paged::PagedState;
 use crate::codec::Malformed;
 use crate::keys::Key;
@@ -32,12 +32,12 @@ use crate::trie::Hasher;
 const MAX_LEAVES: usize = 32;
 /// An inner page with at most this many leaves below it collapses into a leaf page. Lower than the maximum,
 /// so that a page does not keep splitting and merging.
-const FEW_LEAVES: u64 = 16;
+const COLLAPSE_THRESHOLD: u64 = 16;
 /// Number of changes from which an update is split across `THREADS` threads. The result is the same.
-const MANY: usize = 1024;
+const PARALLEL_THRESHOLD: usize = 1024;
 const THREADS: usize = 4;
 /// Bits per nibble.
-const HALF_BITS: usize = 4;
+const NIBBLE_BITS: usize = 4;
 
 /// Identifies a page by the key prefix that it covers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Encode, Decode)]
@@ -72,7 +72,7 @@ impl PageId {
     }
 
     fn bits(&self) -> usize {
-        usize::from(self.depth).saturating_mul(HALF_BITS)
+        usize::from(self.depth).saturating_mul(NIBBLE_BITS)
     }
 }
 
@@ -153,7 +153,7 @@ pub(crate) fn above(left: Node, right: Node) -> Node {
 }
 
 /// Returns the root over a list of subtrees whose length is a power of two.
-fn join(below: &[Below]) -> Node {
+fn join(below: &[ChildSummary]) -> Node {
     match below {
         [] => TERMINATOR,
         [only] => only.node,
@@ -184,7 +184,7 @@ pub struct Updated {
 pub fn update(pages: &dyn Pages, writes: &Writes) -> Result<Updated, StateError> {
     let changes: Vec<Change<'_>> = writes.iter().collect();
     let mut update = Update { pages, changed: BTreeMap::new() };
-    let Below { node, leaves } = update.change((PageId::ROOT, 0), &changes)?;
+    let ChildSummary { node, leaves } = update.change((PageId::ROOT, 0), &changes)?;
     Ok(Updated { root: Digest(node), leaves, pages: update.changed })
 }
 
@@ -205,7 +205,11 @@ struct Update<'a> {
 
 impl Update<'_> {
     /// Applies changes to the subtree of a page. They must be sorted by key, and all have the page's prefix.
-    fn change(&mut self, (id, before): (PageId, u64), changes: &[Change<'_>]) -> Result<Below, StateError> {
+    fn change(
+        &mut self,
+        (id, before): (PageId, u64),
+        changes: &[Change<'_>],
+    ) -> Result<ChildSummary, StateError> {
         let page = present(self.pages.page(&id)?, before)?;
         let mut below = match Page::read(&page).map_err(damaged)? {
             Page::Leaves(leaves, known) => return Ok(self.put(id, &merge(&leaves, changes), &known)),
@@ -217,7 +221,7 @@ impl Update<'_> {
             Some(Branch { half, leaves: below.get(usize::from(half))?.leaves, changes: part })
         });
         let parts: Vec<Branch<'_>> = parts.collect();
-        let is_large = id == PageId::ROOT && changes.len() >= MANY;
+        let is_large = id == PageId::ROOT && changes.len() >= PARALLEL_THRESHOLD;
         let done = if is_large { self.share(id, &parts)? } else { self.change_each(id, &parts)? };
         for (half, changed) in done {
             if let Some(place) = below.get_mut(usize::from(half)) {
@@ -227,17 +231,21 @@ impl Update<'_> {
         let leaves = below.iter().fold(0u64, |sum, below| sum.saturating_add(below.leaves));
         let node = join(&below);
         self.changed.insert(id, Some(write_inner(&below)));
-        if leaves > FEW_LEAVES {
-            return Ok(Below { node, leaves });
+        if leaves > COLLAPSE_THRESHOLD {
+            return Ok(ChildSummary { node, leaves });
         }
         let mut all = Vec::new();
         self.take((id, leaves), &mut all)?;
-        let all: Vec<Present<'_>> =
-            all.iter().map(|(key, value)| Present { leaf: (key, value), is_new: true }).collect();
+        let all: Vec<UpdatedLeaf<'_>> =
+            all.iter().map(|(key, value)| UpdatedLeaf { leaf: (key, value), is_new: true }).collect();
         Ok(self.put(id, &all, &[]))
     }
 
-    fn change_each(&mut self, id: PageId, parts: &[Branch<'_>]) -> Result<Vec<(u8, Below)>, StateError> {
+    fn change_each(
+        &mut self,
+        id: PageId,
+        parts: &[Branch<'_>],
+    ) -> Result<Vec<(u8, ChildSummary)>, StateError> {
         let change = |part: &Branch<'_>| {
             Ok((part.half, self.change((id.child(part.half), part.leaves), part.changes)?))
         };
@@ -245,7 +253,7 @@ impl Update<'_> {
     }
 
     /// Updates the branches on several threads. Pages under different nibbles are independent.
-    fn share(&mut self, id: PageId, parts: &[Branch<'_>]) -> Result<Vec<(u8, Below)>, StateError> {
+    fn share(&mut self, id: PageId, parts: &[Branch<'_>]) -> Result<Vec<(u8, ChildSummary)>, StateError> {
         let pages = self.pages;
         let change = |parts| {
             let mut own = Update { pages, changed: BTreeMap::new() };
@@ -267,25 +275,25 @@ impl Update<'_> {
     }
 
     /// Writes leaves into a page without children, splitting it into as many pages as needed.
-    fn put(&mut self, id: PageId, leaves: &[Present<'_>], known: &[Shortcut<'_>]) -> Below {
+    fn put(&mut self, id: PageId, leaves: &[UpdatedLeaf<'_>], known: &[Shortcut<'_>]) -> ChildSummary {
         let count = leaves.len() as u64;
         if leaves.len() <= MAX_LEAVES {
             let mut nodes = Nodes::new(leaves, known, id.bits());
             let node = nodes.root();
             let page = write_leaves(leaves.iter().map(|present| present.leaf), &nodes.shortcuts);
             self.changed.insert(id, (count > 0).then_some(page));
-            return Below { node, leaves: count };
+            return ChildSummary { node, leaves: count };
         }
-        let mut below = [Below::NOTHING; FAN];
+        let mut below = [ChildSummary::NOTHING; FANOUT];
         for part in leaves.chunk_by(|a, b| id.half(a.leaf.0) == id.half(b.leaf.0)) {
-            let Some(Present { leaf: (key, _), .. }) = part.first() else { continue };
+            let Some(UpdatedLeaf { leaf: (key, _), .. }) = part.first() else { continue };
             let half = id.half(key);
             if let Some(place) = below.get_mut(usize::from(half)) {
                 *place = self.put(id.child(half), part, known);
             }
         }
         self.changed.insert(id, Some(write_inner(&below)));
-        Below { node: join(&below), leaves: count }
+        ChildSummary { node: join(&below), leaves: count }
     }
 
     /// Deletes a page and its descendants, and appends their leaves to `all` in key order.
@@ -307,15 +315,15 @@ impl Update<'_> {
 }
 
 /// Merges changes into leaves. Both must be sorted by key.
-fn merge<'a>(leaves: &[Leaf<'a>], changes: &[Change<'a>]) -> Vec<Present<'a>> {
+fn merge<'a>(leaves: &[Leaf<'a>], changes: &[Change<'a>]) -> Vec<UpdatedLeaf<'a>> {
     let mut merged = Vec::with_capacity(leaves.len().saturating_add(changes.len()));
-    let mut leaves = leaves.iter().map(|leaf| Present { leaf: *leaf, is_new: false }).peekable();
+    let mut leaves = leaves.iter().map(|leaf| UpdatedLeaf { leaf: *leaf, is_new: false }).peekable();
     for (key, value) in changes {
         while let Some(before) = leaves.next_if(|before| before.leaf.0 < *key) {
             merged.push(before);
         }
         let _replaced = leaves.next_if(|before| before.leaf.0 == *key);
-        merged.extend(value.iter().map(|value| Present { leaf: (key, value), is_new: true }));
+        merged.extend(value.iter().map(|value| UpdatedLeaf { leaf: (key, value), is_new: true }));
     }
     merged.extend(leaves);
     merged

@@ -71,14 +71,14 @@ impl<'a> Overlay<'a> {
     pub fn read<T: Decode<()>>(&self, key: &Key) -> Option<T> {
         let bytes = match self.transaction.get(key).or_else(|| self.block.get(key)) {
             Some(changed) => changed.clone(),
-            None => self.look(key),
+            None => self.read_below(key),
         };
         let unreadable = |error: Malformed| self.fail(StateError(error.to_string()));
         bytes.and_then(|bytes| decode(&bytes).map_err(unreadable).ok())
     }
 
     /// Reads a value from the underlying state, ignoring buffered changes.
-    fn look(&self, key: &Key) -> Option<Vec<u8>> {
+    fn read_below(&self, key: &Key) -> Option<Vec<u8>> {
         if let Some(value) = self.seen.borrow().get(key) {
             return value.clone();
         }
@@ -113,7 +113,7 @@ impl<'a> Overlay<'a> {
     pub(crate) fn new_leaves(&self) -> u64 {
         let is_there = |key: &Key| match self.block.get(key) {
             Some(changed) => changed.is_some(),
-            None => self.look(key).is_some(),
+            None => self.read_below(key).is_some(),
         };
         let new = self.transaction.iter().filter(|(key, value)| value.is_some() && !is_there(key));
         new.count() as u64
@@ -133,7 +133,7 @@ impl<'a> Overlay<'a> {
     /// Returns the block's changes, omitting writes that leave a value as it was. Fails if any read failed.
     pub(crate) fn finish(mut self) -> Result<Writes, StateError> {
         let mut block = std::mem::take(&mut self.block);
-        block.retain(|key, value| self.look(key) != *value);
+        block.retain(|key, value| self.read_below(key) != *value);
         self.failed.into_inner().map_or(Ok(block), Err)
     }
 }

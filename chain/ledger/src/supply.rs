@@ -18,7 +18,7 @@ fn holding(key: &Key, value: &[u8]) -> Option<Holding> {
 }
 
 /// Returns the assets whose total balance changed by a different amount than their supply.
-pub(crate) fn changed_alone(below: &dyn State, writes: &Writes) -> Result<Vec<AssetId>, StateError> {
+pub(crate) fn unbalanced_assets(below: &dyn State, writes: &Writes) -> Result<Vec<AssetId>, StateError> {
     let mut changes = BTreeMap::<AssetId, i128>::new();
     for (key, value) in writes {
         let now = value.as_ref().and_then(|value| holding(key, value));

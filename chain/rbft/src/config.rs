@@ -157,7 +157,7 @@ mod tests {
     use crate::vote::tests::vote;
 
     #[test]
-    fn what_nothing_can_run_by_is_refused() {
+    fn invalid_config_is_rejected() {
         let good = Config::default();
         assert_eq!(good.check(), Ok(()));
         let checked = |change: fn(&mut Config)| {

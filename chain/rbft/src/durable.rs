@@ -65,17 +65,17 @@ pub enum Record {
 }
 
 /// Version of the record encoding.
-const RECORD: u8 = 1;
+const RECORD_VERSION: u8 = 1;
 
 impl Record {
     /// Encodes the record for the log: a version byte, then bincode as for messages.
     pub fn encode(&self) -> Vec<u8> {
-        encode_versioned(RECORD, self)
+        encode_versioned(RECORD_VERSION, self)
     }
 
     /// Decodes a record. Rejects trailing bytes.
     pub fn decode(bytes: &[u8]) -> Result<Self, CodecError> {
-        decode_versioned(RECORD, bytes)
+        decode_versioned(RECORD_VERSION, bytes)
     }
 }
 

@@ -74,7 +74,7 @@ mod tests {
     use crate::vote::tests::{CHAIN, vote};
 
     #[test]
-    fn two_votes_in_one_place_convict_their_seat_and_no_other() {
+    fn conflicting_votes_convict_only_their_signer() {
         let first = vote(VoteKind::Prepare);
         let second = Vote { digest: Digest([1; 32]), ..first };
         let cast = |vote: Vote, seat: u16| vote.sign(&CHAIN, Seat(seat), &signer(seat));

@@ -156,7 +156,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_is_listed_is_what_a_look_at_everything_finds(
+        fn batch_index_matches_a_full_scan(
             steps in prop::collection::vec((0u8..6, prop::collection::vec(0u8..6, 0..5), any::<bool>()), 1..40)
         ) {
             let signed = SignedVote { vote: vote(VoteKind::Prepare), seat: Seat(0), signature: [0; 64] };

@@ -7,7 +7,7 @@ use crate::ids::Epoch;
 use crate::validators::ValidatorSet;
 
 /// Maximum number of epochs kept.
-const KEPT: usize = 8;
+const MAX_KEPT_EPOCHS: usize = 8;
 
 /// Validator sets of the most recent epochs.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -22,7 +22,7 @@ impl ValidatorSets {
     /// Adds a set, and evicts the oldest if there are too many.
     pub fn insert(&mut self, set: ValidatorSet) {
         self.0.insert(set.epoch(), set);
-        while self.0.len() > KEPT {
+        while self.0.len() > MAX_KEPT_EPOCHS {
             self.0.pop_first();
         }
     }

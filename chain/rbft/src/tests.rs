@@ -254,7 +254,7 @@ fn nothing_is_voted_for_below_a_checkpoint_that_is_proven() {
 
 /// The peers may have advanced and pruned the state that this replica is waiting for.
 #[test]
-fn who_waits_for_a_state_asks_where_the_others_are_by_now() {
+fn replica_polls_for_later_checkpoints_during_state_transfer() {
     let mut replica = alone(2, Durable::new(set(4)), None);
     let keys: Vec<PublicKey> = (0..4).map(|n| *set(4).key(Seat(n)).unwrap()).collect();
     replica.recovery.end();
@@ -277,7 +277,7 @@ fn who_waits_for_a_state_asks_where_the_others_are_by_now() {
 /// Messages above the high water mark are discarded, so the blocks before such a checkpoint never arrive
 /// unrequested.
 #[test]
-fn who_has_fallen_out_of_the_window_fetches_the_state_at_once() {
+fn checkpoint_beyond_the_window_starts_state_transfer() {
     let mut replica = alone(2, Durable::new(set(4)), None);
     replica.recovery.end();
     replica.member.outputs().clear();
@@ -314,7 +314,7 @@ fn nobody_says_what_is_archived_for_another_one() {
 
 /// An epoch change writes two records, and a crash may come between them.
 #[test]
-fn an_epoch_whose_end_is_on_disk_goes_over_at_the_next_start() {
+fn interrupted_epoch_change_completes_at_startup() {
     let mut durable = Durable::new(set(4));
     durable.apply(&Record::Stable(checkpoint(4)));
     let keys: Vec<PublicKey> = (0..4).map(|n| *set(4).key(Seat(n)).unwrap()).collect();
@@ -325,7 +325,7 @@ fn an_epoch_whose_end_is_on_disk_goes_over_at_the_next_start() {
 
 /// The primary skips a sequence. No request timer covers it, and no later block can be executed.
 #[test]
-fn a_gap_behind_which_blocks_are_committed_is_complained_about() {
+fn gap_before_a_committed_block_triggers_view_change() {
     let mut replica = alone(10, Durable::new(set(4)), None);
     replica.recovery.end();
     let committed = |sequence: u64| {
@@ -360,7 +360,7 @@ fn two_checkpoint_votes_for_different_states_are_shown() {
 /// An overdue batch goes to the peers that have not reported it. The primary is blamed only once a quorum has
 /// reported it.
 #[test]
-fn what_waits_goes_to_those_who_lack_it() {
+fn overdue_batch_is_forwarded_to_peers_that_lack_it() {
     let mut replica = alone(10, Durable::new(set(4)), None);
     let keys: Vec<PublicKey> = (0..4).map(|n| *set(4).key(Seat(n)).unwrap()).collect();
     replica.recovery.end();
@@ -391,7 +391,7 @@ fn what_waits_goes_to_those_who_lack_it() {
 /// After startup a replica does not vote until a quorum has responded to its recovery request, even if a
 /// checkpoint is certified meanwhile.
 #[test]
-fn who_is_lost_stays_silent_until_it_is_told() {
+fn starting_replica_does_not_vote_until_a_quorum_responds() {
     let mut replica = alone(2, Durable::new(set(4)), None);
     replica.certified(checkpoint(4));
     for now in (2_000..60_000).step_by(500) {
@@ -413,7 +413,7 @@ fn only_the_first_search_for_the_others_counts_as_negotiating() {
 
 /// A replica that missed a whole view change learns of the new view when it asks for its peers' checkpoints.
 #[test]
-fn who_has_missed_the_beginning_of_a_view_is_told() {
+fn replica_that_missed_a_new_view_receives_it() {
     let mut replica = alone(2, Durable::new(set(4)), None);
     let keys: Vec<PublicKey> = (0..4).map(|n| *set(4).key(Seat(n)).unwrap()).collect();
     replica.recovery.end();
@@ -448,7 +448,7 @@ fn who_has_missed_the_beginning_of_a_view_is_told() {
 
 /// A state transfer may already include the batch, in which case no proposal will ever list it.
 #[test]
-fn a_batch_that_comes_after_its_state_waits_for_nobody() {
+fn already_executed_batch_is_dropped_on_arrival() {
     let mut replica = alone(2, Durable::new(set(4)), None);
     let key = *set(4).key(Seat(1)).unwrap();
     let batch = |n: u8| Batch::sign(&CHAIN, key, vec![n], &signer(1));

@@ -173,7 +173,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn what_is_no_set_is_refused() {
+    fn invalid_validator_set_is_rejected() {
         assert_eq!(ValidatorSet::new(Epoch(0), keys(3)), Err(ValidatorSetError::Quorum(QuorumError(3))));
         let mut twice = keys(4);
         twice[3] = twice[0];

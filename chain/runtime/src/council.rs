@@ -37,7 +37,7 @@ impl Ready {
         blake3::derive_key("wmall 2026 ready v1", &encode(&(chain.0.0, epoch, address)))
     }
 
-    fn is_good(&self, chain: &ChainId, now: Epoch) -> bool {
+    fn is_valid(&self, chain: &ChainId, now: Epoch) -> bool {
         let is_new = now.0.checked_sub(self.epoch.0).is_some_and(|age| age <= REMEMBERED);
         is_new && Zip215.check(&self.key, &Self::signed(chain, self.epoch, &self.address), &self.signature)
     }
@@ -101,7 +101,7 @@ fn change_members(
     let seats = context.seats();
     for key in keys.iter().filter(|key| !seats.keys.contains(key)) {
         let ready = joining.iter().find(|ready| ready.key == *key).ok_or(Code::NotReady)?;
-        if !ready.is_good(&context.chain, seats.epoch) {
+        if !ready.is_valid(&context.chain, seats.epoch) {
             return Err(Code::NotReady);
         }
         if !context.set_address(key, &ready.address) {

@@ -49,7 +49,7 @@ impl Module for Duties {
             Act::Address(address) if context.set_address(&key, &address) => {}
             Act::Address(_) => return Err(Code::OutOfBounds),
             Act::Rejoin { nonce } => context.rejoin(key, nonce)?,
-            Act::Evidence(bytes) => note(&bytes, context)?,
+            Act::Evidence(bytes) => record_evidence(&bytes, context)?,
         }
         Ok(())
     }
@@ -65,7 +65,7 @@ fn place(evidence: &Evidence) -> Vec<u8> {
     encode(&(evidence.first.vote.epoch, evidence.seat))
 }
 
-fn note(bytes: &[u8], context: &mut Context<'_, '_>) -> Result<(), Code> {
+fn record_evidence(bytes: &[u8], context: &mut Context<'_, '_>) -> Result<(), Code> {
     let evidence = Evidence::decode(bytes).map_err(|_| Code::Malformed)?;
     let epoch = evidence.first.vote.epoch;
     let set = context.validators_of(epoch).ok_or(Code::BadEvidence)?;

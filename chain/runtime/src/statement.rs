@@ -79,7 +79,7 @@ impl Statement {
         transaction: &Transaction,
         (code, fee): (u16, u64),
     ) -> Result<(), BadStatement> {
-        self.arrive(time)?;
+        self.credit_due_transfers(time)?;
         let (unsigned, by) = (&transaction.unsigned, transaction.unsigned.id());
         if code == 0 && unsigned.body.module == Assets::NUMBER {
             let act = decode::<Act>(&unsigned.body.payload).map_err(|_| BadStatement::Balance(by))?;
@@ -138,7 +138,7 @@ impl Statement {
     }
 
     /// Credits the scheduled transfers that are due at `now`. A block runs them before its transactions.
-    fn arrive(&mut self, now: Time) -> Result<(), BadStatement> {
+    fn credit_due_transfers(&mut self, now: Time) -> Result<(), BadStatement> {
         while let Some(first) = self.waiting.first_entry().filter(|first| first.key().0 <= now) {
             let ((time, _), (by, units)) = first.remove_entry();
             self.change((by, time), scheduled(), |has| has.checked_add(units))?;
@@ -162,7 +162,7 @@ impl Statement {
     /// Verifies the statement against `proven`, the account's holding at a checkpoint with this `time`, and
     /// returns the changes.
     pub fn finish(mut self, time: Time, proven: &Holding) -> Result<Vec<Change>, BadStatement> {
-        self.arrive(time)?;
+        self.credit_due_transfers(time)?;
         let entries = proven.entries;
         if self.holding == *proven { Ok(self.changes) } else { Err(BadStatement::Differs { entries }) }
     }

@@ -158,7 +158,7 @@ fn transfer(to: u8, units: u64) -> Body {
 }
 
 #[test]
-fn what_can_go_wrong_has_an_answer_of_its_own() {
+fn each_failure_has_its_own_result() {
     let mut chain = Chain::free();
     let done = Ok((0, 0));
     let code = |code: Code| Ok((code as u16, 0));
@@ -266,7 +266,7 @@ fn an_estimate_is_what_a_transaction_then_costs() {
 }
 
 #[test]
-fn an_account_acts_by_as_many_keys_as_it_says() {
+fn multisig_account_enforces_its_threshold() {
     let mut chain = Chain::free();
     let mut keys = vec![public(5), public(6), public(7)];
     keys.sort_unstable();
@@ -283,7 +283,7 @@ fn an_account_acts_by_as_many_keys_as_it_says() {
 }
 
 #[test]
-fn fees_are_paid_whatever_the_body_does_and_by_whom_it_says() {
+fn fee_payer_is_charged_even_if_the_body_fails() {
     let mut chain = Chain::new(FeeRule { asset: POINTS, base: 10, per_byte: 0, per_leaf: 100 });
     let with = |unsigned: Unsigned, max_fee: u64| Unsigned { max_fee, ..unsigned };
     // The sender's first transaction also pays for adding its account to the state.
@@ -309,7 +309,7 @@ fn fees_are_paid_whatever_the_body_does_and_by_whom_it_says() {
 }
 
 #[test]
-fn what_is_no_good_transaction_is_refused_without_any_state() {
+fn invalid_transactions_fail_stateless_checks() {
     let chain = Chain::free();
     let good = signed(chain.act(1, 0, transfer(2, 5)), &[1, 2]);
     let check = |transaction: &Transaction| Transaction::check(&encode(transaction), &chain.id, &Zip215);

@@ -104,7 +104,13 @@ impl Adversary {
         }
         if hides && let Message::ViewChange(wish) = &message {
             said.acts.push(Count::Composed);
-            said.messages.push(self.composer.tells_or_hides(&self.chain, &*self.signer, at, wish, rng));
+            said.messages.push(self.composer.reveal_or_hide_prepared(
+                &self.chain,
+                &*self.signer,
+                at,
+                wish,
+                rng,
+            ));
             return said;
         }
         if rng.one_in(self.omits) {

@@ -17,10 +17,10 @@ use crate::rng::Rng;
 /// Number of items of each kind kept for reuse.
 const REMEMBERED: usize = 48;
 /// Request numbers from this value up are made up by adversaries.
-const STRANGE: u64 = 1 << 48;
+const FIRST_FORGED_REQUEST: u64 = 1 << 48;
 /// Limit on made-up batches, to be divided by the number of validators, because each batch causes all-to-all
 /// traffic.
-const MAX_STRANGE: usize = 200;
+const MAX_FORGED_BATCHES: usize = 200;
 
 /// Parts of received messages that an adversary can reuse.
 #[derive(Default)]
@@ -160,9 +160,9 @@ impl Composer {
             6 => self.answer(rng),
             // Send a batch to this peer only, so that peers hold more of its batches in total than one quota
             // allows.
-            7 if self.strange < MAX_STRANGE / at.set.size() => {
+            7 if self.strange < MAX_FORGED_BATCHES / at.set.size() => {
                 self.strange += 1;
-                let payload = encode(&[Request::Plain(STRANGE | rng.any() >> 20)]);
+                let payload = encode(&[Request::Plain(FIRST_FORGED_REQUEST | rng.any() >> 20)]);
                 Some(Message::Batch(Batch::sign(chain, at.key, payload, signer)))
             }
             _ => Some(Message::Archived { epoch: at.set.epoch(), persisted: Sequence(rng.any()) }),
@@ -171,7 +171,7 @@ impl Composer {
 
     /// Replaces a `ViewChange` with one for the same view that claims either every provable prepared
     /// proposal, or none.
-    pub(super) fn tells_or_hides(
+    pub(super) fn reveal_or_hide_prepared(
         &self,
         chain: &ChainId,
         signer: &dyn Signer,

@@ -3,7 +3,7 @@
 use crate::rng::Rng;
 
 /// Groups of message types that the network may selectively drop.
-const HUSHED: [&[&str]; 8] = [
+const SELECTIVELY_DROPPED: [&[&str]; 8] = [
     &["prepare"],
     &["commit", "pqc"],
     &["prepare", "commit", "pqc"],
@@ -52,7 +52,7 @@ impl Mix {
     pub fn draw(size: usize, rng: &mut Rng) -> Self {
         Self {
             loss: if rng.one_in(3) { 0 } else { 5 + rng.roll(60) },
-            hushed: if rng.one_in(2) { rng.pick(&HUSHED) } else { &[] },
+            hushed: if rng.one_in(2) { rng.pick(&SELECTIVELY_DROPPED) } else { &[] },
             repeat: if rng.one_in(2) { 0 } else { 5 + rng.roll(60) },
             delay_ms: rng.pick(&[2, 10, 60, 250]),
             sync_ms: rng.pick(&[0, 1, 5, 40]),

@@ -165,7 +165,7 @@ impl World {
             return;
         }
         let correct = !node.byzantine;
-        if let Some(batch) = self.nobodys(index, block).filter(|_| correct) {
+        if let Some(batch) = self.find_forged_batch(index, block).filter(|_| correct) {
             self.watch
                 .fail(format!("node {index} executed a batch that its origin never created: {batch:?}"));
         }
@@ -212,7 +212,7 @@ impl World {
 
     /// Returns a batch of the block that names a correct validator as its origin, but that this validator
     /// never created.
-    fn nobodys(&self, index: usize, block: &Committed) -> Option<Digest> {
+    fn find_forged_batch(&self, index: usize, block: &Committed) -> Option<Digest> {
         let held = block.proposal.batches.iter().filter_map(|digest| self.nodes[index].batches.get(digest));
         let made = |batch: &Batch| {
             let lies = self.by_key.get(&batch.origin).is_some_and(|n| self.nodes[*n].byzantine);

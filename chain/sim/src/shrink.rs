@@ -33,7 +33,7 @@ impl Shrunk {
 
     /// Tries up to `orders` message orders with only the faults in `rest`. If one still fails, adopts that
     /// run and returns true.
-    fn goes_without(&mut self, rest: &BTreeSet<Fault>, orders: u64, most: usize) -> bool {
+    fn still_fails_with(&mut self, rest: &BTreeSet<Fault>, orders: u64, most: usize) -> bool {
         let from = self.run.order;
         for order in from..from + orders {
             if self.runs >= most {
@@ -65,7 +65,7 @@ pub fn shrink(seed: u64, bug: Option<Bug>, most: usize) -> Option<Shrunk> {
     let kinds: BTreeSet<_> = shrunk.kept().iter().map(|fault| fault.kind).collect();
     for kind in kinds {
         let rest = shrunk.kept().iter().filter(|f| f.kind != kind).copied().collect();
-        shrunk.goes_without(&rest, ORDERS[0], most);
+        shrunk.still_fails_with(&rest, ORDERS[0], most);
     }
     while size > 0 && shrunk.runs < most {
         let (mut at, mut less) = (0, false);
@@ -73,7 +73,7 @@ pub fn shrink(seed: u64, bug: Option<Bug>, most: usize) -> Option<Shrunk> {
             let gone = at..at + size;
             let left = shrunk.kept().iter().enumerate().filter(|(n, _)| !gone.contains(n));
             let rest = left.map(|(_, fault)| *fault).collect();
-            if shrunk.goes_without(&rest, ORDERS[1], most) {
+            if shrunk.still_fails_with(&rest, ORDERS[1], most) {
                 less = true;
             } else {
                 at += size;

@@ -137,7 +137,7 @@ impl Spec {
         if let Some(certificate) = &entry.committed {
             let block = (entry.proposal.sequence, entry.proposal.digest(&self.chain));
             self.history(node).proven.insert(block);
-            self.genuine(node, certificate);
+            self.check_certificate(node, certificate);
         }
     }
 
@@ -181,7 +181,7 @@ impl Spec {
 
     /// Checks that a certificate has a quorum of valid signatures, and that each correct signer really cast
     /// the vote.
-    fn genuine(&mut self, node: usize, certificate: &Certificate) {
+    fn check_certificate(&mut self, node: usize, certificate: &Certificate) {
         let Some(set) = self.sets.get(&certificate.vote.epoch.0).cloned() else { return };
         let (said, seats) = (certificate.vote.signing_bytes(&self.chain), certificate.seats());
         let signed: BTreeSet<Seat> = seats
@@ -247,7 +247,7 @@ impl Spec {
             }
             Record::Entered(new_view) => self.learn_new_view(node, new_view),
             Record::Prepared { prepared, vote } => {
-                self.genuine(node, &prepared.certificate);
+                self.check_certificate(node, &prepared.certificate);
                 self.judge_vote(node, vote);
             }
             Record::Stable(certificate) => {
@@ -255,7 +255,7 @@ impl Spec {
                 if self.histories.get(&node).is_some_and(|h| h.executed >= certificate.vote.sequence) {
                     self.history(node).own.insert(certificate.vote);
                 }
-                self.genuine(node, certificate);
+                self.check_certificate(node, certificate);
                 let Vote { sequence, digest, .. } = certificate.vote;
                 if *self.stable.entry(sequence).or_insert(digest) != digest {
                     self.fail(node, format_args!("a conflicting stable checkpoint at sequence {sequence}"));
@@ -284,7 +284,7 @@ impl Spec {
     pub fn executes(&mut self, node: usize, block: &Committed) {
         self.judged += 1;
         let (sequence, digest) = (block.proposal.sequence, block.proposal.digest(&self.chain));
-        self.genuine(node, &block.certificate);
+        self.check_certificate(node, &block.certificate);
         let quorum = self.quorum(block.proposal.epoch.0);
         let history = self.history(node);
         history.executed = sequence;
@@ -407,7 +407,7 @@ impl Spec {
         let stable = change.stable.as_ref().map_or(0, |c| c.vote.sequence.0);
         let low = stable.max(self.bases.get(&epoch).copied().unwrap_or(0));
         for prepared in &change.prepared {
-            self.genuine(node, &prepared.certificate);
+            self.check_certificate(node, &prepared.certificate);
         }
         let history = self.history(node);
         let asked = history.asked.entry(epoch).or_default();

@@ -268,7 +268,7 @@ impl World {
     fn go(&mut self) {
         while let Some(Reverse(At(time, _, event))) = self.queue.pop() {
             if time > chaos_ms(self.report.size) + HEAL_MS {
-                let what = self.plight();
+                let what = self.describe_stall();
                 self.watch.fail(format!("no liveness: the run did not finish long after healing: {what}"));
             }
             let refused = self.spec.as_ref().is_some_and(|spec| spec.violation.is_some());
@@ -329,7 +329,7 @@ impl World {
     }
 
     /// Describes the missing requests and the state of every node.
-    fn plight(&self) -> String {
+    fn describe_stall(&self) -> String {
         let one = |node: &Node| {
             let Some(r) = &node.replica else { return format!("\n  {}: down", node.index) };
             let (member, byzantine) = (r.set().seat_of(&node.key).is_some(), node.byzantine);
@@ -395,13 +395,15 @@ impl World {
         match event {
             Event::Deliver { to, from, message } => self.deliver(to, from, *message),
             Event::Tick { node, life } => {
-                if self.is_of(node, life) && self.nodes[node].tick_at.is_some_and(|at| at.0 <= self.now) {
+                if self.is_current_incarnation(node, life)
+                    && self.nodes[node].tick_at.is_some_and(|at| at.0 <= self.now)
+                {
                     self.nodes[node].tick_at = None;
                     self.step(node, Input::Tick);
                 }
             }
-            Event::Synced { node, life } if self.is_of(node, life) => self.synced(node),
-            Event::BatchSynced { node, life, batch } if self.is_of(node, life) => {
+            Event::Synced { node, life } if self.is_current_incarnation(node, life) => self.synced(node),
+            Event::BatchSynced { node, life, batch } if self.is_current_incarnation(node, life) => {
                 let digest = batch.digest();
                 if self.healed {
                     self.nodes[node].takes(&batch);
@@ -413,10 +415,12 @@ impl World {
                 self.nodes[node].batches.insert(digest, *batch);
                 self.step(node, Input::BatchStored { digest, done });
             }
-            Event::Update { node, life, certificate } if self.is_of(node, life) => {
+            Event::Update { node, life, certificate } if self.is_current_incarnation(node, life) => {
                 self.update(node, &certificate)
             }
-            Event::Executed { node, life, input } if self.is_of(node, life) => self.step(node, *input),
+            Event::Executed { node, life, input } if self.is_current_incarnation(node, life) => {
+                self.step(node, *input)
+            }
             Event::Executed { .. }
             | Event::Synced { .. }
             | Event::BatchSynced { .. }
@@ -424,7 +428,7 @@ impl World {
             Event::Client => self.client(),
             Event::Fault => self.fault(),
             Event::Crash { node, life } => {
-                if !self.is_of(node, life) {
+                if !self.is_current_incarnation(node, life) {
                     return;
                 }
                 let mut rng = self.streams.once(Stream::Fault);
@@ -440,7 +444,7 @@ impl World {
         }
     }
 
-    fn is_of(&self, node: usize, life: u64) -> bool {
+    fn is_current_incarnation(&self, node: usize, life: u64) -> bool {
         self.nodes[node].life == life && self.nodes[node].replica.is_some()
     }
 
@@ -509,7 +513,7 @@ impl World {
 
     /// Returns the limits on what one peer may make a replica hold: votes (a window of votes, a checkpoint
     /// vote per boundary and one beyond, and a view change), batches in its two accounts, and batch reports.
-    fn most_of_a_peer(&self) -> [usize; 3] {
+    fn per_peer_limits(&self) -> [usize; 3] {
         let batches = self.config.batches_per_seat;
         [3 * self.config.window() as usize + 8, 2 * batches, self.config.reports_per_seat()]
     }
@@ -522,7 +526,7 @@ impl World {
             return;
         }
         let held = node.replica.as_ref().map_or([0; 3], |replica| replica.held_for(peer));
-        if held.iter().zip(self.most_of_a_peer()).any(|(held, most)| *held > most) {
+        if held.iter().zip(self.per_peer_limits()).any(|(held, most)| *held > most) {
             let peer = self.by_key[peer];
             self.watch.fail(format!(
                 "node {index} holds {held:?} entries for node {peer}, above the per-peer bound"
@@ -531,7 +535,7 @@ impl World {
     }
 
     fn watch_step(&mut self, index: usize) {
-        let of_a_peer: usize = self.most_of_a_peer().iter().sum();
+        let of_a_peer: usize = self.per_peer_limits().iter().sum();
         let bound = (self.report.size + 2) * (of_a_peer + self.config.window() as usize);
         let window = self.config.window();
         let node = &mut self.nodes[index];

@@ -14,7 +14,7 @@ const SEEDS: u64 = 100;
 /// A run of at least this many seeds must also reach the minimum count of every kind of fault.
 const FULL_RUN: u64 = 5_000;
 /// Maximum number of runs spent on shrinking a failure.
-const SHORTENING: usize = 400;
+const MAX_SHRINK_RUNS: usize = 400;
 /// Number of seeds within which each injected bug must be found.
 const HUNT: u64 = FULL_RUN;
 
@@ -23,7 +23,7 @@ fn number(name: &str, otherwise: u64) -> u64 {
 }
 
 /// Number of seeds between progress lines, so that an interrupted run still shows results.
-const TELL_EVERY: u64 = 1_000;
+const PROGRESS_INTERVAL: u64 = 1_000;
 
 /// Runs seeds on all CPU cores. Stops at the first failure, and reports it shrunk to as few faults as
 /// possible.
@@ -45,7 +45,7 @@ fn run_all(from: u64, seeds: u64) -> (BTreeMap<usize, Report>, Vec<String>) {
             }
             let all = events.fetch_add(report[Count::Events], Ordering::Relaxed) + report[Count::Events];
             let ended = done.fetch_add(1, Ordering::Relaxed) + 1;
-            if ended.is_multiple_of(TELL_EVERY) {
+            if ended.is_multiple_of(PROGRESS_INTERVAL) {
                 let found = found.lock().unwrap().len();
                 println!("{ended} seeds of {seeds} from {from}: some {all} events, {found} violations");
             }
@@ -66,7 +66,7 @@ fn run_all(from: u64, seeds: u64) -> (BTreeMap<usize, Report>, Vec<String>) {
 /// Shrinks a failure, and describes how to reproduce it.
 fn explain(seed: u64, violation: &str) -> String {
     let again = format!("WMALL_FROM={seed} WMALL_SEEDS=1");
-    let Some(shrunk) = shrink(seed, None, SHORTENING) else {
+    let Some(shrunk) = shrink(seed, None, MAX_SHRINK_RUNS) else {
         return format!("seed {seed} ({again} shows it again), and only if nobody counts: {violation}");
     };
     format!(
@@ -130,12 +130,12 @@ fn no_seed_breaks_what_must_hold() {
 /// replica recovers, votes, changes views, executes, rejoins and changes epochs.
 #[test]
 fn any_message_is_taken_or_refused_in_any_state() {
-    const A_LIFE: u64 = 1_500;
+    const MESSAGES_PER_REPLICA: u64 = 1_500;
     let messages = number("WMALL_MESSAGES", 600_000);
     let (mut taken, mut kinds, mut said) = (0u64, BTreeMap::new(), BTreeMap::new());
-    for life in 0..messages / A_LIFE {
+    for life in 0..messages / MESSAGES_PER_REPLICA {
         let mut replica = Stormed::new(life);
-        for _ in 0..A_LIFE {
+        for _ in 0..MESSAGES_PER_REPLICA {
             let (kind, was_taken) = replica.hear();
             let count: &mut [u64; 2] = kinds.entry(kind).or_default();
             count[usize::from(!was_taken)] += 1;
@@ -190,7 +190,7 @@ fn every_planted_bug_is_found() {
 fn a_failure_is_shortened_and_shows_itself_again() {
     let bug = Some(Bug::CheckpointByFew);
     let seed = (0..HUNT).find(|seed| run(*seed, bug).violation.is_some()).expect("a seed that finds it");
-    let shrunk = shrink(seed, bug, SHORTENING).expect("it fails");
+    let shrunk = shrink(seed, bug, MAX_SHRINK_RUNS).expect("it fails");
     let list = Fault::list(shrunk.kept());
     println!("seed {seed}: {} of {} in {} runs: {list}", shrunk.kept().len(), shrunk.of, shrunk.runs);
     assert!(shrunk.kept().len() * 10 < shrunk.of, "{} of {} are left", shrunk.kept().len(), shrunk.of);

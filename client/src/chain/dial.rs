@@ -22,11 +22,11 @@ use super::error::{ChainError, failed};
 /// Timeout for each step of establishing a connection.
 pub(super) const DIAL: Duration = Duration::from_secs(3);
 /// Timeout for a call that does not wait for a block. After it, the client tries the next validator.
-pub(super) const PROMPT: Duration = Duration::from_secs(5);
+pub(super) const QUICK_CALL_TIMEOUT: Duration = Duration::from_secs(5);
 /// Connect timeout for each IP address that a host name resolves to.
-const DIAL_EACH: Duration = Duration::from_secs(1);
+const PER_ADDRESS_TIMEOUT: Duration = Duration::from_secs(1);
 /// Maximum size of a response in bytes. Validators send nothing larger.
-const MAX_ANSWER: u32 = 64 << 20;
+const MAX_RESPONSE_BYTES: u32 = 64 << 20;
 
 /// Opens WebSocket connections to validators.
 pub(super) struct Dialer {
@@ -54,7 +54,7 @@ impl Dialer {
     }
 
     /// Connects to a validator and fetches its status. Waits for the status up to `limit`, but at least
-    /// [`PROMPT`].
+    /// [`QUICK_CALL_TIMEOUT`].
     pub(super) async fn dial_with_status(
         &self,
         validator: &Address,
@@ -62,8 +62,10 @@ impl Dialer {
     ) -> Result<(WsClient, StatusView), ChainError> {
         let client = self.dial(validator).await?;
         let late = |_| ChainError::Unreachable(format!("{validator}: timed out"));
-        let status =
-            tokio::time::timeout(limit.max(PROMPT), client.status()).await.map_err(late)?.map_err(failed)?;
+        let status = tokio::time::timeout(limit.max(QUICK_CALL_TIMEOUT), client.status())
+            .await
+            .map_err(late)?
+            .map_err(failed)?;
         Ok((client, self.same_chain(status)?))
     }
 
@@ -72,7 +74,7 @@ impl Dialer {
             |why: &dyn std::fmt::Display| ChainError::Unreachable(format!("{validator}: {why}"));
         let builder =
             WsClientBuilder::default().connection_timeout(DIAL).request_timeout(self.timeout + DIAL);
-        let builder = builder.max_response_size(MAX_ANSWER);
+        let builder = builder.max_response_size(MAX_RESPONSE_BYTES);
         let url = format!("ws://{validator}");
         let late = |_| unreachable(&"timed out");
         let stream = tokio::time::timeout(DIAL, connect(validator)).await.map_err(late)?;
@@ -108,7 +110,7 @@ fn host(validator: &Address) -> String {
 async fn connect(validator: &Address) -> std::io::Result<TcpStream> {
     let mut last = std::io::ErrorKind::NotFound.into();
     for address in tokio::net::lookup_host((host(validator), validator.port())).await? {
-        match tokio::time::timeout(DIAL_EACH, TcpStream::connect(address)).await {
+        match tokio::time::timeout(PER_ADDRESS_TIMEOUT, TcpStream::connect(address)).await {
             Ok(Ok(stream)) => return stream.set_nodelay(true).map(|()| stream),
             Ok(Err(error)) => last = error,
             Err(_) => last = std::io::ErrorKind::TimedOut.into(),

@@ -22,7 +22,7 @@ use crate::store::Progress;
 
 /// Number of nonce lanes used to send parts, and number of parts in flight per lane.
 const LANES: u8 = 8;
-const OF_LANE: usize = 32;
+const PARTS_PER_LANE: usize = 32;
 /// Number of history entries per request.
 const PAGE: u32 = 32;
 /// How long to wait for a round of parts before resending the missing ones.
@@ -208,7 +208,7 @@ impl ChainClient {
         let nonces = client.account(key.account().into(), None).await.map_err(failed)?.nonces;
         let until = chain_time(&client).await? + VALID_MS;
         let (mut taken, mut last, mut refused) = (0, Vec::new(), None);
-        for (lane, numbers) in (0..LANES).zip(missing.chunks(OF_LANE)) {
+        for (lane, numbers) in (0..LANES).zip(missing.chunks(PARTS_PER_LANE)) {
             let mut transactions = Vec::new();
             for (ahead, number) in (0..).zip(numbers) {
                 let nonce = nonces.get(usize::from(lane)).copied().unwrap_or(0) + ahead;

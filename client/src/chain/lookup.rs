@@ -11,7 +11,7 @@ use wmall_ledger::{FinalReceipt, TransactionId};
 use wmall_proto::Address;
 
 use super::ChainClient;
-use super::dial::PROMPT;
+use super::dial::QUICK_CALL_TIMEOUT;
 use super::error::{ChainError, failed};
 
 /// What the validators know of a transaction.
@@ -73,7 +73,7 @@ impl ChainClient {
         for validator in &self.validators {
             responses.push(async move {
                 let response = async {
-                    let (client, status) = self.dial_witness(validator, PROMPT).await?;
+                    let (client, status) = self.dial_witness(validator, QUICK_CALL_TIMEOUT).await?;
                     Ok::<_, ChainError>((status, self.status_at(&client, id).await?))
                 };
                 (validator, response.await)

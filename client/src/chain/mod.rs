@@ -45,7 +45,7 @@ use wmall_rbft::Zip215;
 
 pub use self::audit::Audited;
 pub use self::config::{ChainAccess, ChainConfig};
-use self::dial::{Dialer, PROMPT};
+use self::dial::{Dialer, QUICK_CALL_TIMEOUT};
 use self::epochs::Epochs;
 pub use self::error::ChainError;
 use self::error::failed;
@@ -177,7 +177,7 @@ impl ChainClient {
             (Vec::new(), ChainError::Unreachable("the configuration lists no validators".into()));
         for i in 0..self.validators.len() {
             let is_only_one_left = i + 1 == self.validators.len() && others.is_empty();
-            let limit = if is_only_one_left { self.timeout } else { PROMPT };
+            let limit = if is_only_one_left { self.timeout } else { QUICK_CALL_TIMEOUT };
             let validator = &self.validators[(first + i) % self.validators.len()];
             match self.dialer.dial_with_status(validator, limit).await {
                 Ok((client, status)) => match (status.is_behind(), lacks(&status)) {

@@ -12,11 +12,11 @@ use wmall_proto::Address;
 use wmall_rbft::Zip215;
 
 use super::ChainClient;
-use super::dial::PROMPT;
+use super::dial::QUICK_CALL_TIMEOUT;
 use super::error::{ChainError, failed};
 
 /// Initial time to wait for one validator before also sending the transaction to the next.
-const PATIENCE: Duration = Duration::from_secs(15);
+const FAILOVER_DELAY: Duration = Duration::from_secs(15);
 /// Delay between attempts.
 const PAUSE: Duration = Duration::from_millis(200);
 
@@ -64,7 +64,7 @@ enum Failed {
 
 /// Submits a transaction to one validator.
 async fn submit(client: &WsClient, transaction: &Bytes) -> Result<(), Failed> {
-    let answers = match timeout(PROMPT, client.submit(vec![transaction.clone()])).await {
+    let answers = match timeout(QUICK_CALL_TIMEOUT, client.submit(vec![transaction.clone()])).await {
         Ok(Ok(answers)) => answers,
         Ok(Err(refusal @ CallError::Call(_))) => return Err(Failed::Busy(failed(refusal))),
         // Perhaps only the response was lost. A user who is told that it failed would sign again and pay
@@ -142,7 +142,7 @@ impl ChainClient {
             }
             is_any_busy &= !is_round_over;
             // Back off exponentially: resending does not help a busy chain.
-            let patience = left.min(PATIENCE * (1 << tries.min(4)));
+            let patience = left.min(FAILOVER_DELAY * (1 << tries.min(4)));
             let (client, status) = match self.dial_for_sending(validator, tries, patience).await {
                 Ok(dialed) => dialed,
                 Err(why) => {
@@ -189,7 +189,7 @@ impl ChainClient {
     ) -> Result<(WsClient, StatusView), ChainError> {
         let count = self.validators.len();
         // Give the last validator of a round more time, because all of them may be slow.
-        let limit = if (tries + 1).is_multiple_of(count) { patience } else { PROMPT };
+        let limit = if (tries + 1).is_multiple_of(count) { patience } else { QUICK_CALL_TIMEOUT };
         let (client, status) = self.dial_witness(validator, limit).await?;
         // A lagging validator would check against stale state, so skip it in the first round.
         if tries < count && status.is_behind() {
@@ -208,7 +208,8 @@ impl ChainClient {
     ) -> Result<Acknowledged, Failed> {
         submit(client, transaction).await?;
         // From here on the transaction may execute, even if the validator stalls or returns an invalid proof.
-        let proven = timeout(patience + PROMPT, self.await_proof(client, id, (until, patience))).await;
+        let proven =
+            timeout(patience + QUICK_CALL_TIMEOUT, self.await_proof(client, id, (until, patience))).await;
         proven.ok().and_then(Result::ok).ok_or(Failed::Taken)
     }
 

@@ -9,7 +9,7 @@ use wmall_ledger::{Signed, Transaction, Unsigned, encode};
 use wmall_rbft::PublicKey;
 
 use super::ChainClient;
-use super::dial::PROMPT;
+use super::dial::QUICK_CALL_TIMEOUT;
 use super::error::{ChainError, failed};
 
 /// Calls `chain_simulate`, or `chain_estimate` on a validator of an older release.
@@ -49,10 +49,11 @@ impl ChainClient {
         let mut witnesses = self.witnesses();
         for validator in self.validators.iter().cycle().skip(home).take(self.validators.len()) {
             let response = async {
-                let (client, status) = self.dial_witness(validator, PROMPT).await?;
+                let (client, status) = self.dial_witness(validator, QUICK_CALL_TIMEOUT).await?;
                 let late = |_| ChainError::Unreachable(format!("{validator}: timed out"));
-                let simulated =
-                    tokio::time::timeout(PROMPT, simulate_at(&client, &bytes)).await.map_err(late)??;
+                let simulated = tokio::time::timeout(QUICK_CALL_TIMEOUT, simulate_at(&client, &bytes))
+                    .await
+                    .map_err(late)??;
                 Ok::<_, ChainError>((status, simulated))
             };
             match response.await {

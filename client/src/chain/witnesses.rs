@@ -9,7 +9,7 @@ use wmall_chain_api::StatusView;
 use wmall_proto::Address;
 
 use super::ChainClient;
-use super::dial::PROMPT;
+use super::dial::QUICK_CALL_TIMEOUT;
 use super::error::ChainError;
 
 /// The validators that have given a negative response to one request.
@@ -63,7 +63,7 @@ impl ChainClient {
         let (client, status) = self.dialer.dial_with_status(validator, limit).await?;
         if status.epoch > self.epochs().current() {
             // A validator that cannot prove its epoch adds nothing to what the client knows.
-            let _ = tokio::time::timeout(PROMPT, self.light_at(&client, status.epoch)).await;
+            let _ = tokio::time::timeout(QUICK_CALL_TIMEOUT, self.light_at(&client, status.epoch)).await;
         }
         Ok((client, status))
     }
@@ -82,7 +82,7 @@ impl ChainClient {
         for validator in &self.validators {
             let request = &request;
             responses.push(async move {
-                let (client, status) = self.dial_witness(validator, PROMPT).await.ok()?;
+                let (client, status) = self.dial_witness(validator, QUICK_CALL_TIMEOUT).await.ok()?;
                 Some((validator, status, request(client).await))
             });
         }

@@ -92,7 +92,7 @@ impl ClientInner {
                 return Err(last);
             }
             // Start a read from the next slot once this one exceeds the 95th percentile of read latency.
-            let hedge = if waiting.len() == 0 { SLOT_TIMEOUT } else { self.map.late_after(length) };
+            let hedge = if waiting.len() == 0 { SLOT_TIMEOUT } else { self.map.hedge_delay(length) };
             match tokio::time::timeout(hedge, running.next()).await {
                 Ok(Some(Ok(parts))) => return Ok(parts),
                 Ok(Some(Err(error))) => last = error,
@@ -125,7 +125,7 @@ impl ClientInner {
                 ErrorCode::NotFound if slot.moving => {}
                 // Ask the node to check the piece and report any damage. This call does not wait for the
                 // result.
-                ErrorCode::HashMismatch | ErrorCode::NotFound => self.have_checked(slot, &wanted),
+                ErrorCode::HashMismatch | ErrorCode::NotFound => self.request_piece_check(slot, &wanted),
                 _ if stopped => {}
                 _ => self.map.avoid(slot, error.code),
             }
@@ -133,7 +133,7 @@ impl ClientInner {
         outcome
     }
 
-    pub(crate) fn have_checked(&self, slot: &SlotTarget, wanted: &Wanted) {
+    pub(crate) fn request_piece_check(&self, slot: &SlotTarget, wanted: &Wanted) {
         let (endpoint, target) = (self.endpoint.clone(), slot.target.clone());
         let &Wanted { pool, chunk, slot: number, digest, .. } = wanted;
         let check = CheckRequest { pool, chunk, disk: Some(slot.disk), slot: number, digest };
@@ -185,7 +185,7 @@ impl Drop for Timing<'_> {
         match self.ended {
             Some(true) => self.store.map.record_read(self.disk, self.bytes, took),
             Some(false) => {}
-            None => self.store.map.record_given_up(self.disk, self.bytes, took),
+            None => self.store.map.record_cancelled_read(self.disk, self.bytes, took),
         }
     }
 }

@@ -143,7 +143,7 @@ impl ClientInner {
                 return Err(last);
             }
             let piece_length = scheme.piece_length(length);
-            let hedge = if waiting.len() == 0 { SLOT_TIMEOUT } else { self.map.late_after(piece_length) };
+            let hedge = if waiting.len() == 0 { SLOT_TIMEOUT } else { self.map.hedge_delay(piece_length) };
             match tokio::time::timeout(hedge, running.join_next()).await {
                 Ok(Some(Ok((slot, disk, Ok(parts))))) => {
                     gathering.pieces[usize::from(slot)] = Some(parts);
@@ -176,7 +176,7 @@ impl ClientInner {
             let from = gathering.from.get(usize::from(slot)).copied().flatten();
             if let Some(target) = slots.iter().find(|s| s.slot == slot && Some(s.disk) == from) {
                 let digest = digests.get(usize::from(slot)).copied().filter(|d| *d != UNKNOWN_DIGEST);
-                self.have_checked(target, &Wanted { digest, ..gathering.wanted(slot) });
+                self.request_piece_check(target, &Wanted { digest, ..gathering.wanted(slot) });
             }
         }
         let guessed = (0..digests.len()).any(|slot| {
@@ -227,7 +227,7 @@ mod tests {
     }
 
     #[test]
-    fn data_pieces_are_the_chunk_without_their_filling() {
+    fn data_shards_without_padding_are_the_chunk() {
         let chunk: Vec<u8> = (0..=200).collect();
         let (mut gathering, pieces) = gathering(&chunk);
         for (slot, piece) in pieces.iter().enumerate().take(4) {

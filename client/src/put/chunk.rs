@@ -57,7 +57,7 @@ impl ChunkPut {
                 refusals.clear();
             }
             let attempt = running.now();
-            let mut had = Had { receipts: &mut receipts, refusals: &mut refusals };
+            let mut had = AttemptResults { receipts: &mut receipts, refusals: &mut refusals };
             let error = match self.attempt(&topology, row, id, &bytes, &digests, &mut had).await {
                 Ok(()) if self.enough(&topology, row, &receipts.keys().copied().collect()) => {
                     let receipts = receipts.into_values().collect();
@@ -125,7 +125,7 @@ impl ChunkPut {
         id: ChunkId,
         bytes: &Bytes,
         digests: &[PieceDigest],
-        Had { receipts, refusals }: &mut Had<'_>,
+        AttemptResults { receipts, refusals }: &mut AttemptResults<'_>,
     ) -> Result<(), RpcError> {
         let mut slots = self.store.map.slots(topology, row);
         slots.retain(|s| !receipts.contains_key(&s.slot));
@@ -207,7 +207,7 @@ impl ChunkPut {
 }
 
 /// The receipts and rejections collected for a chunk across attempts.
-struct Had<'a> {
+struct AttemptResults<'a> {
     receipts: &'a mut BTreeMap<u8, ReceiptProof>,
     refusals: &'a mut Refusals,
 }

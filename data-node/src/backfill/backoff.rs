@@ -13,7 +13,7 @@ use wmall_proto::pg::PgKey;
 const FIRST: Duration = Duration::from_secs(2);
 const LONGEST: Duration = Duration::from_secs(60);
 /// Maximum number of placement groups in backoff. Each `ListMissing` request carries all of them.
-const MOST: usize = 4000;
+const MAX_PAUSED_GROUPS: usize = 4000;
 
 struct Pause {
     until: Instant,
@@ -23,7 +23,7 @@ struct Pause {
 /// Backoff state of one disk's placement groups.
 #[derive(Default)]
 pub(crate) struct Backoff {
-    // Bounded by `MOST`.
+    // Bounded by `MAX_PAUSED_GROUPS`.
     pauses: BTreeMap<PgKey, Pause>,
     suspects: Arc<HashSet<NodeName>>,
 }
@@ -35,7 +35,7 @@ impl Backoff {
         // Forget groups whose backoff expired long ago: they no longer need backfill.
         self.pauses.retain(|_, pause| now < pause.until + LONGEST);
         let before = self.pauses.get(&group).map(|pause| pause.length);
-        if before.is_none() && self.pauses.len() >= MOST {
+        if before.is_none() && self.pauses.len() >= MAX_PAUSED_GROUPS {
             return false;
         }
         let length = before.map_or(FIRST, |length| (length * 2).min(LONGEST));
@@ -54,7 +54,7 @@ impl Backoff {
     }
 
     /// Updates the set of unresponsive nodes. If it has changed, resets all backoffs.
-    pub(crate) fn hear(&mut self, suspects: &Arc<HashSet<NodeName>>) {
+    pub(crate) fn set_unresponsive(&mut self, suspects: &Arc<HashSet<NodeName>>) {
         if self.suspects != *suspects {
             self.suspects = suspects.clone();
             self.pauses.clear();
@@ -71,7 +71,7 @@ mod tests {
     const GROUP: PgKey = (PoolId(1), PgId(7));
 
     #[test]
-    fn pauses_grow_and_begin_anew_when_a_group_was_complete_or_somebody_is_back() {
+    fn backoff_doubles_and_resets_on_success_or_liveness_change() {
         let (mut left_out, start) = (Backoff::default(), Instant::now());
         let mut at = start;
         let mut lengths = Vec::new();
@@ -88,14 +88,14 @@ mod tests {
         assert!(left_out.add(GROUP, at) && left_out.now(at + Duration::from_secs(2)).is_empty());
         assert!(left_out.add(GROUP, at) && left_out.add(GROUP, at));
         assert_eq!(left_out.now(at + Duration::from_secs(7)), [GROUP]);
-        left_out.hear(&Arc::new(HashSet::from(["data-3".parse().unwrap()])));
+        left_out.set_unresponsive(&Arc::new(HashSet::from(["data-3".parse().unwrap()])));
         assert!(left_out.now(at).is_empty());
     }
 
     #[test]
-    fn there_are_only_so_many_and_old_ones_make_room() {
+    fn backoff_table_is_bounded_and_evicts_expired_groups() {
         let (mut left_out, start) = (Backoff::default(), Instant::now());
-        for n in 0..MOST as u32 {
+        for n in 0..MAX_PAUSED_GROUPS as u32 {
             assert!(left_out.add((PoolId(1), PgId(n)), start));
         }
         assert!(!left_out.add((PoolId(2), PgId(0)), start));

@@ -10,16 +10,16 @@ use crate::foreground::{ForegroundLoad, RECENT};
 
 /// Number of fetch permits per node. With 4 MiB chunks, they allow 32 MiB of memory for replicas and twice
 /// that for shards.
-const TOGETHER: usize = 8;
+const NODE_PERMITS: usize = 8;
 /// Chunk bytes that one permit covers. Larger chunks take several permits.
-const USUAL: u32 = 4 << 20;
+const BYTES_PER_PERMIT: u32 = 4 << 20;
 /// How long a fetch may hold its permits, per permit and including throttling pauses. A hung disk must not
 /// block the other disks.
 const LONGEST: Duration = Duration::from_secs(60);
 
-/// Returns how many of the node's [`TOGETHER`] permits it takes to fetch a chunk of `bytes`.
+/// Returns how many of the node's [`NODE_PERMITS`] permits it takes to fetch a chunk of `bytes`.
 pub(crate) fn places(bytes: u32) -> usize {
-    (bytes.div_ceil(USUAL) as usize).clamp(1, TOGETHER / 2)
+    (bytes.div_ceil(BYTES_PER_PERMIT) as usize).clamp(1, NODE_PERMITS / 2)
 }
 
 /// FIFO limiter for backfill fetches, shared by all disks of a node.
@@ -54,7 +54,7 @@ impl FetchPermit {
 
 impl FetchLimiter {
     pub(crate) fn new() -> Self {
-        Self { room: Arc::new(Semaphore::new(TOGETHER)), alone: Arc::default() }
+        Self { room: Arc::new(Semaphore::new(NODE_PERMITS)), alone: Arc::default() }
     }
 
     /// Waits for `places` permits. Returns `None` if the semaphore is closed.
@@ -64,7 +64,7 @@ impl FetchLimiter {
         // While clients are active only one fetch runs. Check every [`RECENT`] whether they have gone idle,
         // in which case this fetch can start too. It keeps its position in the queue between checks.
         let mut alone = std::pin::pin!(self.alone.clone().lock_owned());
-        while load.fetches(TOGETHER, Instant::now()) == 1 {
+        while load.fetches(NODE_PERMITS, Instant::now()) == 1 {
             if let Ok(alone) = tokio::time::timeout(RECENT, alone.as_mut()).await {
                 return Some(FetchPermit { held: Some((room, Some(alone))), longest });
             }
@@ -80,7 +80,7 @@ mod tests {
     use super::*;
 
     /// Polls `future` once and returns its output if it is ready.
-    fn at_once<T>(future: impl Future<Output = T>) -> Option<T> {
+    fn poll_once<T>(future: impl Future<Output = T>) -> Option<T> {
         match std::pin::pin!(future).poll(&mut Context::from_waker(Waker::noop())) {
             Poll::Ready(value) => Some(value),
             Poll::Pending => None,
@@ -88,17 +88,17 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn one_has_its_turn_while_clients_are_served_and_several_have_when_they_stop() {
+    async fn fetches_are_serialized_only_while_clients_are_active() {
         let (turns, load) = (FetchLimiter::new(), ForegroundLoad::new());
         let mut held: Vec<_> =
-            (0..TOGETHER).map(|_| at_once(turns.next(&load, 1)).expect("a turn")).collect();
-        assert!(at_once(turns.next(&load, 1)).is_none(), "there is no more room");
+            (0..NODE_PERMITS).map(|_| poll_once(turns.next(&load, 1)).expect("a turn")).collect();
+        assert!(poll_once(turns.next(&load, 1)).is_none(), "there is no more room");
         held.clear();
         load.record(Instant::now() + Duration::from_secs(3600));
-        let first = at_once(turns.next(&load, 1)).expect("one may");
-        assert!(at_once(turns.next(&load, 1)).is_none(), "the next one waits for it");
+        let first = poll_once(turns.next(&load, 1)).expect("one may");
+        assert!(poll_once(turns.next(&load, 1)).is_none(), "the next one waits for it");
         drop(first);
-        assert!(at_once(turns.next(&load, 1)).is_some());
+        assert!(poll_once(turns.next(&load, 1)).is_some());
     }
 
     #[tokio::test]
@@ -106,17 +106,17 @@ mod tests {
         let (turns, load) = (FetchLimiter::new(), ForegroundLoad::new());
         assert_eq!([1, 4 << 20, 6 << 20, 16 << 20, u32::MAX].map(places), [1, 1, 2, 4, 4]);
         let longest = places(16 << 20);
-        let held: Vec<_> = (0..2).map(|_| at_once(turns.next(&load, longest)).expect("a turn")).collect();
-        assert!(at_once(turns.next(&load, 1)).is_none(), "two of 16 MiB are as many as there may be");
+        let held: Vec<_> = (0..2).map(|_| poll_once(turns.next(&load, longest)).expect("a turn")).collect();
+        assert!(poll_once(turns.next(&load, 1)).is_none(), "two of 16 MiB are as many as there may be");
         drop(held);
-        assert!(at_once(turns.next(&load, longest)).is_some());
+        assert!(poll_once(turns.next(&load, longest)).is_some());
     }
 
     #[tokio::test]
-    async fn who_takes_too_long_is_alone_no_more() {
+    async fn slow_fetch_releases_the_exclusive_permit() {
         let (turns, load) = (FetchLimiter::new(), ForegroundLoad::new());
         load.record(Instant::now() + Duration::from_secs(3600));
-        let first = at_once(turns.next(&load, 1)).expect("one may").expect("there are turns");
+        let first = poll_once(turns.next(&load, 1)).expect("one may").expect("there are turns");
         let first = FetchPermit { longest: Duration::ZERO, ..first };
         let hangs = tokio::spawn(first.spend(std::future::pending::<()>()));
         let second = tokio::time::timeout(Duration::from_secs(60), turns.next(&load, 1)).await;
@@ -128,8 +128,8 @@ mod tests {
     async fn disks_that_hang_do_not_keep_all_turns() {
         let (turns, load) = (FetchLimiter::new(), ForegroundLoad::new());
         let mut hang = Vec::new();
-        for _ in 0..TOGETHER {
-            let turn = at_once(turns.next(&load, 1)).expect("a turn").expect("there are turns");
+        for _ in 0..NODE_PERMITS {
+            let turn = poll_once(turns.next(&load, 1)).expect("a turn").expect("there are turns");
             let turn = FetchPermit { longest: Duration::ZERO, ..turn };
             hang.push(tokio::spawn(turn.spend(std::future::pending::<()>())));
         }

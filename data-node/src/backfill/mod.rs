@@ -40,12 +40,12 @@ use crate::topology_cache::TopologyCache;
 const PARALLEL: usize = 4;
 /// Maximum number of failed fetches in a placement group that are turned into repair tickets. More failures
 /// than this suggest that peers are temporarily unreachable.
-const FEW: usize = 8;
+const MAX_TICKETED_FAILURES: usize = 8;
 /// How long to wait for the commit feed, which arrives with heartbeats, to catch up with a listing of missing
 /// pieces.
-const ABREAST: Duration = Duration::from_secs(5);
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
 /// Polling interval while waiting for the commit feed.
-const LOOK: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// Initial delay after a failed pass, for example when there is no metadata leader. Doubles up to
 /// `LONGEST_PAUSE`.
 const FIRST_PAUSE: Duration = Duration::from_secs(2);
@@ -87,12 +87,12 @@ impl Backfiller {
     pub(crate) async fn run(self, work: watch::Receiver<Vec<DiskId>>, shutdown: Shutdown) {
         let mut running = JoinSet::new();
         for disk in self.disks.iter() {
-            running.spawn(self.clone().keep_filled(disk.clone(), work.clone(), shutdown.clone()));
+            running.spawn(self.clone().backfill_loop(disk.clone(), work.clone(), shutdown.clone()));
         }
         running.join_all().await;
     }
 
-    async fn keep_filled(
+    async fn backfill_loop(
         self,
         disk: Arc<DiskStore>,
         mut work: watch::Receiver<Vec<DiskId>>,
@@ -127,7 +127,7 @@ impl Backfiller {
         let Some(id) = disk.id() else { return Ok(()) };
         let mut seen = BTreeSet::new();
         loop {
-            backoff.hear(&self.map.get().suspects);
+            backoff.set_unresponsive(&self.map.get().suspects);
             let Filled { groups, missed, got } =
                 self.backfill_batch(disk, id, backoff.now(Instant::now())).await?;
             if groups.is_empty() {
@@ -254,7 +254,7 @@ impl Backfiller {
         failed: &mut BTreeMap<PgKey, Failed>,
     ) -> Result<(), RpcError> {
         for group in done {
-            let few = |failed: &&Failed| failed.pieces.len() <= FEW && !failed.moved;
+            let few = |failed: &&Failed| failed.pieces.len() <= MAX_TICKETED_FAILURES && !failed.moved;
             let Some(Failed { pieces, .. }) = failed.get(group).filter(few) else { continue };
             tracing::warn!(
                 pieces = pieces.len(),
@@ -284,12 +284,12 @@ impl Backfiller {
     /// Waits until the disk has applied the commit feed up to `index`. Returns false on timeout.
     async fn wait_caught_up(&self, disk: &DiskStore, index: u64) -> bool {
         let _frame = Frame::enter("waiting for the feed");
-        let deadline = tokio::time::Instant::now() + ABREAST;
-        while !disk.is_abreast(index) {
+        let deadline = tokio::time::Instant::now() + CATCH_UP_TIMEOUT;
+        while !disk.is_caught_up_to(index) {
             if tokio::time::Instant::now() >= deadline {
                 return false;
             }
-            tokio::time::sleep(LOOK).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
         true
     }

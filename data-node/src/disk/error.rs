@@ -31,7 +31,7 @@ pub enum DiskError {
 impl DiskError {
     /// Returns whether the process ran out of file descriptors, memory or threads, in which case the disk is
     /// not at fault.
-    pub(crate) fn is_of_process(&self) -> bool {
+    pub(crate) fn is_resource_exhaustion(&self) -> bool {
         let error = match self {
             Self::Folder(FolderError::Io { source, .. }) | Self::Format(FormatError::Io { source, .. }) => {
                 source

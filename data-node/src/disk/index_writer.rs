@@ -149,7 +149,7 @@ impl IndexWriter {
 
     fn answer(&self, replies: Replies, outcome: &Result<(), StoreError>) {
         match outcome {
-            Ok(()) => self.signer.hand_out(replies.receipts),
+            Ok(()) => self.signer.sign_and_send(replies.receipts),
             Err(error) => {
                 for receipt in replies.receipts {
                     // Ignore send errors: the caller has stopped waiting.

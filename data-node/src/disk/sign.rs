@@ -74,7 +74,7 @@ impl DiskSigner {
     ///
     /// Receipts for replicas share signatures. A shard's receipt is signed alone to keep it small, since a
     /// commit may carry sixteen for each chunk.
-    pub(super) fn hand_out(&self, due: Vec<DueReceipt>) {
+    pub(super) fn sign_and_send(&self, due: Vec<DueReceipt>) {
         let mut batches: Vec<Vec<DueReceipt>> = Vec::new();
         for one in due {
             let is_copy = |due: &DueReceipt| due.header.shard.is_none();

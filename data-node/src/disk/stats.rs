@@ -182,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn what_callers_ask_for_is_bounded_for_each_and_loses_nothing() {
+    fn requested_piece_reports_are_bounded_and_never_flag_data_loss() {
         let (stats, name) = (DiskStats::default(), |n: u32| NodeName::new(format!("user-{n}")).unwrap());
         (0..1000).for_each(|n| stats.add_asked(key(n), &name(0)));
         stats.add_asked(key(5000), &name(1));
@@ -198,7 +198,7 @@ mod tests {
     }
 
     #[test]
-    fn a_disk_that_has_seen_more_than_it_can_list_has_lost_it() {
+    fn corrupt_queue_overflow_flags_data_loss() {
         let stats = DiskStats::default();
         (0..MAX_CORRUPT as u32).for_each(|n| stats.add_corrupt(key(n)));
         assert!(!stats.lost());

@@ -36,11 +36,11 @@ use crate::capacity::OnFileSystem;
 use crate::config::DiskConfig;
 
 mod findings;
-mod looks;
 mod read;
+mod verify;
 mod write;
 
-pub(crate) use looks::{Look, MAX_RELOCATION_RETRIES};
+pub(crate) use verify::{Look, MAX_RELOCATION_RETRIES};
 
 /// Minimum segment size, which must fit the largest piece. Large disks use segments of up to `MAX_SEGMENT` to
 /// limit the number of files.
@@ -118,9 +118,9 @@ fn segment_size(config: &DiskConfig) -> u64 {
 /// Returns the maximum number of files that a disk may have open: as many segments as can fit, plus a margin
 /// for the index and for segments being created or compacted.
 pub(crate) fn open_files(config: &DiskConfig) -> u64 {
-    const BESIDE_SEGMENTS: u64 = 32;
+    const EXTRA_FILES: u64 = 32;
     let can_have = volume::size(&config.path).unwrap_or(u64::MAX);
-    config.max_bytes.min(can_have).div_ceil(segment_size(config)) + BESIDE_SEGMENTS
+    config.max_bytes.min(can_have).div_ceil(segment_size(config)) + EXTRA_FILES
 }
 
 impl DiskStore {
@@ -178,7 +178,7 @@ impl DiskStore {
             stats,
             work,
             journal,
-            turns: Arc::new(Semaphore::new(looks::TURNS)),
+            turns: Arc::new(Semaphore::new(verify::TURNS)),
             compacting: None,
             compactor: None,
             index_writer: Some(index_writer),
@@ -304,7 +304,7 @@ impl DiskStore {
 
     /// Returns whether the disk has applied the commit feed up to `index`, and no full reconciliation scan is
     /// in progress.
-    pub(crate) fn is_abreast(&self, index: u64) -> bool {
+    pub(crate) fn is_caught_up_to(&self, index: u64) -> bool {
         !self.stats.walking() && matches!(self.reader.feed(), Ok(Some((position, _))) if position >= index)
     }
 

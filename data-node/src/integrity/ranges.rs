@@ -29,7 +29,7 @@ use crate::topology_cache::TopologyCache;
 
 /// Maximum number of range requests per placement group. A differing range is split into sixteen, of which
 /// usually few differ.
-const MAX_QUESTIONS: usize = 512;
+const MAX_RANGE_REQUESTS: usize = 512;
 /// In the startup pass, the pause after a placement group is this multiple of the time it took, and at least
 /// `LEAST_REST`. A thousand groups then take a few minutes, without overloading the metadata nodes.
 const REST_FACTOR: u32 = 4;
@@ -101,13 +101,13 @@ impl Ranges {
             let (this, disk, shutdown) = (this.clone(), disk.clone(), shutdown.clone());
             running.spawn(async move {
                 // Shutdown may cancel a request in flight.
-                let _ = shutdown.or(this.keep_compared(&disk)).await;
+                let _ = shutdown.or(this.compare_loop(&disk)).await;
             });
         }
         while running.join_next().await.is_some() {}
     }
 
-    async fn keep_compared(&self, disk: &Arc<DiskStore>) {
+    async fn compare_loop(&self, disk: &Arc<DiskStore>) {
         self.compare_all(disk).instrument(wmall_traces::task("comparison", Some(&disk.name), None)).await;
         let mut at: Option<Range> = None;
         loop {
@@ -157,7 +157,7 @@ impl Ranges {
         whole: Range,
     ) -> Result<Compared, RpcError> {
         let (mut open, mut outcome) = (vec![whole], Compared::Checked);
-        for _ in 0..MAX_QUESTIONS {
+        for _ in 0..MAX_RANGE_REQUESTS {
             let Some(range) = open.pop() else { return Ok(outcome) };
             let Some((claim, live)) = take(disk, (id, slot), &range).await? else {
                 return Ok(if disk.feed_position().is_some() { Compared::NotNow } else { Compared::Unready });
@@ -315,7 +315,7 @@ mod tests {
     }
 
     #[test]
-    fn the_usual_pace_goes_round() {
+    fn periodic_comparison_wraps_around() {
         let next = |after| next_group(&topology(), DiskId(1), after);
         let first = next(None).unwrap();
         let second = next(Some(&first.0)).unwrap();

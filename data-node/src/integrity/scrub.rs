@@ -172,7 +172,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_place_is_found_again_and_a_damaged_one_is_the_beginning() {
+    fn cursor_round_trips_and_a_damaged_one_restarts_the_pass() {
         let folder = tempfile::tempdir().unwrap();
         let path = place_file(folder.path());
         let place = ScrubCursor { version: VERSION, begun_ms: 77, after: Some((3, ChunkId::of(b"x"))) };

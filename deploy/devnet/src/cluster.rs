@@ -368,7 +368,7 @@ impl Devnet {
             match self.connect().await {
                 Ok(store) => break store,
                 Err(error) if Instant::now() >= deadline => return Err(error),
-                Err(_) => self.pause_or_fail()?,
+                Err(_) => self.fail_if_child_exited()?,
             }
         };
         wait_for_nodes(&store, data, deadline).await.map_err(|what| self.not_ready(what))?;
@@ -382,7 +382,7 @@ impl Devnet {
     }
 
     /// Fails if a node's process has exited during startup, since it will not restart by itself.
-    fn pause_or_fail(&mut self) -> Result<(), DevnetError> {
+    fn fail_if_child_exited(&mut self) -> Result<(), DevnetError> {
         for child in &mut self.tied {
             if let Ok(Some(status)) = child.try_wait() {
                 let what =

@@ -23,7 +23,7 @@ pub(crate) const SEGMENT_BLOCKS: u64 = 20;
 const LIMIT: Duration = Duration::from_secs(60);
 const POLL: Duration = Duration::from_millis(100);
 /// Maximum total size of the files written to the chain, which keeps the demo short.
-const MOST_BYTES: u64 = 12 << 20;
+const MAX_INGEST_BYTES: u64 = 12 << 20;
 
 /// Polls the validators until the status of one satisfies `fits`, and returns that status. `what` names the
 /// awaited event in the timeout error.
@@ -118,7 +118,7 @@ async fn ingest(
     let (mut last, mut total) = (0, 0);
     for path in files {
         let bytes = std::fs::metadata(path).map_or(0, |file| file.len());
-        if total + bytes > MOST_BYTES {
+        if total + bytes > MAX_INGEST_BYTES {
             say(&format!("   {}: skipped to keep the demo short", name_of(path)));
             continue;
         }

@@ -10,7 +10,7 @@ const HEIGHT: f64 = 120.0;
 /// X coordinate of the current time.
 const NOW: f64 = 360.0;
 /// Ratio at the top of the y axis.
-const MOST: f64 = 1.1;
+const MAX_RATIO: f64 = 1.1;
 const PAST_MS: f64 = 86_400_000.0;
 const DAYS_AHEAD: f64 = 90.0;
 
@@ -32,7 +32,7 @@ pub(crate) struct Chart {
 }
 
 fn y(ratio: f64) -> f64 {
-    HEIGHT * (1.0 - ratio.clamp(0.0, MOST) / MOST)
+    HEIGHT * (1.0 - ratio.clamp(0.0, MAX_RATIO) / MAX_RATIO)
 }
 
 impl Chart {
@@ -53,8 +53,8 @@ impl Chart {
         let ahead = forecast.map(|forecast| {
             let end = present + DAYS_AHEAD * per_day(forecast.growth_per_day);
             // Clip the line where it leaves the top of the chart, so that it keeps its slope.
-            let part = if end > MOST { (MOST - present) / (end - present) } else { 1.0 };
-            let (x, end) = (NOW + (WIDTH - NOW) * part.clamp(0.0, 1.0), end.min(MOST));
+            let part = if end > MAX_RATIO { (MAX_RATIO - present) / (end - present) } else { 1.0 };
+            let (x, end) = (NOW + (WIDTH - NOW) * part.clamp(0.0, 1.0), end.min(MAX_RATIO));
             format!("{here} {x:.1},{:.1}", y(end))
         });
         let line = |ppm: u64, label, class| {

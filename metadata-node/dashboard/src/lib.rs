@@ -53,12 +53,12 @@ pub struct Head<'a> {
 }
 
 /// Age of the status, in milliseconds, above which pages show a warning banner.
-const OLD_MS: u64 = 5_000;
+const STALE_STATUS_MS: u64 = 5_000;
 
 impl Head<'_> {
     fn banner(&self) -> Option<String> {
         let old = words::span(self.age_ms);
-        (self.age_ms > OLD_MS)
+        (self.age_ms > STALE_STATUS_MS)
             .then(|| format!("This node cannot reach a leader. The status below is {old} old."))
     }
 }

@@ -15,7 +15,7 @@ use crate::node::{NodeRow, node_row};
 use crate::{Head, Sample, render, words};
 
 /// Window over which the repair rate is measured, in milliseconds.
-const RATE_OVER_MS: u64 = 600_000;
+const REPAIR_RATE_WINDOW_MS: u64 = 600_000;
 
 /// Input of the overview page.
 #[derive(Debug, Clone, Copy)]
@@ -197,7 +197,7 @@ fn repair(status: &ClusterStatus, samples: &[Sample]) -> String {
             stuck => format!("{stuck} slots need to move, but no disk can take them."),
         };
     }
-    let since = samples.iter().find(|s| s.at_ms + RATE_OVER_MS >= status.now_ms && s.slots > left);
+    let since = samples.iter().find(|s| s.at_ms + REPAIR_RATE_WINDOW_MS >= status.now_ms && s.slots > left);
     let rate = since.and_then(|since| {
         let took = u128::from(status.now_ms.saturating_sub(since.at_ms));
         u64::try_from(took * u128::from(left) / u128::from(since.slots - left)).ok()

@@ -32,7 +32,7 @@ fn page(status: &ClusterStatus, samples: &[Sample], age_ms: u64) -> String {
 }
 
 #[test]
-fn the_first_page_says_what_the_status_says_and_asks_nobody_else() {
+fn overview_shows_the_status_and_loads_nothing_external() {
     let text = page(&status(), &[], 0);
     for wanted in [
         "<h1 class=\"warning\"><span aria-hidden=\"true\">▲</span> Safe: &#60;all&#62; is well",
@@ -59,7 +59,7 @@ fn the_end_of_repairs_follows_from_how_fast_they_were() {
 }
 
 #[test]
-fn the_forecast_leaves_the_drawing_where_it_is_full() {
+fn forecast_line_is_clipped_at_the_top_of_the_chart() {
     let peers = PeerAdvice { peer_bytes: 1, now: None, in_90_days: None };
     let crossing =
         Crossing { ratio_ppm: 700_000, reached: false, p50_ms: None, p90_ms: Some(NOW + 864_000_000) };

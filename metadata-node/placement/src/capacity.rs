@@ -59,23 +59,23 @@ fn live_bytes(pools: &[PoolNeed]) -> u64 {
 /// Returns the needed bytes divided by the usable capacity, in parts per million. Uses the metadata's totals
 /// plus dead bytes, not the usage that disks report.
 pub(crate) fn overall_ppm(counting: &[&DiskSpace], pools: &[PoolNeed]) -> u64 {
-    let room = Room::of(counting, pools);
+    let room = UsableSpace::of(counting, pools);
     let dead = room.counted(counting, |d| d.dead_bytes);
-    parts(live_bytes(pools).saturating_add(dead), room.total_bytes)
+    to_ppm(live_bytes(pools).saturating_add(dead), room.total_bytes)
 }
 
 /// Computes the current capacity report.
 pub fn capacity(disks: &[DiskSpace], pools: &[PoolNeed]) -> CapacityReport {
     let counting: Vec<&DiskSpace> = disks.iter().filter(|d| d.counts).collect();
-    let room = Room::of(&counting, pools);
+    let room = UsableSpace::of(&counting, pools);
     let dead_bytes = room.counted(&counting, |d| d.dead_bytes);
     let needed_bytes = live_bytes(pools).saturating_add(dead_bytes);
-    let fill = |d: &&DiskSpace| parts(d.used_bytes, d.room());
+    let fill = |d: &&DiskSpace| to_ppm(d.used_bytes, d.room());
     let fullest = counting.iter().copied().max_by_key(|d| (fill(d), &d.node, &d.disk));
-    let overall = parts(needed_bytes, room.total_bytes);
+    let overall = to_ppm(needed_bytes, room.total_bytes);
     let held = match room.total_bytes {
-        0 => held_of(&counting),
-        total => parts(room.counted(&counting, |d| d.used_bytes), total),
+        0 => reported_fill_ppm(&counting),
+        total => to_ppm(room.counted(&counting, |d| d.used_bytes), total),
     };
     CapacityReport {
         ratio_ppm: overall.max(held),
@@ -127,22 +127,22 @@ fn level_of(disks: &[&DiskSpace], pools: &[PoolNeed], overall: u64, held: u64) -
             false => disks.iter().copied().filter(|d| d.node != *node).collect(),
         };
         if !left.is_empty() {
-            least = least.min(level(CapacityReport::NO_ROOM_PPM, held_of(&left)));
+            least = least.min(level(CapacityReport::NO_ROOM_PPM, reported_fill_ppm(&left)));
         }
     }
     least
 }
 
 /// Returns the combined fill level that the disks report, in parts per million, ignoring the zone rule.
-fn held_of(disks: &[&DiskSpace]) -> u64 {
+fn reported_fill_ppm(disks: &[&DiskSpace]) -> u64 {
     let room = disks.iter().map(|d| d.room()).fold(0, u64::saturating_add);
     let held = disks.iter().map(|d| d.used_bytes.min(d.room())).fold(0, u64::saturating_add);
-    parts(held, room)
+    to_ppm(held, room)
 }
 
 /// Returns `needed / total` in parts per million, capped at `NO_ROOM_PPM`. That value, which is above 100%,
 /// also stands for zero capacity.
-fn parts(needed: u64, total: u64) -> u64 {
+fn to_ppm(needed: u64, total: u64) -> u64 {
     const MILLION: u128 = 1_000_000;
     match (needed, total) {
         (0, _) => 0,
@@ -168,16 +168,16 @@ fn largest_loss(
     let (name, _) = rooms.into_iter().max_by_key(|(name, room)| (*room, std::cmp::Reverse(name.clone())))?;
     let left: Vec<&DiskSpace> = disks.iter().copied().filter(|d| domain(d) != name).collect();
     let gone: Vec<&DiskSpace> = disks.iter().copied().filter(|d| domain(d) == name).collect();
-    let dead = Room::of(disks, pools).counted(&gone, |d| d.dead_bytes);
-    let total = Room::of(&left, pools).total_bytes;
-    Some(Loss { name, ratio_ppm: parts(needed.saturating_sub(dead), total) })
+    let dead = UsableSpace::of(disks, pools).counted(&gone, |d| d.dead_bytes);
+    let total = UsableSpace::of(&left, pools).total_bytes;
+    Some(Loss { name, ratio_ppm: to_ppm(needed.saturating_sub(dead), total) })
 }
 
 /// Available bytes by zone and node.
-type Rooms<'a> = BTreeMap<&'a ZoneName, BTreeMap<&'a NodeName, u64>>;
+type SpaceByZone<'a> = BTreeMap<&'a ZoneName, BTreeMap<&'a NodeName, u64>>;
 
-fn rooms<'a>(disks: &[&'a DiskSpace]) -> Rooms<'a> {
-    let mut zones = Rooms::new();
+fn rooms<'a>(disks: &[&'a DiskSpace]) -> SpaceByZone<'a> {
+    let mut zones = SpaceByZone::new();
     for disk in disks {
         let node = zones.entry(&disk.zone).or_default().entry(&disk.node).or_default();
         *node = node.saturating_add(disk.room());
@@ -187,18 +187,18 @@ fn rooms<'a>(disks: &[&'a DiskSpace]) -> Rooms<'a> {
 
 /// The capacity that the pools can use, given that a chunk's pieces must be on distinct nodes and obey the
 /// zone rule. With several pools, this is the minimum over them, because any of them may grow.
-struct Room<'a> {
-    zones: Rooms<'a>,
+struct UsableSpace<'a> {
+    zones: SpaceByZone<'a>,
     total_bytes: u64,
     /// Maximum bytes of `total_bytes` that one node can hold. `of_zone` is the same limit for one zone.
     of_node: u128,
     of_zone: u128,
 }
 
-impl<'a> Room<'a> {
+impl<'a> UsableSpace<'a> {
     fn of(disks: &[&'a DiskSpace], pools: &[PoolNeed]) -> Self {
         let zones = rooms(disks);
-        let width = |p: &PoolNeed| (of_width(&zones, p.scheme.width()), p.scheme.width());
+        let width = |p: &PoolNeed| (max_bytes_per_slot(&zones, p.scheme.width()), p.scheme.width());
         match pools.iter().map(width).min_by_key(|&(n, width)| (n * width as u128, width)) {
             None => {
                 let total_bytes = disks.iter().map(|d| d.room()).fold(0, u64::saturating_add);
@@ -232,7 +232,7 @@ impl<'a> Room<'a> {
 /// Returns the largest `n` for which `width` slots of `n` bytes each fit. A node holds at most `n` bytes and
 /// a zone at most `per_zone × n`. The capacity thus grows more slowly than the demand, so a binary search
 /// finds `n`.
-fn of_width(zones: &Rooms<'_>, width: usize) -> u128 {
+fn max_bytes_per_slot(zones: &SpaceByZone<'_>, width: usize) -> u128 {
     let (mut low, mut high) = (0u128, u128::from(u64::MAX));
     while low < high {
         let middle = (low + high).div_ceil(2);
@@ -242,7 +242,7 @@ fn of_width(zones: &Rooms<'_>, width: usize) -> u128 {
 }
 
 /// Returns whether `width` slots of `n` bytes each fit under the zone rule.
-fn fits(zones: &Rooms<'_>, width: usize, n: u128) -> bool {
+fn fits(zones: &SpaceByZone<'_>, width: usize, n: u128) -> bool {
     let per_zone = ZoneRule::new(width, zones.len()).per_zone as u128;
     let of_zone = |nodes: &BTreeMap<&NodeName, u64>| {
         let nodes: u128 = nodes.values().map(|&room| u128::from(room).min(n)).sum();

@@ -43,8 +43,8 @@ pub fn forecast(samples: &[UsageSample], space: Space<'_>, now_ms: u64) -> Optio
     }
     let windows = [30 * DAY, 7 * DAY].map(|days| slopes(samples, last.at_ms.saturating_sub(days)));
     let [long, short] = &windows;
-    let p50 = part_of(long, 50)?;
-    let p90 = part_of(long, 90)?.max(part_of(short, 90).unwrap_or(p50)).max(p50);
+    let p50 = percentile(long, 50)?;
+    let p90 = percentile(long, 90)?.max(percentile(short, 90).unwrap_or(p50)).max(p50);
     let crossing = |ratio_ppm: u64| {
         let reached = space.report.ratio_ppm >= ratio_ppm;
         // Assume that the ratio grows in proportion to the stored bytes.
@@ -90,7 +90,7 @@ fn slopes(samples: &[UsageSample], since_ms: u64) -> Vec<f64> {
     slopes
 }
 
-fn part_of(sorted: &[f64], percent: usize) -> Option<f64> {
+fn percentile(sorted: &[f64], percent: usize) -> Option<f64> {
     sorted.get(sorted.len().saturating_sub(1) * percent / 100).copied()
 }
 
@@ -273,7 +273,7 @@ mod tests {
     /// A cluster that fills up within an hour needs an unrealistic number of nodes. The search must give up
     /// quickly.
     #[test]
-    fn more_peers_than_are_ever_advised_are_no_advice() {
+    fn no_advice_beyond_max_peers() {
         let pools = [PoolNeed { scheme: "3x".parse().unwrap(), bytes: 1 << 60 }];
         assert_eq!(peers_for(&[], &pools, GIB), None);
         let disks: Vec<DiskSpace> = (1..=3u32).map(|n| disk_of(n, GIB)).collect();

@@ -64,15 +64,15 @@ impl Loads {
                     // link.
                     let up = |disk: &DiskId| snapshot.disks.get(disk).filter(|f| f.state == DiskState::Up);
                     let node = |disk: &DiskId| up(disk).map(|f| f.candidate.node.clone());
-                    loads.go_to(slot.disk, node(&slot.disk), group.slot_bytes);
-                    loads.go_from(*source, node(source), group.slot_bytes);
+                    loads.add_inbound(slot.disk, node(&slot.disk), group.slot_bytes);
+                    loads.add_outbound(*source, node(source), group.slot_bytes);
                 }
             }
         }
         loads
     }
 
-    fn go_to(&mut self, disk: DiskId, node: Option<NodeName>, bytes: u64) {
+    fn add_inbound(&mut self, disk: DiskId, node: Option<NodeName>, bytes: u64) {
         *self.to.entry(disk).or_default() += 1;
         *self.bytes_to.entry(disk).or_default() += counted(bytes, self.budget.disk_bytes);
         let on_link = counted(bytes, self.budget.link_bytes);
@@ -83,7 +83,7 @@ impl Loads {
         }
     }
 
-    fn go_from(&mut self, disk: DiskId, node: Option<NodeName>, bytes: u64) {
+    fn add_outbound(&mut self, disk: DiskId, node: Option<NodeName>, bytes: u64) {
         *self.from.entry(disk).or_default() += 1;
         *self.bytes_from.entry(disk).or_default() += counted(bytes, self.budget.disk_bytes);
         let on_link = counted(bytes, self.budget.link_bytes);
@@ -134,9 +134,9 @@ impl Loads {
         let pool = group.key.0;
         self.slots.entry((pool, from)).and_modify(|slots| lower(slots, 1));
         *self.slots.entry((pool, to)).or_default() += 1;
-        self.go_to(to, to_node, group.slot_bytes);
+        self.add_inbound(to, to_node, group.slot_bytes);
         if from_node.is_some() {
-            self.go_from(from, from_node, group.slot_bytes);
+            self.add_outbound(from, from_node, group.slot_bytes);
         }
     }
 
@@ -177,7 +177,7 @@ impl Loads {
     }
 
     /// Returns whether the disk holds less than its fair share of the pool.
-    pub(crate) fn lacks(&self, pool: PoolId, disk: &DiskFact) -> bool {
+    pub(crate) fn is_below_share(&self, pool: PoolId, disk: &DiskFact) -> bool {
         self.excess(pool, disk) < 0
     }
 

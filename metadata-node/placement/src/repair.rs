@@ -34,7 +34,7 @@ pub struct Policy {
 }
 
 /// A slot that needs to move.
-struct Want<'a> {
+struct NeededMove<'a> {
     /// Sort key, most urgent first: (not lost, margin, fatal loss combinations descending, reason, bytes
     /// descending).
     rank: (bool, usize, Reverse<u128>, Reason, Reverse<u64>),
@@ -52,7 +52,7 @@ pub fn plan_repairs(snapshot: &Snapshot, policy: &Policy, budget: &Budget) -> Re
     let hasty = !policy.override_halt && suspect_together(snapshot, policy.together_ms);
     let mut plan = RepairPlan::default();
     let mut planner = Planner { snapshot, policy, budget, hasty, loads: Loads::of(snapshot, budget) };
-    let mut wants: Vec<Want<'_>> = snapshot.groups.iter().flat_map(|g| planner.wants(g)).collect();
+    let mut wants: Vec<NeededMove<'_>> = snapshot.groups.iter().flat_map(|g| planner.wants(g)).collect();
     wants.sort_by_key(|w| (w.rank, w.group.key, w.slot));
     // Move only one slot per replica set, even if several are lost. A second move would have to be planned
     // against the next version of the set.
@@ -78,7 +78,7 @@ pub fn plan_repairs(snapshot: &Snapshot, policy: &Policy, budget: &Budget) -> Re
     // Rebalance only when nothing else is pending, and not right after a disk went down, because its slots
     // are about to move. A slot that waits while nothing is in flight may wait forever, so it does not block
     // rebalancing.
-    let unsettled = |f: &DiskFact| f.state == DiskState::Down && planner.is_too_new(f);
+    let unsettled = |f: &DiskFact| f.state == DiskState::Down && planner.awaits_more_failures(f);
     let is_quiet = plan.is_at_rest() || (plan.moves.is_empty() && !snapshot.is_anything_arriving());
     if is_quiet && !snapshot.disks.values().any(unsettled) {
         planner.balance(&mut plan.moves);
@@ -109,7 +109,7 @@ impl<'a> Planner<'a> {
     }
 
     /// Returns the slots of a placement group that need to move.
-    fn wants(&self, group: &'a GroupFact) -> Vec<Want<'a>> {
+    fn wants(&self, group: &'a GroupFact) -> Vec<NeededMove<'a>> {
         let live = group.live();
         // A placement group with too few readable pieces cannot be rebuilt. An empty one needs no source.
         if self.readable(group) < group.needed && group.slot_bytes > 0 {
@@ -121,7 +121,7 @@ impl<'a> Planner<'a> {
             let fact = self.disk(group.slots[slot].disk);
             let state = fact.map_or(DiskState::Down, |f| f.state);
             match state {
-                DiskState::Down if fact.is_some_and(|f| self.is_too_new(f)) => None,
+                DiskState::Down if fact.is_some_and(|f| self.awaits_more_failures(f)) => None,
                 DiskState::Down => Some(Reason::Lost),
                 // Skip the grace period if one more failure would lose data, unless the slot is still moving
                 // to this disk: that move would only start over.
@@ -142,7 +142,7 @@ impl<'a> Planner<'a> {
             let reason = reason(slot)?;
             let hazard = Reverse(choose(live, margin + 1));
             let rank = (reason != Reason::Lost, margin, hazard, reason, Reverse(group.slot_bytes));
-            Some(Want { rank, group, slot })
+            Some(NeededMove { rank, group, slot })
         };
         (0..group.slots.len()).filter_map(want).collect()
     }
@@ -156,7 +156,7 @@ impl<'a> Planner<'a> {
     }
 
     /// Returns whether the disk went down so recently that repair should wait to see if others follow.
-    fn is_too_new(&self, fact: &DiskFact) -> bool {
+    fn awaits_more_failures(&self, fact: &DiskFact) -> bool {
         !self.policy.override_halt && is_newly_down(fact, self.snapshot.now_ms, self.policy.together_ms)
     }
 
@@ -173,11 +173,11 @@ impl<'a> Planner<'a> {
 
     /// Chooses the destination for a slot: the least loaded disk relative to its weight, under the zone rule
     /// whenever possible.
-    fn place(&self, want: &Want<'a>) -> Placed {
+    fn place(&self, want: &NeededMove<'a>) -> Placed {
         let (group, reason) = (want.group, want.rank.3);
         let from = group.slots[want.slot].disk;
         let answers = self.disk(from).is_some_and(|f| f.state == DiskState::Up);
-        if answers && !self.has_room_from(from, group.slot_bytes) {
+        if answers && !self.has_outbound_budget(from, group.slot_bytes) {
             return Placed::Later;
         }
         // With too few live pieces, the source may lack them too and the move may take long. Treat it as
@@ -214,7 +214,7 @@ impl<'a> Planner<'a> {
         let successor = self.disk(from).and_then(|f| f.successor).and_then(|disk| self.disk(disk));
         if let Some(successor) = successor.filter(|f| fits_at_all(f, &strict)) {
             let disk = successor.candidate.disk;
-            let now = self.has_room_to(successor, group.slot_bytes, part) && !is_source(successor);
+            let now = self.has_inbound_budget(successor, group.slot_bytes, part) && !is_source(successor);
             return if now { Placed::On(disk) } else { Placed::Later };
         }
         // Only a lost slot may be placed in violation of the zone rule.
@@ -223,10 +223,10 @@ impl<'a> Planner<'a> {
         for rule in &rules[..tries] {
             let fits = |f: &&DiskFact| fits_at_all(f, rule) && !is_source(f);
             let fitting: Vec<&DiskFact> = self.snapshot.disks.values().filter(fits).collect();
-            let within = |f: &&&DiskFact| self.has_room_to(f, group.slot_bytes, part);
+            let within = |f: &&&DiskFact| self.has_inbound_budget(f, group.slot_bytes, part);
             // Prefer a disk below its fair share, where the slot can stay. Consider only disks with budget
             // left, so that the slot never waits for a disk that may be stalled.
-            let settled = |f: &DiskFact| !self.loads.lacks(group.key.0, f);
+            let settled = |f: &DiskFact| !self.loads.is_below_share(group.key.0, f);
             let best = fitting
                 .iter()
                 .filter(within)
@@ -248,7 +248,7 @@ impl<'a> Planner<'a> {
     }
 
     /// Returns whether the inbound budgets of the disk and its node allow another slot of `bytes`.
-    fn has_room_to(&self, to: &DiskFact, bytes: u64, part: BudgetShare) -> bool {
+    fn has_inbound_budget(&self, to: &DiskFact, bytes: u64, part: BudgetShare) -> bool {
         let Candidate { disk, node, .. } = &to.candidate;
         let more = |under_way: u64, all: u64| fits(under_way, bytes, part.take(all), all);
         let bytes_fit = || {
@@ -260,7 +260,7 @@ impl<'a> Planner<'a> {
     }
 
     /// Returns whether the outbound budgets of the disk and its node allow another slot of `bytes`.
-    fn has_room_from(&self, from: DiskId, bytes: u64) -> bool {
+    fn has_outbound_budget(&self, from: DiskId, bytes: u64) -> bool {
         let more = |under_way: u64, all: u64| fits(under_way, bytes, all, all);
         let link = self.disk(from).map_or(0, |f| self.loads.link_from(&f.candidate.node));
         self.loads.from(from) < self.budget.from_disk

@@ -16,11 +16,11 @@ use wmall_transport::Peer;
 const LINK: Duration = Duration::from_secs(300);
 pub(super) const SESSION: Duration = Duration::from_secs(12 * 3600);
 /// Maximum number of unused links.
-const MOST_LINKS: usize = 512;
-const MOST_SESSIONS: usize = 512;
+const MAX_LINKS: usize = 512;
+const MAX_SESSIONS: usize = 512;
 /// Maximum number of links, and of sessions, per user. The oldest is evicted beyond that, so that one user
 /// cannot exhaust the global limits.
-const MOST_EACH: usize = 8;
+const MAX_PER_USER: usize = 8;
 
 #[derive(Default)]
 struct Known {
@@ -38,7 +38,11 @@ fn secret() -> String {
 }
 
 /// Evicts the oldest entry that matches `counts` if `most` or more entries match.
-fn make_way(all: &mut HashMap<String, (Peer, Instant)>, most: usize, counts: impl Fn(&Peer) -> bool) {
+fn evict_oldest_if_full(
+    all: &mut HashMap<String, (Peer, Instant)>,
+    most: usize,
+    counts: impl Fn(&Peer) -> bool,
+) {
     let those = || all.iter().filter(|(_, (peer, _))| counts(peer));
     if those().count() >= most {
         let oldest = those().min_by_key(|(_, (_, until))| *until).map(|(key, _)| key.clone());
@@ -58,9 +62,9 @@ impl Sessions {
     /// Creates a sign-in link and returns its key, or `None` if too many links are unused.
     pub(super) fn invite(&self, who: Peer) -> Option<String> {
         let mut known = self.lock();
-        make_way(&mut known.links, MOST_EACH, |peer| peer.actor() == who.actor());
+        evict_oldest_if_full(&mut known.links, MAX_PER_USER, |peer| peer.actor() == who.actor());
         let key = secret();
-        (known.links.len() < MOST_LINKS).then(|| {
+        (known.links.len() < MAX_LINKS).then(|| {
             known.links.insert(key.clone(), (who, Instant::now() + LINK));
             key
         })
@@ -71,8 +75,8 @@ impl Sessions {
     pub(super) fn enter(&self, key: &str) -> Option<String> {
         let mut known = self.lock();
         let (who, _) = known.links.remove(key)?;
-        make_way(&mut known.sessions, MOST_EACH, |peer| peer.actor() == who.actor());
-        make_way(&mut known.sessions, MOST_SESSIONS, |_| true);
+        evict_oldest_if_full(&mut known.sessions, MAX_PER_USER, |peer| peer.actor() == who.actor());
+        evict_oldest_if_full(&mut known.sessions, MAX_SESSIONS, |_| true);
         let cookie = secret();
         known.sessions.insert(cookie.clone(), (who, Instant::now() + SESSION));
         Some(cookie)
@@ -120,7 +124,7 @@ mod tests {
         // A user who requests many links does not evict other users' links.
         let other = Peer { node: "ops".parse().unwrap(), ..eve.clone() };
         let theirs = sessions.invite(other).unwrap();
-        let all: Vec<String> = (0..=MOST_EACH).map(|_| sessions.invite(eve.clone()).unwrap()).collect();
+        let all: Vec<String> = (0..=MAX_PER_USER).map(|_| sessions.invite(eve.clone()).unwrap()).collect();
         assert_eq!((sessions.enter(&all[0]), sessions.enter(&theirs).is_some()), (None, true));
         assert!(sessions.enter(&all[1]).is_some());
     }

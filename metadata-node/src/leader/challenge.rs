@@ -9,7 +9,7 @@
 //! keeps sending heartbeats, since withheld data is as useless as wrong data. Busy nodes are challenged again
 //! later.
 //!
-//! One task runs up to [`AT_ONCE`] challenges concurrently. Each disk's recent outcomes are kept in memory
+//! One task runs up to [`MAX_CONCURRENT`] challenges concurrently. Each disk's recent outcomes are kept in memory
 //! only, so a new leader starts without them.
 
 use std::collections::{HashMap, VecDeque};
@@ -38,11 +38,11 @@ use crate::types::Raft;
 /// Timeout for the response to a challenge.
 const DEADLINE: Duration = Duration::from_secs(5);
 /// Maximum number of concurrent challenges.
-const AT_ONCE: usize = 16;
+const MAX_CONCURRENT: usize = 16;
 /// Number of recent outcomes kept per disk.
 const REMEMBERED: usize = 16;
 /// Number of failures among the recent outcomes at which a disk is quarantined.
-const TOO_MANY: usize = 3;
+const QUARANTINE_THRESHOLD: usize = 3;
 /// Number of consecutive `Evaded` outcomes that are tolerated. The next one counts as `Withheld`.
 const PATIENCE: usize = 10;
 
@@ -130,7 +130,8 @@ impl Memory {
             return None;
         }
         let bad = last.iter().filter(|o| **o != Outcome::Proven).count();
-        (bad >= TOO_MANY).then(|| format!("it failed {bad} of its last {} challenges", last.len()))
+        (bad >= QUARANTINE_THRESHOLD)
+            .then(|| format!("it failed {bad} of its last {} challenges", last.len()))
     }
 }
 
@@ -138,7 +139,7 @@ impl Challenger {
     /// Runs challenge rounds until aborted.
     pub(crate) async fn run(self) {
         let _frame = Frame::enter("challenges");
-        let (this, room) = (Arc::new(self), Arc::new(Semaphore::new(AT_ONCE)));
+        let (this, room) = (Arc::new(self), Arc::new(Semaphore::new(MAX_CONCURRENT)));
         let mut memory = Memory::default();
         loop {
             tokio::time::sleep(this.every).await;
@@ -154,7 +155,7 @@ impl Challenger {
             };
             memory.0.retain(|(disk, life), _| is_known(disk, life));
             let mut running = JoinSet::new();
-            for disk in this.to_ask(&topology) {
+            for disk in this.disks_to_challenge(&topology) {
                 let (this, room, topology) = (this.clone(), room.clone(), topology.clone());
                 running.spawn(async move {
                     let _place = room.acquire_owned().await;
@@ -191,7 +192,7 @@ impl Challenger {
     }
 
     /// Returns the disks to challenge: those that are responsive and not quarantined.
-    fn to_ask(&self, topology: &Topology) -> Vec<DiskInfo> {
+    fn disks_to_challenge(&self, topology: &Topology) -> Vec<DiskInfo> {
         let silent = self.liveness.silent(topology, Instant::now());
         topology.disks.values().filter(|d| !silent.contains(&d.id)).cloned().collect()
     }
@@ -262,7 +263,7 @@ impl Challenger {
         match self.endpoint.call(target, &request, DEADLINE).await {
             Ok(Response::Challenged(answer)) => self.judge(disk, challenge, expected, &answer),
             Ok(_) => Outcome::Failed,
-            Err(error) => of_error(&error),
+            Err(error) => outcome_of_error(&error),
         }
     }
 
@@ -284,7 +285,7 @@ impl Challenger {
     }
 }
 
-fn of_error(error: &RpcError) -> Outcome {
+fn outcome_of_error(error: &RpcError) -> Outcome {
     match error.code {
         ErrorCode::NotFound | ErrorCode::Corrupt | ErrorCode::HashMismatch | ErrorCode::DiskFailed => {
             Outcome::Failed
@@ -318,7 +319,7 @@ mod tests {
     }
 
     #[test]
-    fn who_evades_for_ever_withholds_and_a_proof_is_no_reason() {
+    fn repeated_evasion_counts_as_failure_and_a_proof_never_quarantines() {
         let (mut memory, disk) = (Memory::default(), (DiskId(1), Incarnation([1; 16])));
         let mut note = |outcome| memory.record(disk, outcome);
         for _ in 0..2 {
@@ -332,7 +333,7 @@ mod tests {
 
     #[test]
     fn busy_is_no_failure() {
-        let of = |code| of_error(&RpcError::new(code, "x"));
+        let of = |code| outcome_of_error(&RpcError::new(code, "x"));
         assert_eq!(of(ErrorCode::Busy), Outcome::Evaded);
         assert_eq!(of(ErrorCode::ShuttingDown), Outcome::Evaded);
         assert_eq!(of(ErrorCode::NotFound), Outcome::Failed);

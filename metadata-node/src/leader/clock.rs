@@ -20,11 +20,11 @@ use crate::raft::is_leader;
 use crate::types::Raft;
 
 /// How long a node's reported time stays usable.
-const HEARD_FOR: Duration = Duration::from_secs(30);
+const REPORT_TTL: Duration = Duration::from_secs(30);
 
 /// Clock skew, in milliseconds, beyond which a member avoids leadership. Certificates tolerate an hour of
 /// skew.
-const ASIDE_MS: u64 = 1_800_000;
+const MAX_LEADER_SKEW_MS: u64 = 1_800_000;
 
 /// Returns the lower median, or `None` if there are no readings.
 fn median(mut readings: Vec<u64>) -> Option<u64> {
@@ -98,13 +98,13 @@ pub(crate) struct Clocks {
 
 impl ClusterClock {
     /// Creates a clock that follows the replicated state. It cannot act as the leader's clock until
-    /// `take_part` is called.
+    /// `attach_raft` is called.
     pub(crate) fn new(name: NodeName, state: Arc<State>) -> Arc<Self> {
         Arc::new(Self { name, state, raft: OnceLock::new(), memory: Mutex::default() })
     }
 
     /// Attaches the Raft handle, after which the clock can tell when this member is the leader.
-    pub(crate) fn take_part(&self, raft: Raft) {
+    pub(crate) fn attach_raft(&self, raft: Raft) {
         let _ = self.raft.set(raft);
     }
 
@@ -133,7 +133,7 @@ impl ClusterClock {
 
     /// Returns whether this member's clock is so skewed that it should not lead, because it could reject
     /// valid certificates.
-    pub(crate) fn steps_aside(&self) -> bool {
+    pub(crate) fn is_too_skewed_to_lead(&self) -> bool {
         let readings = self.readings(&self.lock(), Instant::now()).unwrap_or_default();
         // With only two clocks, there is no way to tell which one is wrong.
         if readings.len() < 3 {
@@ -141,12 +141,12 @@ impl ClusterClock {
         }
         let own = wmall_runtime::clock::now_ms();
         median(readings.into_iter().map(|(_, ms)| ms).collect())
-            .is_some_and(|middle| own.abs_diff(middle) > ASIDE_MS)
+            .is_some_and(|middle| own.abs_diff(middle) > MAX_LEADER_SKEW_MS)
     }
 
     /// Returns the cluster time to report to other processes. Returns `None` if it may be stale, because no
     /// leader is known or the clock has not started.
-    pub(crate) fn told_ms(&self) -> Option<u64> {
+    pub(crate) fn reportable_ms(&self) -> Option<u64> {
         let led = self.raft.get()?.metrics().borrow().current_leader.is_some();
         (led && !self.state.clock().may_jump).then(|| self.now_ms())
     }
@@ -179,7 +179,7 @@ impl ClusterClock {
             elapsed_ms,
             readings.map(|r| r.into_iter().map(|(_, ms)| ms).collect()).and_then(median),
         );
-        memory.heard.retain(|_, heard| now.saturating_duration_since(heard.at) < HEARD_FOR);
+        memory.heard.retain(|_, heard| now.saturating_duration_since(heard.at) < REPORT_TTL);
         // Keep the old reading until the clock advances, so that frequent calls do not lose fractions of a
         // millisecond.
         if now_ms > last.now_ms || last.may_jump {
@@ -194,7 +194,7 @@ impl ClusterClock {
         let topology = self.state.topology();
         let heard = topology.nodes.keys().filter(|node| memory.heard.contains_key(node.as_str())).count();
         let waited =
-            memory.leading_since.is_some_and(|since| now.saturating_duration_since(since) >= HEARD_FOR);
+            memory.leading_since.is_some_and(|since| now.saturating_duration_since(since) >= REPORT_TTL);
         waited || heard * 2 >= topology.nodes.len()
     }
 
@@ -203,7 +203,7 @@ impl ClusterClock {
     fn readings(&self, memory: &Memory, now: Instant) -> Option<Vec<(String, u64)>> {
         let own = (self.name.to_string(), wmall_runtime::clock::now_ms());
         let fresh =
-            memory.heard.iter().filter(|(_, heard)| now.saturating_duration_since(heard.at) < HEARD_FOR);
+            memory.heard.iter().filter(|(_, heard)| now.saturating_duration_since(heard.at) < REPORT_TTL);
         let others = fresh.map(|(name, heard)| (name.clone(), heard.now_ms(now)));
         let readings: Vec<(String, u64)> = others.chain([own]).collect();
         let metrics = self.raft.get()?.metrics();
@@ -267,7 +267,7 @@ mod tests {
     }
 
     #[test]
-    fn a_majority_that_is_far_ahead_gains_as_much_as_time_has_passed() {
+    fn clock_advances_at_most_twice_as_fast_when_a_majority_is_ahead() {
         const YEAR: u64 = 365 * 86_400_000;
         let mut now = clock(1000);
         // For three seconds all clocks are a year ahead.

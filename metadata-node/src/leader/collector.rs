@@ -25,7 +25,7 @@ const TICK_MS: u64 = 60_000;
 const PAGE: usize = 256;
 const CHUNKS: usize = 4096;
 /// Maximum number of chunk references that one `ReleaseLists` command releases.
-const RELEASED: u64 = 8192;
+const MAX_RELEASED_CHUNKS: u64 = 8192;
 
 /// Generates a random feed epoch for a new incarnation of the metadata. It is never [`NO_EPOCH`], and never
 /// 0, which is the first epoch.
@@ -116,7 +116,7 @@ impl Collector {
             more |= due.len() == PAGE || due.iter().any(|(_, what)| matches!(what, Due::Bucket(_)));
             self.proposer.propose(None, Command::Expire(due)).await?;
         }
-        let lists = self.state.waiting_lists(RELEASED).map_err(RpcError::internal)?;
+        let lists = self.state.waiting_lists(MAX_RELEASED_CHUNKS).map_err(RpcError::internal)?;
         if !lists.is_empty() {
             more = true;
             self.proposer.propose(None, Command::ReleaseLists(lists)).await?;

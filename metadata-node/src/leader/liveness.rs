@@ -20,14 +20,14 @@ const FOLLOW_GRACE: Duration = Duration::from_secs(600);
 const GONE_AFTER: Duration = Duration::from_millis(2500);
 /// Time after which a rejected duplicate process is considered gone. A running one retries every five
 /// seconds.
-const ASKS_AGAIN: Duration = Duration::from_secs(30);
+const DUPLICATE_GONE_AFTER: Duration = Duration::from_secs(30);
 /// How long the leader waits for a process from which it has had no heartbeat yet. The process may still be
 /// looking for the leader.
-const UNHEARD_FOR: Duration = Duration::from_secs(5);
+const FIRST_HEARTBEAT_WAIT: Duration = Duration::from_secs(5);
 
-/// Window over which a node's returns from silence are counted, up to `MOST_RETURNS`.
+/// Window over which a node's returns from silence are counted, up to `MAX_RETURNS`.
 const RETURNS_FOR: Duration = Duration::from_secs(3600);
-const MOST_RETURNS: usize = 32;
+const MAX_RETURNS: usize = 32;
 
 /// A node's last heartbeat and recent history.
 #[derive(Clone)]
@@ -58,7 +58,7 @@ struct Memory {
 
 /// Time a node gets to find a new leader, in addition to `suspect_after`. Its connection to a dead leader
 /// takes four seconds to time out.
-const FINDS_LEADER: Duration = Duration::from_secs(3);
+const LEADER_DISCOVERY_GRACE: Duration = Duration::from_secs(3);
 
 /// The leader's table of data node heartbeats.
 pub struct Liveness {
@@ -120,7 +120,7 @@ impl Liveness {
             *asked = (successor, now);
         }
         let Some(at) = heard else {
-            return (now.saturating_duration_since(asked.1) >= UNHEARD_FOR).then_some(true);
+            return (now.saturating_duration_since(asked.1) >= FIRST_HEARTBEAT_WAIT).then_some(true);
         };
         if now.saturating_duration_since(at) >= GONE_AFTER {
             return Some(true);
@@ -137,7 +137,7 @@ impl Liveness {
         let mut memory = self.lock();
         let heard = memory.heard.get(node).map(|heard| heard.at);
         let (since, last) = memory.refused.entry(node.clone()).or_insert((now, now));
-        if now.saturating_duration_since(*last) >= ASKS_AGAIN {
+        if now.saturating_duration_since(*last) >= DUPLICATE_GONE_AFTER {
             *since = now;
         }
         *last = now;
@@ -160,7 +160,7 @@ impl Liveness {
         let mut returns = before.map(|b| b.returns).unwrap_or_default();
         if comes_back {
             returns.push_back(now);
-            returns.drain(..returns.len().saturating_sub(MOST_RETURNS));
+            returns.drain(..returns.len().saturating_sub(MAX_RETURNS));
         }
         let heard = Heard { at: now, since, feed, facts: heartbeat.facts, disks, returns };
         memory.heard.insert(heartbeat.node, heard);
@@ -198,7 +198,7 @@ impl Liveness {
         let Some(since) = memory.leading_since else { return (NodeState::Up, None, BTreeMap::new()) };
         let heard = memory.heard.get(node);
         let silent = now.saturating_duration_since(heard.map_or(since, |h| h.at.max(since)));
-        let patience = if heard.is_some() { Duration::ZERO } else { FINDS_LEADER };
+        let patience = if heard.is_some() { Duration::ZERO } else { LEADER_DISCOVERY_GRACE };
         let state = if silent >= self.down_after {
             NodeState::Down
         } else if silent >= self.suspect_after + patience {

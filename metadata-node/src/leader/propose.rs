@@ -40,7 +40,7 @@ const MAX_BYTES: usize = 1 << 20;
 const MAX_COMMAND: usize = 4 << 20;
 /// Size in bytes above which an entry is test-decoded before it is proposed. The decoder limits memory use,
 /// and a decoded value is at most a few times larger than its encoding, so smaller entries always decode.
-const CHECKED: usize = 512 << 10;
+const TEST_DECODE_ABOVE: usize = 512 << 10;
 /// Maximum number of Raft entries in flight.
 const IN_FLIGHT: usize = 3;
 /// Timeout for committing a command. After it the outcome is unknown, and the caller retries with the same
@@ -182,7 +182,7 @@ async fn run(raft: Raft, clock: Arc<ClusterClock>, mut commands: mpsc::Receiver<
         let (envelopes, replies): (Vec<_>, Vec<_>) = batch.into_iter().map(|w| (w.envelope, w.reply)).unzip();
         let payload = Bytes::from(codec::encode(&Batch { now_ms: clock.stamp(), items: envelopes }));
         // A committed entry that cannot be decoded would halt every member permanently.
-        if payload.len() > CHECKED && codec::decode::<Batch>(&payload).is_err() {
+        if payload.len() > TEST_DECODE_ABOVE && codec::decode::<Batch>(&payload).is_err() {
             let code = if replies.len() > 1 { ErrorCode::Busy } else { ErrorCode::OutOfBounds };
             let error = RpcError::new(code, "the commands are too large for one Raft log entry")
                 .hint("send smaller or fewer concurrent requests");

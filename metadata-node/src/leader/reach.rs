@@ -3,7 +3,7 @@
 //! Heartbeats are outgoing calls, so a node with a wrong address, a firewall or a full connection table looks
 //! healthy although nothing can reach it.
 //!
-//! One task on the leader ([`Reach::run`]) probes every node that is up in each round, [`AT_ONCE`] at a time.
+//! One task on the leader ([`Reach::run`]) probes every node that is up in each round, [`MAX_CONCURRENT`] at a time.
 //! A failed probe counts only if a heartbeat arrived after the probe began; a node that is stopping or
 //! starting is reported as unresponsive instead. Consecutive failures per node are kept in memory only, so a
 //! new leader starts without them.
@@ -27,9 +27,9 @@ use crate::types::Raft;
 /// Timeout for a probe.
 const DEADLINE: Duration = Duration::from_secs(5);
 /// How long to wait for a heartbeat after a failed probe: two heartbeat intervals.
-const BEATS: Duration = Duration::from_secs(2);
+const HEARTBEAT_WAIT: Duration = Duration::from_secs(2);
 /// Maximum number of concurrent probes.
-const AT_ONCE: usize = 16;
+const MAX_CONCURRENT: usize = 16;
 
 /// The number of consecutive failed probes of each node, with the address that was probed.
 #[derive(Default)]
@@ -71,7 +71,7 @@ pub(crate) struct Reach {
 impl Reach {
     /// Runs probe rounds until aborted.
     pub(crate) async fn run(self) {
-        let (this, room) = (Arc::new(self), Arc::new(Semaphore::new(AT_ONCE)));
+        let (this, room) = (Arc::new(self), Arc::new(Semaphore::new(MAX_CONCURRENT)));
         loop {
             tokio::time::sleep(this.every).await;
             if !crate::raft::is_leader(&this.raft) {
@@ -104,7 +104,7 @@ impl Reach {
         let question = MetadataRequest::GetTopology { known: u64::MAX }.into();
         match self.endpoint.call(&target, &question, DEADLINE).await {
             Err(error) if is_unreached(&error) => {
-                tokio::time::sleep(BEATS).await;
+                tokio::time::sleep(HEARTBEAT_WAIT).await;
                 if self.liveness.heard_after(&node.name, begun) {
                     self.failures.record(node, false);
                     tracing::debug!(%error, node = %node.name, address = %node.address, "node sends heartbeats but is unreachable at its address");
@@ -145,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_says_no_was_reached_and_another_in_its_place_was_not() {
+    fn busy_counts_as_reached_but_denied_does_not() {
         let unreached = |code| is_unreached(&RpcError::new(code, "x"));
         assert!([ErrorCode::Timeout, ErrorCode::Unreachable, ErrorCode::Denied].into_iter().all(unreached));
         assert!(![ErrorCode::Busy, ErrorCode::ShuttingDown].into_iter().any(unreached));

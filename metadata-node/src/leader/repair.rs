@@ -32,10 +32,10 @@ const BUSY_ROUND: Duration = Duration::from_millis(250);
 const BUSY_FACTOR: u32 = 10;
 /// How full drains and balancing may make a disk, in percent of its capacity. This is below the level at
 /// which a disk rejects ordinary writes.
-const FILLED_PERCENT: u64 = 85;
+const BALANCE_FILL_PERCENT: u64 = 85;
 /// How full repairs of lost pieces may make a disk, in percent of its capacity. Repairs continue past the
 /// level at which ordinary writes are rejected.
-const LAST_PERCENT: u64 = 97;
+const REPAIR_FILL_PERCENT: u64 = 97;
 
 /// Settings for repair planning, which an operator can change at runtime.
 #[derive(Debug, Clone, Copy)]
@@ -146,7 +146,7 @@ impl Repairer {
             known.plan = plan.clone();
             std::mem::replace(&mut known.map, topology.version)
         };
-        let (down, back) = changes(&topology, &snapshot, |disk| self.heard_well(&topology, disk));
+        let (down, back) = changes(&topology, &snapshot, |disk| self.is_reported_healthy(&topology, disk));
         if !(down.is_empty() && back.is_empty()) {
             tracing::info!(?down, ?back, "disks went down or came back");
             proposer.propose(None, Command::RecordDisks { down, back }).await?;
@@ -182,7 +182,7 @@ impl Repairer {
         let failed = |disk: &&DiskInfo| {
             let (_, _, beats) = self.liveness.of(&disk.node, Instant::now());
             let failed = beats.get(&disk.id).is_some_and(|b| b.failed && b.incarnation == disk.incarnation);
-            failed && (!clean_groups(topology, disk.id).is_empty() || speaks_as_source(topology, disk.id))
+            failed && (!clean_groups(topology, disk.id).is_empty() || is_trusted_source(topology, disk.id))
         };
         topology.disks.values().filter(failed).map(|d| d.id).collect()
     }
@@ -222,7 +222,7 @@ impl Repairer {
     }
 
     /// Returns whether the disk's node is sending heartbeats to this leader and reports the disk as healthy.
-    pub(crate) fn heard_well(&self, topology: &Topology, disk: DiskId) -> bool {
+    pub(crate) fn is_reported_healthy(&self, topology: &Topology, disk: DiskId) -> bool {
         let Some(info) = topology.disks.get(&disk) else { return false };
         let (state, heard, beats) = self.liveness.of(&info.node, Instant::now());
         state == NodeState::Up && heard.is_some() && beats.get(&disk).is_some_and(|b| !b.failed)
@@ -266,7 +266,7 @@ impl Repairer {
             let room = can_have.saturating_sub(b.reserved_bytes) / 100 * percent;
             room.saturating_sub(b.used_bytes).saturating_sub(b.dead_bytes)
         };
-        let (free_bytes, last_bytes) = (free(FILLED_PERCENT), free(LAST_PERCENT));
+        let (free_bytes, last_bytes) = (free(BALANCE_FILL_PERCENT), free(REPAIR_FILL_PERCENT));
         let candidate = Candidate {
             disk: disk.id,
             node: disk.node.clone(),
@@ -305,7 +305,7 @@ impl Repairer {
 }
 
 /// Returns whether the disk is a trusted (`vouched`) source of any moving slot.
-fn speaks_as_source(topology: &Topology, disk: DiskId) -> bool {
+fn is_trusted_source(topology: &Topology, disk: DiskId) -> bool {
     let rows = topology.pools.values().flat_map(|t| &t.rows);
     rows.flat_map(|row| row.sources.iter().flatten()).any(|source| source.disk == disk && source.vouched)
 }

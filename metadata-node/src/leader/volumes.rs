@@ -19,7 +19,7 @@ use crate::raft::is_leader;
 use crate::types::Raft;
 
 /// How long a member's report stays valid.
-const HEARD_FOR: Duration = Duration::from_secs(30);
+const REPORT_TTL: Duration = Duration::from_secs(30);
 
 /// Returns why commands that grow the metadata must be rejected, or `None` if they are allowed.
 ///
@@ -55,7 +55,7 @@ impl Volumes {
     }
 
     /// Attaches the Raft handle, which provides the list of voters and the leadership state.
-    pub(crate) fn take_part(&self, raft: Raft) {
+    pub(crate) fn attach_raft(&self, raft: Raft) {
         let _ = self.raft.set(raft);
     }
 
@@ -93,7 +93,7 @@ impl Volumes {
         };
         let (now, own) = (Instant::now(), self.own());
         let mut heard = self.heard();
-        heard.retain(|name, (_, at)| names.contains(name) && now.saturating_duration_since(*at) < HEARD_FOR);
+        heard.retain(|name, (_, at)| names.contains(name) && now.saturating_duration_since(*at) < REPORT_TTL);
         let said = |name: &String| match name == self.name.as_str() {
             true => Some(own),
             false => heard.get(name).map(|(volumes, _)| *volumes),

@@ -84,7 +84,7 @@ mod tests {
     }
 
     #[test]
-    fn groups_refuse_from_where_a_commit_would() {
+    fn groups_reject_writes_when_a_commit_would_lack_a_quorum() {
         // Disks 1 and 2 are in one zone, 3 and 4 in another.
         let copies = topology("3x", &[&[1, 3, 5], &[2, 4, 6], &[1, 2, 3], &[3, 5, 6]]);
         assert_eq!(refusing(&copies, &[]), 0);

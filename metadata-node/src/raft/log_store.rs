@@ -220,11 +220,16 @@ impl LogStore {
     }
 
     /// Decides from the entries' sizes whether to take a snapshot and how far to purge; see
-    /// [`super::wanted::wanted`].
-    pub(super) fn wanted(&self, covered: u64, applied: u64, bounds: (u64, u64)) -> super::wanted::Wanted {
+    /// [`super::size_policy::wanted`].
+    pub(super) fn wanted(
+        &self,
+        covered: u64,
+        applied: u64,
+        bounds: (u64, u64),
+    ) -> super::size_policy::Wanted {
         let index = self.lock();
         let entries = index.entries.iter().map(|(&at, located)| (at, u64::from(located.length)));
-        super::wanted::wanted(entries, covered, applied, bounds)
+        super::size_policy::wanted(entries, covered, applied, bounds)
     }
 
     /// Returns the last saved vote.

@@ -21,12 +21,12 @@ use super::wire::Entry;
 use crate::types::{Member, TypeConfig};
 
 /// Maximum time to delay a new snapshot while the previous one is being sent to another member. The transfer
-/// is checked every `LOOK`. The wait also ends if the log grows too large (`due.rs`).
-const LONGEST_HOLD: Duration = Duration::from_secs(600);
-const LOOK: Duration = Duration::from_secs(1);
+/// is checked every `POLL_INTERVAL`. The wait also ends if the log grows too large (`snapshot_trigger.rs`).
+const MAX_SNAPSHOT_DELAY: Duration = Duration::from_secs(600);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Maximum number of entries applied in one atomic write batch.
-const PIECE: usize = 64;
+const APPLY_BATCH: usize = 64;
 
 /// The state machine adapter for openraft. Clones share the state.
 #[derive(Clone)]
@@ -61,32 +61,32 @@ fn failed(verb: ErrorVerb, error: &(impl std::error::Error + 'static)) -> Storag
     StorageIOError::new(ErrorSubject::StateMachine, verb, AnyError::new(error)).into()
 }
 
-fn broken_off() -> io::Error {
+fn worker_thread_died() -> io::Error {
     io::Error::other("the state machine's worker thread ended unexpectedly")
 }
 
 /// Applies entries in atomic batches of bounded size, since thousands can arrive together after a restart.
-fn apply_in_pieces(
+fn apply_in_batches(
     state: &State,
     entries: Vec<(wmall_state::LogId, wmall_state::Entry)>,
 ) -> Result<Vec<Bytes>, StoreError> {
     let mut answers = Vec::with_capacity(entries.len());
     let mut entries = entries.into_iter().peekable();
     while entries.peek().is_some() {
-        answers.extend(state.apply(entries.by_ref().take(PIECE).collect())?);
+        answers.extend(state.apply(entries.by_ref().take(APPLY_BATCH).collect())?);
     }
     Ok(answers)
 }
 
 impl RaftSnapshotBuilder<TypeConfig> for Machine {
     async fn build_snapshot(&mut self) -> Result<Snapshot<TypeConfig>, StorageError<u64>> {
-        let until = Instant::now() + LONGEST_HOLD;
-        while self.snapshots.holds_next() && Instant::now() < until {
-            tokio::time::sleep(LOOK).await;
+        let until = Instant::now() + MAX_SNAPSHOT_DELAY;
+        while self.snapshots.should_delay_next() && Instant::now() < until {
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
         let (state, snapshots) = (self.state.clone(), self.snapshots.clone());
         let saved = tokio::task::spawn_blocking(move || snapshots.save(&state)).await;
-        let saved = saved.map_err(|_| failed(ErrorVerb::Write, &broken_off()))?;
+        let saved = saved.map_err(|_| failed(ErrorVerb::Write, &worker_thread_died()))?;
         let (meta, file) = saved.map_err(|e| failed(ErrorVerb::Write, &e))?;
         Ok(Snapshot { meta, snapshot: Box::new(tokio::fs::File::from_std(file)) })
     }
@@ -122,8 +122,8 @@ impl RaftStateMachine<TypeConfig> for Machine {
             .collect::<Vec<_>>();
         // Use a blocking thread, so that a slow disk under the state database stalls only applying.
         let state = self.state.clone();
-        let applied = tokio::task::spawn_blocking(move || apply_in_pieces(&state, entries)).await;
-        let applied = applied.map_err(|_| failed(ErrorVerb::Write, &broken_off()))?;
+        let applied = tokio::task::spawn_blocking(move || apply_in_batches(&state, entries)).await;
+        let applied = applied.map_err(|_| failed(ErrorVerb::Write, &worker_thread_died()))?;
         self.announce_map();
         applied.map_err(|e| failed(ErrorVerb::Write, &e))
     }
@@ -159,7 +159,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
             folder.fail();
         }
         self.announce_map();
-        let installed = installed.map_err(|_| failed(ErrorVerb::Write, &broken_off()))?;
+        let installed = installed.map_err(|_| failed(ErrorVerb::Write, &worker_thread_died()))?;
         installed.map(|_| ()).map_err(|e| failed(ErrorVerb::Write, &e))
     }
 

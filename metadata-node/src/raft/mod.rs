@@ -3,18 +3,17 @@
 
 mod answers;
 mod committed;
-mod due;
 mod leadership;
 mod log_store;
 mod machine;
 mod network;
 mod peers;
 pub(crate) mod position;
+mod size_policy;
 mod snapshot;
-mod wanted;
+mod snapshot_trigger;
 mod wire;
 
-pub(crate) use due::snapshots_by_bytes;
 pub(crate) use leadership::{is_leader, leader, leads_majority};
 pub use log_store::{LogStore, LogStoreError};
 pub use machine::Machine;
@@ -22,3 +21,4 @@ pub use network::{Network, answer};
 pub use peers::NotAMember;
 pub(crate) use peers::{Peers, hello_all};
 pub use snapshot::{SnapshotError, SnapshotFolder, SnapshotSummary};
+pub(crate) use snapshot_trigger::snapshots_by_bytes;

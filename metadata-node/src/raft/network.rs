@@ -60,7 +60,7 @@ impl Peer {
         let call = MetadataRequest::Raft(self.peers.address(&self.member, request)).into();
         let answer = self.peers.endpoint().call(&target, &call, timeout).await;
         let message = match answer.map_err(lost)? {
-            Response::Raft(answer) => self.peers.judge_answer(&self.member, answer).map_err(lost)?,
+            Response::Raft(answer) => self.peers.accept_response(&self.member, answer).map_err(lost)?,
             _ => return Err(lost(malformed("unexpected response type".to_string()))),
         };
         let bytes = match message {
@@ -124,7 +124,7 @@ impl RaftNetwork<TypeConfig> for Peer {
 /// Handles a Raft message from another member. The sender's and recipient's incarnations are checked before
 /// openraft sees the message.
 pub async fn answer(raft: &Raft, peers: &Peers, call: RaftCall) -> Result<Response, RpcError> {
-    peers.judge_call(&call)?;
+    peers.check_call_incarnations(&call)?;
     let response = match &call.message {
         RaftRequest::Append(bytes) => {
             let envelope: Envelope<Vec<WireEntry>> = decode(bytes)?;

@@ -131,12 +131,12 @@ impl Peers {
     }
 
     /// Attaches the Raft handle once Raft has started.
-    pub(crate) fn take_part(&self, raft: Raft) {
+    pub(crate) fn attach_raft(&self, raft: Raft) {
         let _ = self.raft.set(raft);
     }
 
     /// Stops or resumes sending appends to the other members.
-    pub(crate) fn fall_silent(&self, silent: bool) {
+    pub(crate) fn suppress_appends(&self, silent: bool) {
         self.silent.store(silent, Ordering::Release);
     }
 
@@ -208,7 +208,7 @@ impl Peers {
 
     /// Checks that a response comes from the expected incarnation, records the member's clock, report and
     /// free space, and returns the Raft message.
-    pub(super) fn judge_answer(&self, of: &Member, answer: RaftAnswer) -> Result<RaftResponse, RpcError> {
+    pub(super) fn accept_response(&self, of: &Member, answer: RaftAnswer) -> Result<RaftResponse, RpcError> {
         if answer.incarnation != of.incarnation {
             let reason =
                 format!("{} responded with an incarnation that does not match the Raft membership", of.name);
@@ -225,7 +225,7 @@ impl Peers {
     ///
     /// `Hello` is exempt from the sender check: it changes no Raft state, and it is how a recreated member
     /// learns that it is invalid.
-    pub(super) fn judge_call(&self, call: &RaftCall) -> Result<(), RpcError> {
+    pub(super) fn check_call_incarnations(&self, call: &RaftCall) -> Result<(), RpcError> {
         let stranger = |what: &str| {
             RpcError::new(ErrorCode::Denied, format!("{what} does not match the Raft membership"))
         };
@@ -307,7 +307,7 @@ impl Peers {
         let (last, voted) = (self.log.last(), (vote.leader_id.term, vote.leader_id.node_id));
         for (name, known) in hello_all(&self.endpoint, self.born, others, HELLO).await {
             let Some(known) = known.1 else { continue };
-            judge_self(self.born, (last, voted), &known, name.as_str())?;
+            check_own_state(self.born, (last, voted), &known, name.as_str())?;
         }
         Ok(())
     }
@@ -348,7 +348,7 @@ impl Peers {
 ///
 /// An incarnation mismatch is ignored if `by` has no leader, since `by` may be left over from before the
 /// cluster was restored.
-fn judge_self(
+fn check_own_state(
     born: Born,
     (last, voted): (u64, (u64, u64)),
     known: &KnownCluster,
@@ -421,14 +421,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_folder_made_anew_and_one_that_was_put_back_are_no_members() {
+    fn recreated_or_rolled_back_directory_is_rejected() {
         let born = Born { id: 2, incarnation: Incarnation([2; 16]) };
         let known = |life: u8, index: Option<u64>| KnownCluster {
             members: vec![(1, Incarnation([1; 16])), (2, Incarnation([life; 16]))],
             acknowledged: index.map(|index| Acknowledged { leader: (5, 1), index }),
             led: true,
         };
-        let judge_as = |voted, known: &KnownCluster| judge_self(born, (10, voted), known, "metadata-1");
+        let judge_as = |voted, known: &KnownCluster| check_own_state(born, (10, voted), known, "metadata-1");
         let judge = |known: &KnownCluster| judge_as((5, 1), known);
         let by = || "metadata-1".to_string();
         assert_eq!(judge(&known(2, None)), Ok(()));

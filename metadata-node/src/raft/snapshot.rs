@@ -28,7 +28,7 @@ const END: u32 = u32::MAX;
 /// Maximum accepted length of a key or value, in bytes.
 const MAX_FIELD: u32 = 64 << 20;
 /// A snapshot transfer counts as in progress until no part has been sent for this long.
-const ON_ITS_WAY: Duration = Duration::from_secs(15);
+const TRANSFER_IDLE_AFTER: Duration = Duration::from_secs(15);
 /// Number of snapshots to keep.
 const KEEP: usize = 2;
 
@@ -146,13 +146,13 @@ impl SnapshotFolder {
 
     /// Returns whether the next snapshot should wait for a transfer in progress. A new snapshot would purge
     /// the log entries that the receiving member needs next.
-    pub(super) fn holds_next(&self) -> bool {
+    pub(super) fn should_delay_next(&self) -> bool {
         self.is_sending() && !self.overdue.load(Ordering::Relaxed)
     }
 
     fn is_sending(&self) -> bool {
         let sent = *self.sent.lock().unwrap_or_else(PoisonError::into_inner);
-        sent.is_some_and(|at| at.elapsed() < ON_ITS_WAY)
+        sent.is_some_and(|at| at.elapsed() < TRANSFER_IDLE_AFTER)
     }
 
     /// Returns the directory's path.

@@ -22,7 +22,7 @@ pub(super) const TIMEOUT: Duration = Duration::from_secs(20);
 pub(super) const TRIES: usize = 3;
 
 /// Maximum number of incomplete manifests listed in the report.
-pub(super) const MAX_NAMED: usize = 100;
+pub(super) const MAX_INCOMPLETE_LISTED: usize = 100;
 
 /// Number of chunks after which a batch of files is written to the state.
 pub(super) const BATCH: usize = 4096;

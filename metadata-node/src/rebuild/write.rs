@@ -12,7 +12,7 @@ use wmall_proto::chunk::{DEFAULT_CHUNK_SIZE, MAX_CHUNK_SIZE};
 use wmall_proto::{ChunkId, PoolId, Topology};
 use wmall_state::{FoundFile, State};
 
-use super::found::{BATCH, Found, MAX_NAMED, RebuildError, Rebuilt};
+use super::found::{BATCH, Found, MAX_INCOMPLETE_LISTED, RebuildError, Rebuilt};
 
 /// A write error, before the output path is attached.
 pub(super) enum WriteError {
@@ -115,7 +115,7 @@ impl Writer<'_> {
             report.files_by_manifest += 1;
             self.add(pool, manifest, "manifest")?;
         }
-        report.incomplete.truncate(MAX_NAMED);
+        report.incomplete.truncate(MAX_INCOMPLETE_LISTED);
         Ok(named)
     }
 

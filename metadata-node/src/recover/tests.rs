@@ -110,7 +110,7 @@ async fn assert_recovered(config: &Config) {
 }
 
 #[tokio::test]
-async fn a_member_alone_begins_with_all_of_its_log_and_the_folder_of_before_is_kept() {
+async fn recovery_applies_the_whole_log_and_keeps_the_old_directory() {
     let folder = tempfile::tempdir().unwrap();
     let config = config_in(folder.path());
     make(&config, entries(&[1, 2, 3]), 4).await;
@@ -178,7 +178,7 @@ async fn a_crash_between_the_steps_leaves_one_of_both_in_place() {
     // Crash after the first step, and after the second.
     let mut survivor = open(&config).await.unwrap();
     let own = survivor.alone().unwrap();
-    survivor.begin_in(&building, own).await.unwrap();
+    survivor.build_recovered_dir(&building, own).await.unwrap();
     drop(survivor);
     let mut new = config.clone();
     new.raw.data_dir = building.clone();

@@ -15,7 +15,7 @@ use wmall_state::command::{Command, FetchedPiece};
 use crate::rpc::{Service, bounded};
 
 /// Number of chunks whose receipts are verified before yielding to other tasks.
-const VERIFY_AT_ONCE: usize = 16;
+const CHUNKS_PER_YIELD: usize = 16;
 
 impl Service {
     pub(crate) async fn commit(
@@ -87,7 +87,7 @@ impl Service {
                 format!("chunk {} has the wrong number of shard digests ({})", chunk.id, chunk.digests.len());
             return Err(RpcError::new(ErrorCode::BadRequest, reason));
         }
-        for few in chunks.chunks_mut(VERIFY_AT_ONCE) {
+        for few in chunks.chunks_mut(CHUNKS_PER_YIELD) {
             for chunk in few {
                 self.verify_receipts(topology, upload, (pool, scheme), chunk)?;
             }

@@ -26,7 +26,7 @@ use crate::rpc::Service;
 use crate::status::job_view;
 
 /// Maximum duration of a maintenance window or a mute, in milliseconds.
-const MAX_WHILE_MS: u64 = 30 * 86_400_000;
+const MAX_DURATION_MS: u64 = 30 * 86_400_000;
 
 impl Service {
     /// Runs all checks of an operation without performing it.
@@ -81,7 +81,7 @@ impl Service {
                 Operate::Release { what: place.to_string(), disk: disk_at(&topology, &place)? }
             }
             Operation::RaiseFeatureLevel(level) => {
-                self.check_members_know(level)?;
+                self.check_members_support_level(level)?;
                 Operate::RaiseFeatureLevel(level)
             }
         };
@@ -179,7 +179,7 @@ impl Service {
 
     /// Checks that every metadata node supports feature level `level`. One that does not could no longer read
     /// the log.
-    fn check_members_know(&self, level: u32) -> Result<(), RpcError> {
+    fn check_members_support_level(&self, level: u32) -> Result<(), RpcError> {
         let unsafe_with = |reason: String| {
             Err(RpcError::new(ErrorCode::Unsafe, reason)
                 .hint("`wmall upgrade status` shows the release of every node"))
@@ -325,7 +325,7 @@ impl Service {
 /// Returns the time `for_ms` after `now_ms`. Fails if the duration is zero or too long.
 fn until(now_ms: u64, for_ms: Option<u64>) -> Result<Option<u64>, RpcError> {
     match for_ms {
-        Some(ms) if ms == 0 || ms > MAX_WHILE_MS => Err(RpcError::new(
+        Some(ms) if ms == 0 || ms > MAX_DURATION_MS => Err(RpcError::new(
             ErrorCode::OutOfBounds,
             "the duration must be greater than zero and at most 30 days",
         )),

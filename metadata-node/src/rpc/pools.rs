@@ -57,7 +57,8 @@ impl Service {
             let zone = topology.nodes.get(&disk.node)?.zone.clone();
             Some(Candidate { disk: disk.id, node: disk.node.clone(), zone, weight: disk.weight })
         };
-        let answers = |d: &DiskInfo| d.down_since_ms.is_none() || self.repairer.heard_well(topology, d.id);
+        let answers =
+            |d: &DiskInfo| d.down_since_ms.is_none() || self.repairer.is_reported_healthy(topology, d.id);
         let believed = |d: &&DiskInfo| !d.draining && d.is_trusted() && answers(d);
         topology.disks.values().filter(believed).filter_map(candidate).collect()
     }

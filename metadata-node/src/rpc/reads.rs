@@ -21,7 +21,7 @@ impl Service {
         let suspects = leads.then(|| self.liveness.silent_nodes(&topology, Instant::now()));
         let news = topology.version > known;
         let topology = news.then(|| self.state.encoded_map());
-        TopologyReply { topology, suspects, now_ms: self.clock.told_ms().unwrap_or(0) }
+        TopologyReply { topology, suspects, now_ms: self.clock.reportable_ms().unwrap_or(0) }
     }
 
     pub(super) async fn read(&self, linearizable: bool, query: &Query) -> Result<Response, RpcError> {

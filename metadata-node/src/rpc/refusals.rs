@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use wmall_proto::identity::Actor;
 
 /// Minimum interval between two recorded denials of one principal.
-const AGAIN: Duration = Duration::from_secs(60);
+const AUDIT_INTERVAL: Duration = Duration::from_secs(60);
 /// Maximum number of denials recorded per interval, across all principals.
 const MOST: usize = 10;
 
@@ -19,7 +19,7 @@ impl Refusals {
     /// Returns whether a denial of `by` should go into the audit log, and counts it if so.
     pub(crate) fn admit(&self, by: &Actor, now: Instant) -> bool {
         let mut noted = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        while noted.pop_front_if(|(_, at)| now.saturating_duration_since(*at) >= AGAIN).is_some() {}
+        while noted.pop_front_if(|(_, at)| now.saturating_duration_since(*at) >= AUDIT_INTERVAL).is_some() {}
         if noted.len() >= MOST || noted.iter().any(|(known, _)| known == by) {
             return false;
         }
@@ -35,7 +35,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_holder_is_noted_once_a_minute_and_ten_of_them() {
+    fn denials_are_audited_once_per_principal_and_ten_per_minute() {
         let (refusals, begun) = (Refusals::default(), Instant::now());
         let admit = |name: String, second| {
             let by = Actor { role: Role::Client, name: name.parse().unwrap() };

@@ -106,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_verified_vouches_for_nothing_else() {
+    fn cached_signature_does_not_validate_other_receipts() {
         let (key, other) = (SigningKey::from([7; 32]), SigningKey::from([8; 32]));
         let public: PublicKey = VerificationKey::from(&key).into();
         let cache = SignatureCache::default();

@@ -5,7 +5,7 @@
 //! rejected without effect, because an earlier attempt may have succeeded.
 //!
 //! That cutoff advances with the cluster clock, and sooner when the cache exceeds [`MAX_BYTES`]. It never
-//! enters the last [`SPARED_MS`], so that one writer with large responses cannot cause other callers' first
+//! enters the last [`MIN_CACHE_AGE_MS`], so that one writer with large responses cannot cause other callers' first
 //! attempts to expire. If the cache is still full, new requests are rejected as busy.
 
 use std::collections::BTreeMap;
@@ -18,12 +18,12 @@ use crate::clock::Clock;
 
 /// Memory budget of the response cache, in bytes.
 const MAX_BYTES: usize = 64 << 20;
-/// Operators may exceed the budget by `1 / RESERVE` of it, so that they can revoke a principal that fills the
+/// Operators may exceed the budget by `1 / OPERATOR_RESERVE_DIVISOR` of it, so that they can revoke a principal that fills the
 /// cache.
-const RESERVE: usize = 8;
+const OPERATOR_RESERVE_DIVISOR: usize = 8;
 /// Requests younger than this many milliseconds never expire, however full the cache is. Covers network delay
 /// and the lag of the caller's clock.
-const SPARED_MS: u64 = 15_000;
+const MIN_CACHE_AGE_MS: u64 = 15_000;
 /// Estimated memory overhead per cached response, in bytes: key, map nodes and allocation.
 const OVERHEAD: usize = 96;
 
@@ -53,7 +53,7 @@ impl Default for Answers {
             pages: BTreeMap::new(),
             bytes: 0,
             max_bytes: MAX_BYTES,
-            spared_ms: SPARED_MS,
+            spared_ms: MIN_CACHE_AGE_MS,
         }
     }
 }
@@ -69,7 +69,7 @@ impl Answers {
         self.bytes += answer.len() + OVERHEAD;
         *self.pages.entry(index).or_insert(0) += 1;
         if let Some(before) = self.by_request.insert(request, kept) {
-            self.let_go(&before);
+            self.account_eviction(&before);
         }
     }
 
@@ -80,14 +80,14 @@ impl Answers {
         let mut gone = Vec::new();
         while let Some(oldest) = self.by_request.first_entry().filter(|oldest| *oldest.key() < first) {
             let kept = oldest.remove();
-            gone.extend(self.let_go(&kept));
+            gone.extend(self.account_eviction(&kept));
         }
         gone
     }
 
     /// Returns a `Busy` error if the cache is over its memory budget.
     pub(crate) fn check_room(&self, of_operator: bool) -> Result<(), RpcError> {
-        let reserve = if of_operator { self.max_bytes / RESERVE } else { 0 };
+        let reserve = if of_operator { self.max_bytes / OPERATOR_RESERVE_DIVISOR } else { 0 };
         if self.bytes <= self.max_bytes + reserve {
             return Ok(());
         }
@@ -97,7 +97,7 @@ impl Answers {
 
     /// If the cache is over budget, returns the creation time before which responses should be evicted. Never
     /// evicts within the last `spared_ms`.
-    pub(crate) fn overflows_until(&self, now_ms: u64) -> Option<u64> {
+    pub(crate) fn eviction_cutoff(&self, now_ms: u64) -> Option<u64> {
         let spared_from_ms = now_ms.saturating_sub(self.spared_ms);
         let mut over = self.bytes.checked_sub(self.max_bytes).filter(|over| *over > 0)?;
         for (request, kept) in &self.by_request {
@@ -109,7 +109,7 @@ impl Answers {
         None
     }
 
-    fn let_go(&mut self, kept: &Kept) -> Option<u64> {
+    fn account_eviction(&mut self, kept: &Kept) -> Option<u64> {
         self.bytes -= kept.answer.len() + OVERHEAD;
         let left = self.pages.get_mut(&kept.index)?;
         *left -= 1;
@@ -138,7 +138,7 @@ pub(crate) fn kept_from(now_ms: u64) -> u64 {
 
 /// Validates a request's creation time. Rejects a request so old that its response may have been evicted, or
 /// so far in the future that its response would stay cached for too long.
-pub(crate) fn check_birth(request: &RequestId, from_ms: u64, clock: Clock) -> Result<(), RpcError> {
+pub(crate) fn check_request_age(request: &RequestId, from_ms: u64, clock: Clock) -> Result<(), RpcError> {
     let born_ms = request.born_ms();
     if born_ms < from_ms {
         let reason = format!(

@@ -5,8 +5,8 @@ use wmall_proto::pg::PgKey;
 use wmall_proto::rpc::Response;
 use wmall_proto::{DiskId, NodeName, PgId, Role, RpcError, Topology, codec};
 
-use crate::answers::{AnswerPage, check_birth, kept_from};
-use crate::audit_log::act_of;
+use crate::answers::{AnswerPage, check_request_age, kept_from};
+use crate::audit_log::audit_text;
 use crate::clock::Clock;
 use crate::command::{Batch, Command};
 use crate::context::{Context, Outcome, Refusal};
@@ -27,7 +27,7 @@ pub enum Entry {
 impl State {
     /// Applies entries in order and returns, for each entry, the encoded responses to its commands.
     pub fn apply(&self, entries: Vec<(LogId, Entry)>) -> Result<Vec<bytes::Bytes>, StoreError> {
-        self.apply_all(entries).inspect_err(|error| self.condemn(error))
+        self.apply_all(entries).inspect_err(|error| self.mark_corrupt(error))
     }
 
     fn apply_all(&self, entries: Vec<(LogId, Entry)>) -> Result<Vec<bytes::Bytes>, StoreError> {
@@ -45,7 +45,7 @@ impl State {
         let clock = context.derived.counters.clock;
         let changes = context.finish();
         self.walks.change(&*self.store, changes)?;
-        self.show_clock(clock);
+        self.publish_clock(clock);
         Ok(outputs)
     }
 }
@@ -83,7 +83,7 @@ impl<'a> Context<'a> {
         let clock = *clock;
         self.now_ms = clock.now_ms;
         self.forget_answers(kept_from(clock.now_ms));
-        self.forget_overflow();
+        self.evict_over_budget();
         let (mut answers, mut kept) = (Vec::with_capacity(batch.items.len()), AnswerPage::new());
         for (step, item) in batch.items.into_iter().enumerate() {
             self.step = step as u64;
@@ -95,12 +95,12 @@ impl<'a> Context<'a> {
                 let from_ms = self.derived.counters.answers_from_ms;
                 let of_operator = item.by.as_ref().is_some_and(|by| by.role == Role::Admin);
                 let has_room = || self.derived.answers.check_room(of_operator);
-                if let Err(refused) = check_birth(request, from_ms, clock).and_then(|()| has_room()) {
+                if let Err(refused) = check_request_age(request, from_ms, clock).and_then(|()| has_room()) {
                     answers.push(codec::encode(&Err::<Response, RpcError>(refused)));
                     continue;
                 }
             }
-            let act = item.by.as_ref().and_then(|_| act_of(&item.command));
+            let act = item.by.as_ref().and_then(|_| audit_text(&item.command));
             let answer: Result<Response, RpcError> = match self.execute(item.command) {
                 Ok(response) => {
                     self.txn.keep();
@@ -122,7 +122,7 @@ impl<'a> Context<'a> {
                 if let Some(by) = &item.by {
                     self.record_holder(by.role, &by.name)?;
                 }
-                self.record_act(item.by, act, answer.as_ref().err().map(|e| e.code));
+                self.append_audit_record(item.by, act, answer.as_ref().err().map(|e| e.code));
                 self.txn.keep();
             }
             // Transient errors are not cached: the command changed nothing, so a retry can run it again.
@@ -138,13 +138,13 @@ impl<'a> Context<'a> {
             self.txn.put(keys::answers(self.index), &kept);
             self.txn.keep();
         }
-        self.forget_overflow();
+        self.evict_over_budget();
         Ok(answers)
     }
 
     /// Evicts the oldest responses until the cache fits its budget, sparing those to recent requests.
-    fn forget_overflow(&mut self) {
-        if let Some(until_ms) = self.derived.answers.overflows_until(self.now_ms) {
+    fn evict_over_budget(&mut self) {
+        if let Some(until_ms) = self.derived.answers.eviction_cutoff(self.now_ms) {
             self.forget_answers(until_ms);
         }
     }

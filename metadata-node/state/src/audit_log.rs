@@ -14,7 +14,7 @@ use crate::keys;
 
 impl Context<'_> {
     /// Appends a record to the audit log. `refused` is the error code if the action was rejected.
-    pub(crate) fn record_act(&mut self, by: Option<Actor>, act: String, refused: Option<ErrorCode>) {
+    pub(crate) fn append_audit_record(&mut self, by: Option<Actor>, act: String, refused: Option<ErrorCode>) {
         let counters = &mut self.derived.counters;
         counters.acts += 1;
         let line = AuditRecord {
@@ -32,7 +32,7 @@ impl Context<'_> {
 
 /// Formats bucket rules as command-line options. The text is hashed into the audit log, so it is spelled out
 /// here and must be identical across releases.
-fn rule_words(
+fn format_bucket_rules(
     retention_ms: Option<u64>,
     undelete_ms: Option<u64>,
     (max_objects, max_bytes): (Option<Option<u64>>, Option<Option<u64>>),
@@ -74,7 +74,7 @@ fn operation(operate: &Operate) -> Option<String> {
 
 /// Formats a command as the equivalent command line for the audit log. Returns `None` if it is not an
 /// operator action.
-pub(crate) fn act_of(command: &Command) -> Option<String> {
+pub(crate) fn audit_text(command: &Command) -> Option<String> {
     let act = match command {
         Command::Operate(operate) => return operation(operate),
         Command::CreatePool { name, scheme, pg_bits, .. } => {
@@ -83,11 +83,14 @@ pub(crate) fn act_of(command: &Command) -> Option<String> {
         Command::CreateBucket { name, pool, rules } => {
             let (retention, undelete) = (Some(rules.retention_ms), Some(rules.undelete_ms));
             let quotas = (Some(rules.max_objects), Some(rules.max_bytes));
-            format!("bucket create {name} --pool {pool}{}", rule_words(retention, undelete, quotas))
+            format!("bucket create {name} --pool {pool}{}", format_bucket_rules(retention, undelete, quotas))
         }
         Command::ChangeBucket { name, change } => {
             let quotas = (change.max_objects, change.max_bytes);
-            format!("bucket set {name}{}", rule_words(change.retention_ms, change.undelete_ms, quotas))
+            format!(
+                "bucket set {name}{}",
+                format_bucket_rules(change.retention_ms, change.undelete_ms, quotas)
+            )
         }
         Command::Name(NameCommand::Remove { bucket, name, .. }) => format!("rm {bucket}/{name} --purge"),
         Command::Name(NameCommand::Unpin { file, .. }) => format!("rm {file} --purge"),

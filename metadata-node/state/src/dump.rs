@@ -3,7 +3,7 @@
 //! The dump scans the keys in order, a page at a time. Keys that the scan has passed can change freely.
 //! Before an entry changes a key ahead of the scan, the old value is saved, to be dumped instead of the new
 //! one. For a newly created key, only the key is saved, so that the scan can skip it. When the saved data
-//! reaches [`MOST`], applying blocks until the scan has advanced.
+//! reaches [`SAVED_LIMITS`], applying blocks until the scan has advanced.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
@@ -17,7 +17,7 @@ const PAGE_BYTES: usize = 1 << 20;
 
 /// Memory limits in bytes for the saved data. Old values and new keys have separate limits, so that entries
 /// that only insert do not wait for a long scan.
-const MOST: Bounds = Bounds { former: 128 << 20, new: 256 << 20 };
+const SAVED_LIMITS: Bounds = Bounds { former: 128 << 20, new: 256 << 20 };
 /// Estimated memory overhead in bytes per saved old value and per saved new key.
 const FORMER_OVERHEAD: usize = 64;
 const NEW_OVERHEAD: usize = 32;
@@ -38,7 +38,7 @@ enum WalkPosition {
 
 /// Data saved to undo the changes ahead of the scan.
 #[derive(Default)]
-struct Aside {
+struct UndoBuffer {
     /// Original values of the keys that have changed since the scan started.
     former: BTreeMap<Vec<u8>, Vec<u8>>,
     former_bytes: usize,
@@ -47,7 +47,7 @@ struct Aside {
     new_bytes: usize,
 }
 
-impl Aside {
+impl UndoBuffer {
     fn knows(&self, key: &[u8]) -> bool {
         self.former.contains_key(key) || self.new.contains(key)
     }
@@ -96,7 +96,7 @@ impl Aside {
 /// A scan in progress.
 struct Walk {
     place: WalkPosition,
-    aside: Aside,
+    aside: UndoBuffer,
     most: Bounds,
 }
 
@@ -110,7 +110,7 @@ impl Walk {
     }
 
     /// Saves what `changes` is about to overwrite ahead of the scan.
-    fn put_aside(&mut self, store: &dyn Store, changes: &Changes) -> Result<(), StoreError> {
+    fn save_originals(&mut self, store: &dyn Store, changes: &Changes) -> Result<(), StoreError> {
         for key in changes.keys() {
             if self.is_ahead(key) && !self.aside.knows(key) {
                 self.aside.put(key, store.get(key)?);
@@ -156,11 +156,11 @@ impl Walks {
 
     /// Starts a scan. The database must not change during this call.
     pub(crate) fn begin<'a>(&'a self, alone: MutexGuard<'a, ()>) -> Walking<'a> {
-        self.begin_within(alone, MOST)
+        self.begin_within(alone, SAVED_LIMITS)
     }
 
     fn begin_within<'a>(&'a self, alone: MutexGuard<'a, ()>, most: Bounds) -> Walking<'a> {
-        let (place, aside) = (WalkPosition::Start, Aside::default());
+        let (place, aside) = (WalkPosition::Start, UndoBuffer::default());
         *self.lock() = Some(Walk { place, aside, most });
         Walking { walks: self, _alone: alone }
     }
@@ -175,7 +175,7 @@ impl Walks {
     pub(crate) fn change(&self, store: &dyn Store, changes: Changes) -> Result<(), StoreError> {
         let mut walk = self.lock();
         if let Some(walk) = &mut *walk {
-            walk.put_aside(store, &changes)?;
+            walk.save_originals(store, &changes)?;
         }
         store.apply_owned(changes)
     }
@@ -220,7 +220,7 @@ mod tests {
         #![proptest_config(proptest::prelude::ProptestConfig::with_cases(100))]
         /// The dump equals the database at the start of the scan, whatever is written between pages.
         #[test]
-        fn a_dump_is_of_its_beginning(
+        fn dump_reflects_the_state_at_its_start(
             there in proptest::collection::btree_map(0u64..6000, 0u8..255, 0..4000),
             batches in proptest::collection::vec(
                 proptest::collection::vec((0u64..6000, proptest::option::of(0u8..255)), 0..60), 0..8),
@@ -247,7 +247,7 @@ mod tests {
     }
 
     #[test]
-    fn too_much_aside_waits_for_the_walk() {
+    fn full_undo_buffer_blocks_writers_until_the_scan_advances() {
         let (store, walks) = (MemoryStore::default(), Walks::default());
         store.apply(&(0..3000).map(|n| (key(n), Some(vec![0; 8]))).collect()).unwrap();
         std::thread::scope(|scope| {
@@ -266,7 +266,7 @@ mod tests {
     }
 
     #[test]
-    fn new_keys_take_no_room_of_former_values() {
+    fn new_keys_and_old_values_have_separate_limits() {
         let (store, walks) = (MemoryStore::default(), Walks::default());
         store.apply(&(0..10).map(|n| (key(n), Some(vec![0; 8]))).collect()).unwrap();
         let walking = walks.begin_within(walks.none(), Bounds { former: 100, new: 1000 });

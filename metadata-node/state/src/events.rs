@@ -13,15 +13,15 @@ use crate::keys;
 
 /// Minimum interval in milliseconds between two rate-limited events of one kind: slot moves per reason, bad
 /// pieces per disk.
-const LINE_MS: u64 = 60_000;
+const EVENT_INTERVAL_MS: u64 = 60_000;
 
 /// Adds `more` occurrences to a rate-limited event. `before` is the time of the last event and the count not
 /// yet reported. Returns the updated pair, and the count to report if an event is due.
-fn line_due(before: Option<(u64, u64)>, more: u64, now_ms: u64) -> ((u64, u64), Option<u64>) {
+fn rate_limit_event(before: Option<(u64, u64)>, more: u64, now_ms: u64) -> ((u64, u64), Option<u64>) {
     let (last_ms, unreported) = before.unzip();
     let unreported = unreported.unwrap_or(0) + more;
     // A timestamp from a leader whose clock was ahead must not suppress the next leader's events.
-    let is_due = last_ms.is_none_or(|last| now_ms >= last.saturating_add(LINE_MS) || now_ms < last);
+    let is_due = last_ms.is_none_or(|last| now_ms >= last.saturating_add(EVENT_INTERVAL_MS) || now_ms < last);
     if !is_due {
         return ((last_ms.unwrap_or(0), unreported), None);
     }
@@ -42,11 +42,11 @@ impl Context<'_> {
         self.txn.put(keys::event(event.number), &event);
     }
 
-    /// Logs slot moves. The first event is written immediately; further moves within [`LINE_MS`] are
+    /// Logs slot moves. The first event is written immediately; further moves within [`EVENT_INTERVAL_MS`] are
     /// aggregated into one event.
     pub(crate) fn emit_moves(&mut self, reason: Reason, slots: u64) {
         let moves = &mut self.derived.counters.moves.since_line;
-        let (line, told) = line_due(moves.get(&reason).copied(), slots, self.now_ms);
+        let (line, told) = rate_limit_event(moves.get(&reason).copied(), slots, self.now_ms);
         moves.insert(reason, line);
         if let Some(slots) = told {
             self.emit(EventKind::SlotsMove { reason: reason.as_str().into(), slots });
@@ -57,7 +57,7 @@ impl Context<'_> {
     /// each disk.
     pub(crate) fn emit_bad(&mut self, disk: DiskId, pieces: u64) {
         let bad = &mut self.derived.counters.bad_pieces;
-        let (line, told) = line_due(bad.get(&disk).copied(), pieces, self.now_ms);
+        let (line, told) = rate_limit_event(bad.get(&disk).copied(), pieces, self.now_ms);
         bad.insert(disk, line);
         if let Some(pieces) = told.filter(|pieces| *pieces > 0) {
             self.emit(EventKind::PiecesBad { disk, pieces });
@@ -66,14 +66,14 @@ impl Context<'_> {
 
     /// Logs the unreported bad pieces whose interval has elapsed, and drops the rate-limit state that is no
     /// longer needed.
-    fn emit_late_bad(&mut self) {
+    fn flush_bad_piece_events(&mut self) {
         let disks: Vec<DiskId> = self.derived.counters.bad_pieces.keys().copied().collect();
         for disk in disks {
             self.emit_bad(disk, 0);
         }
         let now = self.now_ms;
         let is_recent =
-            |(last, unreported): &(u64, u64)| *unreported > 0 || now < last.saturating_add(LINE_MS);
+            |(last, unreported): &(u64, u64)| *unreported > 0 || now < last.saturating_add(EVENT_INTERVAL_MS);
         self.derived.counters.bad_pieces.retain(|_, line| is_recent(line));
     }
 
@@ -83,7 +83,7 @@ impl Context<'_> {
     }
 
     /// Logs all unreported slot moves. Called when no moves are in progress or pending.
-    fn emit_rest(&mut self) {
+    fn flush_move_events(&mut self) {
         let PendingMoveEvents { since_line, arrived } = std::mem::take(&mut self.derived.counters.moves);
         for (reason, (_, slots)) in since_line.into_iter().filter(|(_, (_, slots))| *slots > 0) {
             self.emit(EventKind::SlotsMove { reason: reason.as_str().into(), slots });
@@ -103,9 +103,9 @@ impl Context<'_> {
         moving: bool,
     ) -> Outcome {
         if !moving {
-            self.emit_rest();
+            self.flush_move_events();
         }
-        self.emit_late_bad();
+        self.flush_bad_piece_events();
         let counters = &mut self.derived.counters;
         let (level_before, halted_before) = (counters.level, counters.halted);
         (counters.level, counters.halted) = (level, halted.is_some());
@@ -126,12 +126,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_line_comes_at_once_and_then_once_a_minute_with_all_that_came_between() {
-        assert_eq!(line_due(None, 3, 1000), ((1000, 0), Some(3)));
-        assert_eq!(line_due(Some((1000, 0)), 5, 1001), ((1000, 5), None));
-        assert_eq!(line_due(Some((1000, 5)), 2, 60_999), ((1000, 7), None));
-        assert_eq!(line_due(Some((1000, 7)), 1, 61_000), ((61_000, 0), Some(8)));
-        assert_eq!(line_due(Some((1000, 7)), 0, 999), ((999, 0), Some(7)), "a clock of before was ahead");
-        assert_eq!(line_due(Some((1000, 0)), 0, 99_000), ((1000, 0), Some(0)));
+    fn first_event_is_immediate_and_later_ones_are_aggregated_per_minute() {
+        assert_eq!(rate_limit_event(None, 3, 1000), ((1000, 0), Some(3)));
+        assert_eq!(rate_limit_event(Some((1000, 0)), 5, 1001), ((1000, 5), None));
+        assert_eq!(rate_limit_event(Some((1000, 5)), 2, 60_999), ((1000, 7), None));
+        assert_eq!(rate_limit_event(Some((1000, 7)), 1, 61_000), ((61_000, 0), Some(8)));
+        assert_eq!(
+            rate_limit_event(Some((1000, 7)), 0, 999),
+            ((999, 0), Some(7)),
+            "a clock of before was ahead"
+        );
+        assert_eq!(rate_limit_event(Some((1000, 0)), 0, 99_000), ((1000, 0), Some(0)));
     }
 }

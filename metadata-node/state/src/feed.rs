@@ -40,7 +40,7 @@ impl FeedRing {
     }
 
     /// Returns the items after `position`, or `None` if `position` has been evicted or is in the future.
-    pub(crate) fn items_behind(&self, position: u64) -> Option<impl Iterator<Item = &FeedItem>> {
+    pub(crate) fn items_after(&self, position: u64) -> Option<impl Iterator<Item = &FeedItem>> {
         if position < self.base || position > self.last {
             return None;
         }
@@ -88,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn pages_join_to_everything_and_the_late_are_told() {
+    fn pages_cover_all_items_and_lagging_readers_get_behind() {
         let mut ring = FeedRing::new(10);
         for i in 0..200u64 {
             ring.push(11 + i, (0..100).map(|k| chunk(i as u32 * 100 + k)));

@@ -98,7 +98,7 @@ impl State {
     }
 
     /// Marks the state database as corrupt, so that the next start rebuilds it.
-    fn condemn(&self, error: &StoreError) {
+    fn mark_corrupt(&self, error: &StoreError) {
         if self.damaged.set(error.clone()).is_ok() {
             tracing::error!(%error, "the state database is corrupt");
             self.store.distrust();
@@ -115,7 +115,7 @@ impl State {
         *self.clock.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn show_clock(&self, clock: Clock) {
+    fn publish_clock(&self, clock: Clock) {
         *self.clock.lock().unwrap_or_else(PoisonError::into_inner) = clock;
     }
 
@@ -226,7 +226,7 @@ impl State {
         let mut derived = self.write();
         self.store.swap_in()?;
         *derived = loaded;
-        self.show_clock(derived.counters.clock);
+        self.publish_clock(derived.counters.clock);
         drop(derived);
         drop(still);
         self.store.tidy();
@@ -239,7 +239,7 @@ impl State {
 ///
 /// `begin_epoch` uses versions derived from the clock, at this many per millisecond. A larger step could
 /// overtake those, and two restores of one snapshot would then use the same versions.
-const VERSIONS_AHEAD: u64 = 1 << 16;
+const RESTORE_VERSION_STEP: u64 = 1 << 16;
 
 impl State {
     /// Prepares state that was loaded from a snapshot file to start a new metadata incarnation.
@@ -255,7 +255,7 @@ impl State {
         // Only the nodes' own clocks can tell how old the snapshot is.
         derived.counters.clock.may_jump = true;
         derived.counters.feed_epoch = NO_EPOCH;
-        derived.counters.topology_version += VERSIONS_AHEAD;
+        derived.counters.topology_version += RESTORE_VERSION_STEP;
         // Slots may have moved since the snapshot, and their previous disks may have dropped the pieces. So
         // every disk must re-verify its placement groups, and no move source counts. Versions are raised so
         // that no stored piece has a newer replica set version than those handed out from here on.
@@ -263,7 +263,7 @@ impl State {
         for (&pool, table) in &derived.topology.pools {
             for (number, row) in table.rows.iter().enumerate() {
                 let mut row = row.clone();
-                row.version += VERSIONS_AHEAD;
+                row.version += RESTORE_VERSION_STEP;
                 row.dirty_at
                     .iter_mut()
                     .for_each(|mark| *mark = Some(mark.unwrap_or(wmall_proto::pg::UNVERIFIED)));
@@ -288,7 +288,7 @@ impl State {
         changes.extend(derived.join_tokens.keys().map(|id| (keys::token(id), None)));
         self.walks.change(&*self.store, changes)?;
         *derived = Derived::load(&*self.store)?;
-        self.show_clock(derived.counters.clock);
+        self.publish_clock(derived.counters.clock);
         Ok(())
     }
 }

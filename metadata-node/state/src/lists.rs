@@ -21,7 +21,7 @@ use crate::txn::decode;
 use crate::{State, keys};
 
 /// An orphaned list with at most this many chunks is released immediately instead of being queued.
-const RELEASED_AT_ONCE: u64 = 32;
+const MAX_INLINE_RELEASE: u64 = 32;
 
 /// Maximum number of queued lists that the garbage collector reads per call.
 const PAGE: usize = 256;
@@ -60,7 +60,7 @@ pub(crate) fn places(ids: &[ChunkId]) -> std::collections::BTreeMap<ChunkId, u64
 
 impl Context<'_> {
     /// Stores a chunk list and returns its number. The caller must already have added the chunks' references.
-    pub(crate) fn keep_list(&mut self, ids: &Vec<ChunkId>) -> u64 {
+    pub(crate) fn store_list(&mut self, ids: &Vec<ChunkId>) -> u64 {
         self.derived.counters.next_list += 1;
         let list = self.derived.counters.next_list;
         self.txn.put(keys::list(list), ids);
@@ -69,8 +69,8 @@ impl Context<'_> {
 
     /// Disposes of a chunk list that has lost its owner. Releases a short list immediately, and queues a long
     /// one.
-    pub(crate) fn let_list_go(&mut self, list: u64, chunks: u64, pools: &[PoolId]) -> Result<(), StoreError> {
-        if chunks <= RELEASED_AT_ONCE {
+    pub(crate) fn orphan_list(&mut self, list: u64, chunks: u64, pools: &[PoolId]) -> Result<(), StoreError> {
+        if chunks <= MAX_INLINE_RELEASE {
             return self.release_list(list, pools);
         }
         self.txn.put(keys::release(list), &Release { pools: pools.to_vec(), chunks });

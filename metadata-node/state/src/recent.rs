@@ -93,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn a_version_of_a_while_ago_is_brought_up_and_an_unknown_one_is_not() {
+    fn recent_versions_get_a_delta_and_unknown_ones_do_not() {
         let (mut recent, mut map, key) = (RecentDeltas::new(10), map(16), |n| (PoolId(1), PgId(n)));
         map.version = 10;
         let mut versions = vec![map.clone()];
@@ -136,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn most_of_the_map_and_too_many_changes_are_no_changes() {
+    fn no_delta_if_most_rows_changed_or_the_log_overflowed() {
         let (mut recent, mut map) = (RecentDeltas::new(0), map(4));
         for n in 0..3 {
             map.version += 1;

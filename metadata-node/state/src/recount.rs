@@ -19,7 +19,7 @@ use crate::staged::StagedPart;
 use crate::txn::decode;
 
 /// Maximum number of inconsistencies reported.
-const MAX_TROUBLES: usize = 100;
+const MAX_INCONSISTENCIES: usize = 100;
 
 /// Result of a consistency check of the metadata.
 #[derive(Debug, Clone, Default, PartialEq, Eq, serde::Serialize, JsonSchema)]
@@ -144,7 +144,7 @@ impl Auditor {
     pub fn finish(self) -> Audit {
         let mut troubles = Vec::new();
         let mut check = |what: &str, says: u64, counted: u64| {
-            if says != counted && troubles.len() < MAX_TROUBLES {
+            if says != counted && troubles.len() < MAX_INCONSISTENCIES {
                 troubles.push(format!("{what}: expected {says}, but counted {counted}"));
             }
         };

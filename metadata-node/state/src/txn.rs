@@ -10,8 +10,8 @@ use wmall_proto::codec;
 /// Number of keys read per scan.
 const PAGE: usize = 256;
 /// Maximum number of entries in the read cache, and maximum size in bytes of a cached value.
-const REMEMBERED: usize = 8192;
-const SHORT_VALUE: usize = 256;
+const READ_CACHE_ENTRIES: usize = 8192;
+const MAX_CACHED_VALUE_BYTES: usize = 256;
 
 pub(crate) struct Txn<'a> {
     store: &'a dyn Store,
@@ -34,10 +34,10 @@ impl<'a> Txn<'a> {
         }
         let stored = self.store.get(key)?;
         let value = stored.as_deref().map(decode).transpose();
-        if read.len() >= REMEMBERED {
+        if read.len() >= READ_CACHE_ENTRIES {
             read.clear();
         }
-        if stored.as_ref().is_none_or(|bytes| bytes.len() <= SHORT_VALUE) {
+        if stored.as_ref().is_none_or(|bytes| bytes.len() <= MAX_CACHED_VALUE_BYTES) {
             read.insert(key.to_vec(), stored);
         }
         value

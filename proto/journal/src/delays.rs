@@ -96,14 +96,14 @@ impl Delays {
     }
 
     /// Returns how long the write in progress has been running, or zero if there is none.
-    pub(crate) fn under_way(&self, now: Instant) -> Duration {
+    pub(crate) fn write_in_progress_for(&self, now: Instant) -> Duration {
         self.lock().begun.map_or(Duration::ZERO, |begun| now.saturating_duration_since(begun))
     }
 
     /// Returns the second-highest latency of the last minute, or the age of the write in progress if that is
     /// higher.
     pub(crate) fn slow(&self, now: Instant) -> Duration {
-        let (second, under_way) = (self.second(now), self.under_way(now));
+        let (second, under_way) = (self.second(now), self.write_in_progress_for(now));
         self.lock().second_longest((second + 1).saturating_sub(MINUTE)..second + 1).max(under_way)
     }
 
@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn a_hiccup_is_none_and_two_are_told_until_a_minute_has_passed() {
+    fn one_spike_is_ignored_and_two_are_reported_for_a_minute() {
         let start = Instant::now();
         let at = |after: u64| start + ms(after);
         let delays = Delays::new(start);
@@ -150,15 +150,15 @@ mod tests {
     }
 
     #[test]
-    fn one_that_hangs_is_told_while_it_does() {
+    fn hung_write_is_reported_while_in_progress() {
         let start = Instant::now();
         let delays = Delays::new(start);
         delays.begin(start);
         assert_eq!(delays.slow(start + Duration::from_secs(20)), Duration::from_secs(20));
-        assert_eq!(delays.under_way(start + Duration::from_secs(20)), Duration::from_secs(20));
+        assert_eq!(delays.write_in_progress_for(start + Duration::from_secs(20)), Duration::from_secs(20));
         delays.end(start + Duration::from_secs(20));
         assert_eq!(delays.slow(start + Duration::from_secs(20)), Duration::ZERO);
-        assert_eq!(delays.under_way(start + Duration::from_secs(20)), Duration::ZERO);
+        assert_eq!(delays.write_in_progress_for(start + Duration::from_secs(20)), Duration::ZERO);
     }
 
     #[test]

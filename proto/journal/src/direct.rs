@@ -42,7 +42,7 @@ impl Direct {
         let length: usize = parts.iter().map(Bytes::len).sum();
         let head = (PAGE - (offset % PAGE as u64) as usize) % PAGE;
         let middle = length.saturating_sub(head) / PAGE * PAGE;
-        if middle == 0 || self.way_into(number, file).is_none() {
+        if middle == 0 || self.direct_handle(number, file).is_none() {
             return Ok((length, 0));
         }
         if self.buffer.is_empty() {
@@ -50,7 +50,7 @@ impl Direct {
         }
         let aligned = self.buffer.as_ptr().align_offset(PAGE);
         let Some((_, Some(way))) = &self.open else { return Ok((length, 0)) };
-        let mut rest = Rest { parts, at: 0 };
+        let mut rest = PartsCursor { parts, at: 0 };
         rest.skip(head);
         let mut done = 0;
         while done < middle {
@@ -76,13 +76,13 @@ impl Direct {
     }
 
     /// Closes the last file written. A deleted file frees its space only once every handle to it is closed.
-    pub(crate) fn let_go(&mut self) {
+    pub(crate) fn close_file(&mut self) {
         self.open = None;
     }
 
     /// Returns an `O_DIRECT` handle for an open file. Reopens it through `/proc`, which works even after a
     /// rename.
-    fn way_into(&mut self, number: u64, file: &File) -> Option<&File> {
+    fn direct_handle(&mut self, number: u64, file: &File) -> Option<&File> {
         if self.open.as_ref().is_none_or(|(known, _)| *known != number) {
             let path = format!("/proc/self/fd/{}", file.as_raw_fd());
             let way = OpenOptions::new().write(true).custom_flags(OFlags::DIRECT.bits() as i32).open(path);
@@ -96,13 +96,13 @@ impl Direct {
 }
 
 /// A forward-only cursor over a list of buffers.
-struct Rest<'a> {
+struct PartsCursor<'a> {
     parts: &'a [Bytes],
     /// Bytes of the first buffer that have been consumed.
     at: usize,
 }
 
-impl Rest<'_> {
+impl PartsCursor<'_> {
     fn skip(&mut self, mut count: usize) {
         while let Some(first) = self.parts.first() {
             let left = first.len() - self.at;
@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_system_without_such_writes_leaves_all_to_the_usual_ones() {
+    fn falls_back_to_buffered_writes_without_o_direct() {
         let parts = [Bytes::from(vec![1; 1 << 20])];
         let file = File::open("/proc/self/status").unwrap();
         let left = Direct::default().write((1, &file), &parts, 0).unwrap();
@@ -176,7 +176,7 @@ mod tests {
             let all = content(lengths.iter().sum());
             let mut at = 0;
             let parts: Vec<Bytes> = lengths.iter().map(|n| { at += n; Bytes::copy_from_slice(&all[at - n..at]) }).collect();
-            let mut rest = Rest { parts: &parts, at: 0 };
+            let mut rest = PartsCursor { parts: &parts, at: 0 };
             let skip = skip.min(all.len());
             rest.skip(skip);
             let mut seen = Vec::new();

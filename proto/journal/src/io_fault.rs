@@ -50,7 +50,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn errors_are_told_apart_by_whose_they_are() {
+    fn errors_are_classified_by_cause() {
         let of = |errno: Errno| IoFault::of(&errno.into());
         for errno in [Errno::IO, Errno::NODATA, Errno::BADMSG] {
             assert_eq!(of(errno), IoFault::Medium);

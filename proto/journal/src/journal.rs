@@ -13,7 +13,7 @@ use crate::format::{
 };
 use crate::options::{Completion, Options, Record};
 use crate::position::Position;
-use crate::recover::{Damage, Visitor, pass_over, recover};
+use crate::recover::{Damage, Visitor, recover, skip_damage};
 use crate::scan::{Found, Scanner, Step};
 use crate::segment::Segments;
 use crate::writer::{Append, Limits, Queue, Writer};
@@ -170,7 +170,7 @@ impl Journal {
         let mut scanner = Scanner::new(&opened, salt, segment, SEGMENT_HEADER, false)?;
         loop {
             let position = Position { segment, offset: scanner.offset };
-            match scanner.look()? {
+            match scanner.peek()? {
                 Step::Record(header) => {
                     if header.kind != KIND_MARK {
                         visit(scanner.found(position, &header))
@@ -179,7 +179,7 @@ impl Journal {
                     scanner.offset += header.size();
                 }
                 Step::Seal => return Ok(()),
-                Step::Nothing => pass_over(&mut scanner, segment, &mut damaged)?,
+                Step::Nothing => skip_damage(&mut scanner, segment, &mut damaged)?,
             }
             if scanner.offset >= scanner.size() {
                 return Ok(());
@@ -228,7 +228,7 @@ impl Journal {
 
     /// Returns how long the write in progress has been running, or zero if there is none.
     pub fn write_under_way(&self) -> Duration {
-        self.writes.under_way(Instant::now())
+        self.writes.write_in_progress_for(Instant::now())
     }
 
     /// Returns the error that fenced the journal, if any.

@@ -97,7 +97,7 @@ impl Disk for RealDisk {
     }
 
     fn remove(&self, name: &str) -> io::Result<()> {
-        self.direct.lock().unwrap_or_else(PoisonError::into_inner).let_go();
+        self.direct.lock().unwrap_or_else(PoisonError::into_inner).close_file();
         std::fs::remove_file(self.folder.join(name))
     }
 

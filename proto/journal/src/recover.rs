@@ -28,13 +28,13 @@ use crate::io_fault::is_unreadable;
 use crate::options::{BATCH_BYTES, Options};
 use crate::position::Position;
 use crate::retired::Retired;
-use crate::scan::{Found, PIECE, Scanner, Step};
+use crate::scan::{Found, IO_BLOCK, Scanner, Step};
 use crate::segment::{Segment, Segments, Tail};
 
 /// Maximum distance in bytes that a partly written batch can extend past a bad record.
 const TORN_REACH: u64 = BATCH_BYTES + record_size(MAX_META, MAX_PAYLOAD);
 
-/// Bytes zeroed per write. A multiple of `PIECE`.
+/// Bytes zeroed per write. A multiple of `IO_BLOCK`.
 const CLEAR_STEP: u64 = 1 << 20;
 
 /// Damage that a replay or a scan skipped.
@@ -87,7 +87,7 @@ pub(crate) fn recover(
         let Some(salt) = salt else {
             // Without the salt, the segment's records cannot be verified and none can be added. Report the
             // loss only if the segment is to be replayed; the owner already knows the earlier ones.
-            let size = lose_segment(&segment, number, last || from.segment <= number, visitor)?;
+            let size = report_lost_segment(&segment, number, last || from.segment <= number, visitor)?;
             let salt = Salt::of(&[0; 16]);
             tail = last.then(|| Tail { segment: number, file: segment.file, salt, offset: size, size });
             continue;
@@ -133,7 +133,7 @@ fn read_header(
     }
     let [first, second] = found;
     // If the block that contains the footer is unreadable, records cannot be written into it.
-    let footer = size.saturating_sub(SEGMENT_FOOTER) / PIECE * PIECE;
+    let footer = size.saturating_sub(SEGMENT_FOOTER) / IO_BLOCK * IO_BLOCK;
     let appendable = match file.read_vec(footer, (size - footer) as usize) {
         Err(error) if is_unreadable(&error) => false,
         read => read.map(|_| true)?,
@@ -146,7 +146,7 @@ fn read_header(
 
 /// Handles a segment that has lost both headers. The whole segment is a gap, which is reported if
 /// `is_replayed` is set. Returns the end offset of the record area.
-fn lose_segment(
+fn report_lost_segment(
     segment: &Segment,
     number: u64,
     is_replayed: bool,
@@ -226,7 +226,7 @@ fn replay_segment(
     let tail = |offset, size| Some(Tail { segment, file: opened.file.clone(), salt, offset, size });
     loop {
         let position = Position { segment, offset: scanner.offset };
-        match scanner.look()? {
+        match scanner.peek()? {
             Step::Record(header) => {
                 if header.kind != KIND_MARK {
                     (visitor.replay)(scanner.found(position, &header))
@@ -241,7 +241,7 @@ fn replay_segment(
             Step::Nothing => {
                 let ending = match last {
                     _ if scanner.met_unreadable() => Ending::Unreadable,
-                    true => torn_or_rotten(&mut scanner)?,
+                    true => classify_tail(&mut scanner)?,
                     false => Ending::Rotten(position.offset),
                 };
                 match (ending, &mut visitor.damaged) {
@@ -250,7 +250,7 @@ fn replay_segment(
                         return Ok(tail(position.offset, scanner.size()));
                     }
                     (Ending::Rotten(_) | Ending::Unreadable, Some(damaged)) => {
-                        pass_over(&mut scanner, segment, damaged)?
+                        skip_damage(&mut scanner, segment, damaged)?
                     }
                     (Ending::Rotten(witness), None) => return Err(rotten(position, witness)),
                     (Ending::Unreadable, None) => {
@@ -291,7 +291,7 @@ fn rotten(position: Position, witness: u64) -> OpenError {
 
 /// Reports the damage at the scanner's offset and skips it. Moves to the end of the record if its header is
 /// valid, otherwise to the next valid header, otherwise to the end of the segment.
-pub(crate) fn pass_over(
+pub(crate) fn skip_damage(
     scanner: &mut Scanner,
     segment: u64,
     damaged: &mut dyn FnMut(Damage<'_>),
@@ -315,7 +315,7 @@ pub(crate) fn pass_over(
 
 /// Classifies an invalid position by scanning the bytes after it. A record that was written after the
 /// position became durable proves corruption. Anything else is the remains of an unacknowledged batch.
-fn torn_or_rotten(scanner: &mut Scanner) -> Result<Ending, OpenError> {
+fn classify_tail(scanner: &mut Scanner) -> Result<Ending, OpenError> {
     let tail = scanner.offset;
     let end = scanner.size().min(tail + TORN_REACH);
     let mut dirty_end = tail;
@@ -325,7 +325,7 @@ fn torn_or_rotten(scanner: &mut Scanner) -> Result<Ending, OpenError> {
         if word.is_none() {
             // Overwrite the whole unreadable block, so that the disk remaps it. Skip the last block: it
             // contains the footer, and its segment is about to be sealed anyway.
-            let whole = at / PIECE * PIECE + PIECE;
+            let whole = at / IO_BLOCK * IO_BLOCK + IO_BLOCK;
             dirty_end = if whole <= scanner.size() { whole } else { dirty_end };
         } else if word.is_some_and(|w| w.iter().any(|&b| b != 0)) {
             dirty_end = at + ALIGN;
@@ -352,7 +352,7 @@ fn clear(file: &Arc<dyn DiskFile>, tail: u64, dirty_end: u64) -> Result<(), Open
         while at < dirty_end {
             // Every step after the first is block-aligned, so that an unreadable block is overwritten either
             // completely or not at all.
-            let n = (at / PIECE * PIECE + CLEAR_STEP).min(dirty_end) - at;
+            let n = (at / IO_BLOCK * IO_BLOCK + CLEAR_STEP).min(dirty_end) - at;
             file.write_at(&[zeros.slice(..n as usize)], at)?;
             at += n;
         }

@@ -22,7 +22,7 @@ const READ_AHEAD: usize = 256 << 10;
 
 /// Size in bytes of the blocks in which a failed read is retried. This is the smallest unit in which disks
 /// fail.
-pub(crate) const PIECE: u64 = 4096;
+pub(crate) const IO_BLOCK: u64 = 4096;
 /// Maximum number of unreadable blocks in one segment.
 const MAX_UNREADABLE: usize = 1024;
 
@@ -110,13 +110,13 @@ impl Scanner {
     }
 
     /// Examines the current offset without advancing.
-    pub(crate) fn look(&mut self) -> io::Result<Step> {
+    pub(crate) fn peek(&mut self) -> io::Result<Step> {
         self.met_unreadable = false;
         let here = self.record_at(self.offset)?;
         let Some(header) = here.filter(|h| h.durable_before <= h.position.offset) else {
             return Ok(Step::Nothing);
         };
-        if self.verify_payload && !self.payload_checks_out(&header)? {
+        if self.verify_payload && !self.payload_is_valid(&header)? {
             return Ok(Step::Nothing);
         }
         Ok(if header.kind == KIND_SEAL { Step::Seal } else { Step::Record(header) })
@@ -154,7 +154,7 @@ impl Scanner {
         Ok(Some(header))
     }
 
-    fn payload_checks_out(&mut self, header: &RecordHeader) -> io::Result<bool> {
+    fn payload_is_valid(&mut self, header: &RecordHeader) -> io::Result<bool> {
         let start = header.position.offset + header.payload_start();
         let mut left = header.payload_length;
         let (mut at, mut crc) = (start, 0);
@@ -180,7 +180,7 @@ impl Scanner {
             self.window.resize(want, 0);
             self.window_start = at;
             match self.file.read_at(&mut self.window, at) {
-                Err(error) if is_unreadable(&error) => self.read_in_pieces(&error)?,
+                Err(error) if is_unreadable(&error) => self.read_in_blocks(&error)?,
                 read => read?,
             }
         }
@@ -206,20 +206,20 @@ impl Scanner {
 
     /// Returns whether the range overlaps a block that is known to be unreadable.
     pub(crate) fn is_unreadable(&self, at: u64, n: usize) -> bool {
-        let first = at / PIECE * PIECE;
+        let first = at / IO_BLOCK * IO_BLOCK;
         n > 0 && self.unreadable.range(first..at + n as u64).next().is_some()
     }
 
-    fn read_in_pieces(&mut self, why: &io::Error) -> io::Result<()> {
+    fn read_in_blocks(&mut self, why: &io::Error) -> io::Result<()> {
         let (start, end) = (self.window_start, self.window_start + self.window.len() as u64);
         let mut at = start;
         while at < end {
-            let next = (at / PIECE * PIECE + PIECE).min(end);
+            let next = (at / IO_BLOCK * IO_BLOCK + IO_BLOCK).min(end);
             let piece = &mut self.window[(at - start) as usize..(next - start) as usize];
             match self.file.read_at(piece, at) {
                 Err(error) if is_unreadable(&error) => {
                     piece.fill(0);
-                    if self.unreadable.insert(at / PIECE * PIECE) {
+                    if self.unreadable.insert(at / IO_BLOCK * IO_BLOCK) {
                         tracing::error!(%error, segment = self.segment, at, "the disk cannot read a block of a journal segment");
                     }
                     if self.unreadable.len() > MAX_UNREADABLE {

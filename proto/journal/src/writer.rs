@@ -29,7 +29,7 @@ const SMALL_BATCH: u64 = 256 << 10;
 /// batches would all be written twice.
 const SMALL_MEAN: u64 = 128 << 10;
 /// Smoothing factor of the mean batch size: the latest batch has a weight of one in this many.
-const MEAN_OVER: u64 = 8;
+const MEAN_SMOOTHING: u64 = 8;
 /// Minimum size in bytes of a cold record that is written with direct I/O.
 const DIRECT_IO_MIN_BYTES: u64 = 192 << 10;
 /// Bytes of zeros to write ahead of the tail.
@@ -273,7 +273,7 @@ impl Writer {
         // To avoid that cost, small batches write zeros ahead once every few hundred batches and then
         // overwrite them.
         let mut zeroed = self.zeroed.max(offset);
-        self.mean_batch = (self.mean_batch * (MEAN_OVER - 1) + offset - start) / MEAN_OVER;
+        self.mean_batch = (self.mean_batch * (MEAN_SMOOTHING - 1) + offset - start) / MEAN_SMOOTHING;
         if offset > self.zeroed && offset - start < SMALL_BATCH && self.mean_batch < SMALL_MEAN {
             let ahead = ZERO_AHEAD.min(tail.size - offset);
             runs.warm(offset).push(Bytes::from(vec![0; ahead as usize]));

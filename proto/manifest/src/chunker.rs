@@ -4,7 +4,7 @@ use bytes::{BufMut, Bytes, BytesMut, buf::Limit};
 
 /// Initial buffer size in bytes. A small file avoids allocating a whole chunk, and a large file copies these
 /// bytes once.
-const FIRST_ROOM: usize = 64 << 10;
+const INITIAL_BUFFER_BYTES: usize = 64 << 10;
 
 /// Buffers bytes until a chunk is full. The caller reads directly into [`Chunker::room`].
 #[derive(Debug)]
@@ -23,8 +23,8 @@ impl Chunker {
 
     /// Returns buffer space for the rest of the current chunk, or for part of it.
     pub fn room(&mut self) -> Limit<&mut BytesMut> {
-        let is_small = self.total == 0 && self.buffer.len() < FIRST_ROOM;
-        let end = if is_small { self.chunk_size.min(FIRST_ROOM) } else { self.chunk_size };
+        let is_small = self.total == 0 && self.buffer.len() < INITIAL_BUFFER_BYTES;
+        let end = if is_small { self.chunk_size.min(INITIAL_BUFFER_BYTES) } else { self.chunk_size };
         let missing = end - self.buffer.len();
         self.buffer.reserve(missing);
         (&mut self.buffer).limit(missing)

@@ -7,6 +7,7 @@
 #![warn(missing_docs)]
 
 mod block;
+mod buffer_pool;
 mod chunker;
 mod erasure;
 mod error;
@@ -17,7 +18,6 @@ mod outline;
 mod part_hasher;
 mod proof;
 mod slice;
-mod spare;
 mod stripe;
 
 pub use block::{Block, begins_block, file_of_one_chunk, has_blocks, may_be_block};

@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn a_part_too_few_or_too_many_is_no_file() {
+    fn outline_with_wrong_count_or_order_is_rejected() {
         let chunks: Vec<ChunkId> = (0..3u8).map(|n| ChunkId::of(&[n])).collect();
         let size = 3 * u64::from(MIN_CHUNK_SIZE);
         let id = Manifest::new(size, MIN_CHUNK_SIZE, chunks.clone()).unwrap().id();

@@ -223,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn bytes_are_held_against_the_chunk_and_its_length() {
+    fn verify_bytes_checks_hash_and_length() {
         let bytes = vec![7u8; 65_536];
         let m = Manifest::new(65_536, 65_536, vec![ChunkId::of(&bytes)]).unwrap();
         let proof = m.prove(0).unwrap();

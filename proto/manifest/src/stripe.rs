@@ -9,9 +9,9 @@ use bytes::Bytes;
 use wmall_proto::Scheme;
 use wmall_proto::chunk::PieceDigest;
 
+use crate::buffer_pool;
 use crate::erasure::{ErasureCode, gf256};
 use crate::error::StripeError;
-use crate::spare;
 
 /// Encoder and decoder for the chunks of one Reed-Solomon scheme.
 pub struct Stripe {
@@ -45,10 +45,10 @@ impl Stripe {
         let length: usize = parts.iter().map(Bytes::len).sum();
         let each = length.div_ceil(self.data);
         let mut pieces: Vec<Bytes> = (0..self.data).map(|i| piece_of(parts, i * each, each)).collect();
-        let mut parity: Vec<Vec<u8>> = (0..self.parity).map(|_| spare::buffer(each)).collect();
+        let mut parity: Vec<Vec<u8>> = (0..self.parity).map(|_| buffer_pool::buffer(each)).collect();
         let data: Vec<&[u8]> = pieces.iter().map(|piece| &piece[..]).collect();
         self.code.encode(&data, &mut parity)?;
-        pieces.extend(parity.into_iter().map(spare::lend));
+        pieces.extend(parity.into_iter().map(buffer_pool::lend));
         Ok(pieces)
     }
 

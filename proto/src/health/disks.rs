@@ -3,7 +3,7 @@
 use super::{SLOW_DISK_FLOOR_MS, SLOW_DISK_MS, SLOW_DISK_TIMES};
 use crate::status::{ClusterStatus, DiskStatus, NodeState, NodeStatus};
 
-pub(super) fn is_heard(node: &NodeStatus) -> bool {
+pub(super) fn is_responding(node: &NodeStatus) -> bool {
     node.state == NodeState::Up && node.silent_ms.is_some()
 }
 
@@ -22,7 +22,7 @@ pub(super) fn disks(
 /// Lists the disks that are slow in absolute terms, or compared with at least two other disks. Disks that
 /// have not been busy for ten minutes are left out of the comparison.
 pub(super) fn slow_disks(status: &ClusterStatus) -> Option<String> {
-    let heard = status.nodes.iter().filter(|node| is_heard(node)).flat_map(|node| &node.disks);
+    let heard = status.nodes.iter().filter(|node| is_responding(node)).flat_map(|node| &node.disks);
     let mut delays: Vec<u64> = heard.map(|disk| disk.delay_ms).filter(|delay| *delay > 0).collect();
     delays.sort_unstable();
     let median = delays.get(delays.len().saturating_sub(1) / 2).copied().unwrap_or_default();
@@ -30,7 +30,7 @@ pub(super) fn slow_disks(status: &ClusterStatus) -> Option<String> {
     disks(status, "slow disks", |node, disk| {
         let ms = disk.delay_ms;
         match ms {
-            _ if !is_heard(node) => None,
+            _ if !is_responding(node) => None,
             SLOW_DISK_MS.. => Some(format!(" ({ms} ms)")),
             _ if delays.len() > 2 && ms > others => Some(format!(" ({ms} ms, median {median} ms)")),
             _ => None,

@@ -2,10 +2,12 @@
 //!
 //! To add a check, add an entry here, a line in docs/health.md (a test prints it), and a case in `tests.rs`.
 
-use super::disks::{disks, is_heard, slow_disks};
-use super::room::{backup_low, capacity_after_loss, layout_waiting, metadata_full, metadata_low};
+use super::disks::{disks, is_responding, slow_disks};
+use super::processes::{
+    buffers_small, certificates_expiring, nodes_flapping, settings_changed, version_skew,
+};
+use super::space::{backup_low, capacity_after_loss, layout_waiting, metadata_full, metadata_low};
 use super::spans::{signed, span};
-use super::upkeep::{buffers_small, certificates_end, nodes_flap, settings_changed, version_skew};
 use super::{
     BACKUP_INTERVALS, MEMBER_BEHIND, MEMBER_SILENT_MS, Promise, SOON_DAYS, Severity, UNREACHABLE_CALLS,
     WRITES_WAIT_MS,
@@ -129,7 +131,7 @@ pub const TABLE: &[Promise] = &[
         promise: "Data nodes stay up",
         known_by: "a node became unresponsive and came back at least five times in the last hour",
         advice: "check the logs of the node and its supervisor for restarts, and check its network and memory",
-        broken: nodes_flap,
+        broken: nodes_flapping,
     },
     Promise {
         code: "DISKS_FAILED",
@@ -138,7 +140,7 @@ pub const TABLE: &[Promise] = &[
         known_by: "a heartbeat reports a failed write or index, or the node started without the disk",
         advice: "check that the disks are mounted, and replace them if they are broken; their data is rebuilt \
              on other disks",
-        broken: |s| disks(s, "failed disks", |n, d| (is_heard(n) && d.failed).then(String::new)),
+        broken: |s| disks(s, "failed disks", |n, d| (is_responding(n) && d.failed).then(String::new)),
     },
     Promise {
         code: "DISKS_READ_ONLY",
@@ -148,7 +150,7 @@ pub const TABLE: &[Promise] = &[
         advice: "delete data, or add disks or nodes; run `df` on the node to see whether other files fill the \
              file system",
         broken: |s| {
-            let refuses = |n: &NodeStatus, d: &DiskStatus| is_heard(n) && !d.writable && !d.failed;
+            let refuses = |n: &NodeStatus, d: &DiskStatus| is_responding(n) && !d.writable && !d.failed;
             disks(s, "disks that are full and reject writes", |n, d| refuses(n, d).then(String::new))
         },
     },
@@ -186,7 +188,7 @@ pub const TABLE: &[Promise] = &[
         broken: |s| {
             let late =
                 |d: &DiskStatus| (d.scrub_late_ms > 0).then(|| format!(" by {}", span(d.scrub_late_ms)));
-            disks(s, "scrubs are overdue", |n, d| if is_heard(n) { late(d) } else { None })
+            disks(s, "scrubs are overdue", |n, d| if is_responding(n) { late(d) } else { None })
         },
     },
     Promise {
@@ -395,7 +397,7 @@ pub const TABLE: &[Promise] = &[
         known_by: "a node reports that less than a quarter of its certificate's validity period remains",
         advice: "check the node's log for why renewal fails, or issue a certificate manually with `wmall \
              cluster issue`",
-        broken: certificates_end,
+        broken: certificates_expiring,
     },
     Promise {
         code: "BUFFERS_SMALL",

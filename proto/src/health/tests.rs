@@ -298,7 +298,7 @@ fn at(status: &mut ClusterStatus, level: CapacityLevel, ppm: u64) {
 }
 
 #[test]
-fn each_promise_can_be_broken_and_its_code_comes_and_goes() {
+fn each_check_reports_its_finding() {
     for (code, breaks, what) in BROKEN {
         let mut status = fine();
         assert_eq!(health(&status), [], "a healthy cluster");
@@ -314,7 +314,7 @@ fn each_promise_can_be_broken_and_its_code_comes_and_goes() {
 }
 
 #[test]
-fn a_disk_is_slow_beside_the_others() {
+fn disk_is_slow_relative_to_the_median() {
     let mut status = fine();
     status.nodes.push(node("data-3", 7003));
     let told = |status: &mut ClusterStatus, delays: [u64; 3]| {
@@ -329,7 +329,7 @@ fn a_disk_is_slow_beside_the_others() {
 }
 
 #[test]
-fn nothing_is_said_of_what_the_leader_cannot_know() {
+fn unknown_or_stale_values_raise_no_findings() {
     let mut status = fine();
     // A full, slow disk on a node that this leader has not seen yet, and then on a node that is down.
     status.nodes[0].silent_ms = None;

@@ -16,7 +16,7 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 const PATH: &str = "/v1/traces";
 
 /// The exporter for the current collector. `None` while spans are not collected.
-static PRESENT: Mutex<Option<Arc<SpanExporter>>> = Mutex::new(None);
+static CURRENT_EXPORTER: Mutex<Option<Arc<SpanExporter>>> = Mutex::new(None);
 /// The OpenTelemetry resource attributes that identify this process.
 pub(crate) static PROCESS: OnceLock<Resource> = OnceLock::new();
 
@@ -55,16 +55,16 @@ pub(crate) fn send_to(collector: Option<SpanExporter>) {
         }
         Arc::new(collector)
     });
-    *PRESENT.lock().unwrap_or_else(PoisonError::into_inner) = collector;
+    *CURRENT_EXPORTER.lock().unwrap_or_else(PoisonError::into_inner) = collector;
 }
 
 /// An exporter that forwards spans to the current collector.
 #[derive(Debug)]
-pub(crate) struct ToPresent;
+pub(crate) struct ForwardingExporter;
 
-impl Exporter for ToPresent {
+impl Exporter for ForwardingExporter {
     async fn export(&self, batch: Vec<SpanData>) -> OTelSdkResult {
-        let present = PRESENT.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let present = CURRENT_EXPORTER.lock().unwrap_or_else(PoisonError::into_inner).clone();
         match present {
             Some(collector) => collector.export(batch).await,
             None => Ok(()),

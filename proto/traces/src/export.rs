@@ -14,7 +14,7 @@ use tracing_subscriber::Layer;
 use tracing_subscriber::filter::Targets;
 use tracing_subscriber::registry::LookupSpan;
 
-use crate::collector::{PROCESS, ToPresent, collector, send_to};
+use crate::collector::{ForwardingExporter, PROCESS, collector, send_to};
 use crate::request::RequestTag;
 use crate::{TARGET, TracesConfig};
 
@@ -29,7 +29,7 @@ const EXPORTER: &str = "OTEL_TRACES_EXPORTER";
 /// Replaces the service name `wmall`.
 const SERVICE_NAME: &str = "OTEL_SERVICE_NAME";
 /// Maximum time that an exiting process waits for the collector.
-const LAST: Duration = Duration::from_secs(1);
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
 
 static PROVIDER: OnceLock<SdkTracerProvider> = OnceLock::new();
 /// The sampler selected in the environment, if any. It overrides `share` in the settings.
@@ -44,7 +44,7 @@ static SHARE: AtomicU64 = AtomicU64::new(0);
 
 /// Decides whether a request that starts in this process is sampled. This happens before the first span is
 /// created, so unsampled requests create no trace spans.
-pub(crate) fn is_drawn(name: &str, request: RequestTag) -> bool {
+pub(crate) fn is_sampled_request(name: &str, request: RequestTag) -> bool {
     if !is_collected() {
         return false;
     }
@@ -110,7 +110,8 @@ where
         .build();
     // The resource is set only once per process.
     let _ = PROCESS.set(resource.clone());
-    let provider = SdkTracerProvider::builder().with_batch_exporter(ToPresent).with_resource(resource);
+    let provider =
+        SdkTracerProvider::builder().with_batch_exporter(ForwardingExporter).with_resource(resource);
     // Sampling has already happened: only sampled requests have spans.
     let provider = provider.with_sampler(Sampler::AlwaysOn);
     let tracer = PROVIDER.get_or_init(|| provider.build()).tracer("wmall");
@@ -153,6 +154,6 @@ pub fn collect(config: &TracesConfig) -> Result<(), String> {
 pub fn finish() {
     if let Some(provider) = PROVIDER.get() {
         // A failed export must not fail the command.
-        let _ = provider.shutdown_with_timeout(LAST);
+        let _ = provider.shutdown_with_timeout(SHUTDOWN_TIMEOUT);
     }
 }

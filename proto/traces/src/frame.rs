@@ -16,7 +16,7 @@ use std::time::Instant;
 /// Number of shards of the frame table, to reduce lock contention.
 const SHARDS: usize = 16;
 /// Maximum number of frames that `stacks` lists.
-const MOST_LISTED: usize = 1000;
+const MAX_LISTED: usize = 1000;
 
 static NEXT: AtomicU64 = AtomicU64::new(0);
 static OPEN: [Mutex<BTreeMap<u64, Step>>; SHARDS] = [const { Mutex::new(BTreeMap::new()) }; SHARDS];
@@ -66,7 +66,7 @@ impl Drop for Frame {
 /// Formats the oldest steps in progress, grouped by task, with each task's outermost step first.
 pub fn stacks() -> String {
     let open: BTreeMap<u64, Step> = (0..SHARDS as u64).flat_map(|number| shard(number).clone()).collect();
-    let mut listed: Vec<&Step> = open.values().take(MOST_LISTED).collect();
+    let mut listed: Vec<&Step> = open.values().take(MAX_LISTED).collect();
     listed.sort_by_key(|step| step.task);
     let mut lines = format!("--- tasks: {} of {} steps in progress\n", listed.len(), open.len());
     for steps in listed.chunk_by(|one, next| one.task == next.task) {

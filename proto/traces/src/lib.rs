@@ -41,16 +41,16 @@ const REQUESTS: &str = "wmall::requests";
 pub fn begin(name: &str) -> Span {
     let request = tracing::error_span!(target: REQUESTS, "command", name);
     let traced = || tracing::debug_span!(target: TARGET, parent: &request, "request", otel.name = name);
-    let (id, span) = draw(name, traced);
+    let (id, span) = start_request(name, traced);
     id.set_own();
     id.mark(&request);
     span.unwrap_or(request)
 }
 
 /// Generates a request id, and creates the root span of its trace if the request is sampled.
-fn draw(name: &str, traced: impl FnOnce() -> Span) -> (RequestTag, Option<Span>) {
+fn start_request(name: &str, traced: impl FnOnce() -> Span) -> (RequestTag, Option<Span>) {
     let id = RequestTag::new();
-    let span = export::is_drawn(name, id).then(traced);
+    let span = export::is_sampled_request(name, id).then(traced);
     (span.as_ref().and_then(carried::trace_of).unwrap_or(id), span)
 }
 
@@ -64,7 +64,7 @@ pub fn task(name: &'static str, disk: Option<&dyn Display>, group: Option<&dyn D
     let task = Task::new(name, disk, group);
     let request = tracing::error_span!(target: REQUESTS, parent: None, "task", %task);
     let traced = || tracing::debug_span!(target: TARGET, parent: &request, "task", otel.name = name, %task);
-    let (id, span) = draw(name, traced);
+    let (id, span) = start_request(name, traced);
     id.mark(&request);
     request::mark(&request, task);
     span.unwrap_or(request)

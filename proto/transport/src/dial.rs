@@ -47,7 +47,7 @@ pub(crate) enum DialError {
 
 impl DialError {
     /// Returns whether the peer's certificate shows that it is not the intended peer.
-    fn is_of_a_stranger(&self) -> bool {
+    fn is_wrong_peer(&self) -> bool {
         // `TransportError` is detected locally. A TLS alert from the peer arrives as `ConnectionClosed`
         // instead.
         matches!(self, Self::Stranger(_) | Self::Refused(ConnectionError::TransportError(_)))
@@ -101,7 +101,7 @@ impl Resolver {
                 Err(why) => failed.push(why),
             }
         }
-        let found = in_turn(&found);
+        let found = interleave(&found);
         if found.is_empty() { Err(failed.join("; ")) } else { Ok(found) }
     }
 
@@ -156,14 +156,14 @@ impl Resolver {
 
 /// Takes the first address of each list, then the second of each, and so on, so that a name with many
 /// addresses cannot crowd out the others.
-fn in_turn(lists: &[Vec<SocketAddr>]) -> Vec<SocketAddr> {
+fn interleave(lists: &[Vec<SocketAddr>]) -> Vec<SocketAddr> {
     let longest = lists.iter().map(Vec::len).max().unwrap_or(0);
     let all = (0..longest).flat_map(|at| lists.iter().filter_map(move |list| list.get(at).copied()));
     let mut seen = HashSet::new();
     all.filter(|address| seen.insert(*address)).take(MAX_TRIED).collect()
 }
 
-/// Connects to one of `addresses` whose certificate is for `name` and which `is_meant` accepts. The address
+/// Connects to one of `addresses` whose certificate is for `name` and which `verify_peer` accepts. The address
 /// that responded last time is tried first, if it is still among them.
 pub(crate) async fn dial<T>(
     resolver: &Resolver,
@@ -171,7 +171,7 @@ pub(crate) async fn dial<T>(
     configure: &(dyn Fn(SocketAddr) -> ClientConfig + Send + Sync),
     (addresses, answered): (&[Address], Option<SocketAddr>),
     name: &str,
-    is_meant: impl Fn(&Connection) -> Result<T, RpcError>,
+    verify_peer: impl Fn(&Connection) -> Result<T, RpcError>,
 ) -> Result<(Connection, T), DialError> {
     let mut found = resolver.resolve(addresses).await.map_err(DialError::Nowhere)?;
     found.sort_by_key(|address| Some(*address) != answered);
@@ -195,7 +195,7 @@ pub(crate) async fn dial<T>(
         }
         let wait = if left.len() > 0 { deadline.min(Instant::now() + head_start) } else { deadline };
         match tokio::time::timeout_at(wait, tries.join_next()).await {
-            Ok(Some(Ok(Ok(connection)))) => match is_meant(&connection) {
+            Ok(Some(Ok(Ok(connection)))) => match verify_peer(&connection) {
                 Ok(known) => return Ok((connection, known)),
                 Err(error) => failed = Some(DialError::Stranger(error)),
             },
@@ -207,7 +207,7 @@ pub(crate) async fn dial<T>(
             // Report the timeout instead of a wrong peer at a stale address, which says nothing about the
             // address that has not responded.
             Err(_) if Instant::now() >= deadline => {
-                return Err(failed.filter(|error| !error.is_of_a_stranger()).unwrap_or(DialError::Late));
+                return Err(failed.filter(|error| !error.is_wrong_peer()).unwrap_or(DialError::Late));
             }
             Err(_) => {}
         }
@@ -219,7 +219,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_name_leads_to_its_addresses_and_an_unknown_one_is_said() {
+    async fn resolves_names_and_reports_unknown_ones() {
         let resolver = Resolver::default();
         let addresses: [Address; 2] = ["localhost:7".parse().unwrap(), "127.0.0.1:7".parse().unwrap()];
         let found = resolver.resolve(&addresses).await.unwrap();
@@ -240,7 +240,7 @@ mod tests {
     fn each_name_has_its_turn() {
         let at = |port: u16| SocketAddr::from(([127, 0, 0, 1], port));
         let many: Vec<SocketAddr> = (1..=20).map(at).collect();
-        let found = in_turn(&[many, vec![at(1), at(30)], vec![at(40)]]);
+        let found = interleave(&[many, vec![at(1), at(30)], vec![at(40)]]);
         assert_eq!(found, [1, 40, 2, 30, 3, 4, 5, 6].map(at));
     }
 }

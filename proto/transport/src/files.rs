@@ -26,7 +26,7 @@ pub(crate) fn write_private(path: &Path, content: &[u8]) -> Result<(), Authority
 }
 
 /// Removes a file if it exists.
-pub(crate) fn forget(path: &Path) -> Result<(), AuthorityError> {
+pub(crate) fn remove_if_exists(path: &Path) -> Result<(), AuthorityError> {
     match fs::remove_file(path) {
         Err(source) if source.kind() != ErrorKind::NotFound => {
             Err(AuthorityError::Write { path: path.display().to_string(), source })

@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 /// How long a caller may go without reading any of its response.
-pub(crate) const TAKING_NOTHING: Duration = Duration::from_secs(20);
+pub(crate) const READER_STALL_TIMEOUT: Duration = Duration::from_secs(20);
 
 use wmall_proto::identity::Actor;
 use wmall_proto::{ErrorCode, RpcError};
@@ -138,7 +138,7 @@ impl Client {
         self.holders.headers.place(self.holder.clone(), self.privileged)
     }
 
-    pub(crate) fn no_header(&self, refusal: Refusal) -> RpcError {
+    pub(crate) fn header_limit_error(&self, refusal: Refusal) -> RpcError {
         self.busy(refusal, "request bytes in flight", HEADERS)
     }
 
@@ -175,7 +175,7 @@ impl Answers {
     /// responses, for at most the timeout after which a stalled reader is dropped.
     pub async fn room(&self, bytes: usize) -> Result<Reservation<Holder>, RpcError> {
         let Client { holder, privileged, holders } = &self.client;
-        let waiting = holders.answers.take(holder.clone(), *privileged, bytes as u64, TAKING_NOTHING);
+        let waiting = holders.answers.take(holder.clone(), *privileged, bytes as u64, READER_STALL_TIMEOUT);
         waiting.await.map_err(|refusal| self.not_read(refusal))
     }
 

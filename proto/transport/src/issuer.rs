@@ -17,7 +17,7 @@ use wmall_proto::{ErrorCode, NodeName, Role, RpcError};
 
 use crate::certificate::{CA_FILE, CERT_FILE, CLOCK_SKEW, FORMER_FILE, KEY_FILE, cluster_of};
 use crate::error::{AuthorityError, IdentityError};
-use crate::files::{forget, write_private};
+use crate::files::{remove_if_exists, write_private};
 use crate::identity::{read, role_uri};
 
 pub(crate) const ISSUER_FILE: &str = "issuer.pem";
@@ -126,7 +126,7 @@ impl Issuer {
     ) -> Result<(), AuthorityError> {
         let key = KeyPair::generate()?;
         let certificate = self.sign(subject, &key, now)?;
-        forget(&folder.join(FORMER_FILE))?;
+        remove_if_exists(&folder.join(FORMER_FILE))?;
         write_private(&folder.join(KEY_FILE), key.serialize_pem().as_bytes())?;
         write_chain(folder, CERT_FILE, &[certificate.as_ref(), self.certificate.as_ref()])?;
         write_private(&folder.join(CA_FILE), pem(&self.ca).as_bytes())

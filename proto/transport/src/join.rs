@@ -21,23 +21,23 @@ use crate::connection_id::ephemeral_config;
 use crate::dial::{DialError, Resolver, dial};
 use crate::endpoint::BindError;
 use crate::error::{AuthorityError, IdentityError, TlsError};
-use crate::files::{forget, write_private};
+use crate::files::{remove_if_exists, write_private};
 use crate::identity::Identity;
 use crate::issuer::{pem, write_chain};
+use crate::member_errors::MemberErrors;
 use crate::room::Room;
-use crate::said::Said;
 use crate::serve::admit;
 use crate::sockets::Sockets;
 use crate::{tls, tuning};
 
-/// Maximum number of concurrent join connections. `STRANGERS` adds the limit per source address.
+/// Maximum number of concurrent join connections. `JOIN_LIMITS` adds the limit per source address.
 const MAX_CONNECTIONS: usize = 32;
-const STRANGERS: Bounds =
+const JOIN_LIMITS: Bounds =
     Bounds { room: MAX_CONNECTIONS as u64, most: MAX_CONNECTIONS as u64 / 2, kept: 8, first: 2, reserve: 0 };
 /// Timeout for a whole join connection, from handshake to response.
-const LONGEST: Duration = Duration::from_secs(15);
+const CONNECTION_TIMEOUT: Duration = Duration::from_secs(15);
 /// Timeout for the handshake and the request together.
-const ASKING: Duration = Duration::from_secs(3);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 /// Total time that a joining process keeps trying the metadata nodes.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(45);
 /// Pause between rounds over the metadata nodes.
@@ -70,13 +70,13 @@ impl JoinServer {
 
     /// Serves join requests until the future is dropped.
     pub async fn serve<H: JoinHandler>(&self, handler: Arc<H>) {
-        let places = Room::new(STRANGERS);
+        let places = Room::new(JOIN_LIMITS);
         while let Some(incoming) = self.0.accept().await {
             let Some((incoming, place)) = admit(incoming, &places) else { continue };
             let handler = handler.clone();
             tokio::spawn(async move {
                 let from = incoming.remote_address();
-                match tokio::time::timeout(LONGEST, answer(incoming, &*handler)).await {
+                match tokio::time::timeout(CONNECTION_TIMEOUT, answer(incoming, &*handler)).await {
                     Ok(Ok(())) => {}
                     Ok(Err(error)) => tracing::info!(%from, error, "join request failed"),
                     Err(_) => tracing::info!(%from, "join request timed out"),
@@ -106,7 +106,7 @@ async fn answer<H: JoinHandler>(incoming: quinn::Incoming, handler: &H) -> Resul
         Ok::<_, String>((connection, send, bytes))
     };
     // Limit how long a peer that sends no request can occupy a connection slot.
-    let asked = tokio::time::timeout(ASKING, asking).await;
+    let asked = tokio::time::timeout(REQUEST_TIMEOUT, asking).await;
     let (connection, mut send, bytes) =
         asked.map_err(|_| "timed out waiting for the request".to_string())??;
     let reply = match JoinRequest::decode(&bytes) {
@@ -115,7 +115,7 @@ async fn answer<H: JoinHandler>(incoming: quinn::Incoming, handler: &H) -> Resul
     };
     send.write_all(&codec::encode(&reply)).await.map_err(|e| e.to_string())?;
     send.finish().map_err(|e| e.to_string())?;
-    // The client closes the connection after reading the response. `LONGEST` bounds the wait.
+    // The client closes the connection after reading the response. `CONNECTION_TIMEOUT` bounds the wait.
     connection.closed().await;
     Ok(())
 }
@@ -130,7 +130,7 @@ fn transport() -> Arc<TransportConfig> {
         .max_concurrent_bidi_streams(VarInt::from_u32(1))
         .max_concurrent_uni_streams(VarInt::from_u32(0))
         .datagram_receive_buffer_size(None)
-        .max_idle_timeout(quinn::IdleTimeout::try_from(LONGEST).ok());
+        .max_idle_timeout(quinn::IdleTimeout::try_from(CONNECTION_TIMEOUT).ok());
     Arc::new(config)
 }
 
@@ -205,7 +205,7 @@ pub async fn join_again(
         );
     }
     write_private(&folder.join(CA_FILE), pem(&issued.ca).as_bytes())?;
-    forget(&folder.join(FORMER_FILE))?;
+    remove_if_exists(&folder.join(FORMER_FILE))?;
     // Write the certificate last, because its presence marks the identity as complete.
     write_chain(folder, CERT_FILE, &[&issued.certificate, &issued.issuer])?;
     Ok(Identity::load(folder)?)
@@ -223,18 +223,18 @@ async fn ask(token: &JoinToken, request: &JoinRequest) -> Result<IssuedCertifica
     let sockets = Sockets::bind(SocketAddr::from(([0, 0, 0, 0], 0)), None).map_err(JoinError::Socket)?;
     let mut config = ClientConfig::new(tls::join_client(token.ca)?);
     config.transport_config(transport());
-    let asker = Asker { sockets, resolver: Resolver::default(), config };
+    let asker = JoinClient { sockets, resolver: Resolver::default(), config };
     let deadline = Instant::now() + JOIN_TIMEOUT;
-    let mut said = Said::default();
+    let mut said = MemberErrors::default();
     while Instant::now() < deadline {
-        let mut words = Said::default();
+        let mut words = MemberErrors::default();
         for member in &token.metadata {
             match asker.ask_in_time(member, request).await {
                 Ok(issued) => {
                     asker.sockets.close().await;
                     return Ok(issued);
                 }
-                Err(error) => words.hear(&member.name, error),
+                Err(error) => words.record(&member.name, error),
             }
         }
         // Only the leader validates tokens. The other nodes can only point to the leader.
@@ -244,11 +244,11 @@ async fn ask(token: &JoinToken, request: &JoinRequest) -> Result<IssuedCertifica
         said.take(words);
         tokio::time::sleep(PAUSE).await;
     }
-    Err(not_taken(&said).into())
+    Err(join_timeout_error(&said).into())
 }
 
 /// Builds the error to return when `JOIN_TIMEOUT` expires.
-fn not_taken(said: &Said) -> RpcError {
+fn join_timeout_error(said: &MemberErrors) -> RpcError {
     let error = said.error();
     if !error.code.is_transient() {
         return error;
@@ -261,15 +261,15 @@ fn not_taken(said: &Said) -> RpcError {
 }
 
 /// The client side of the join protocol.
-struct Asker {
+struct JoinClient {
     sockets: Sockets,
     resolver: Resolver,
     config: ClientConfig,
 }
 
-impl Asker {
+impl JoinClient {
     async fn ask_in_time(&self, member: &JoinAddress, request: &JoinRequest) -> JoinReply {
-        match tokio::time::timeout(LONGEST, self.ask(member, request)).await {
+        match tokio::time::timeout(CONNECTION_TIMEOUT, self.ask(member, request)).await {
             Ok(reply) => reply,
             Err(_) => {
                 let reason = format!("{} at {} did not respond", member.name, member.join);

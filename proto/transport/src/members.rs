@@ -1,7 +1,7 @@
 //! Routes calls to the metadata nodes: either to the current leader or to any member.
 //!
 //! An error about the request or the replicated state is final immediately. Any other error may be local to
-//! one member, so the next member is tried, and `Said` merges the errors.
+//! one member, so the next member is tried, and `MemberErrors` merges the errors.
 //!
 //! The configured members are only seeds. Members named by the cluster map or by a leader hint are used from
 //! then on, at the addresses given there. After a round without a response, seeds that are not among them are
@@ -15,15 +15,15 @@ use wmall_proto::rpc::{Request, Response};
 use wmall_proto::{ErrorCode, MetadataAddress, NodeName, RpcError};
 
 use crate::endpoint::Endpoint;
+use crate::member_errors::MemberErrors;
 use crate::outgoing::Reply;
-use crate::said::Said;
 use crate::target::Target;
 
 /// Timeout for one round over the members. The first member's share is slightly longer than its own proposal
 /// timeout.
 const CALL_TIMEOUT: Duration = Duration::from_secs(12);
 /// One sixteenth of the remaining time is kept for the members not yet tried, in case the current one hangs.
-const KEPT_FOR_OTHERS: u32 = 16;
+const RESERVED_TIME_DIVISOR: u32 = 16;
 /// Initial pause between rounds. It doubles up to `LONGEST_PAUSE`.
 const FIRST_PAUSE: Duration = Duration::from_millis(50);
 const LONGEST_PAUSE: Duration = Duration::from_millis(800);
@@ -66,11 +66,11 @@ pub struct Refused {
 }
 
 /// The reason a round produced no response.
-enum Unanswered {
+enum RoundError {
     /// An error that every member would return, with the errors collected earlier in the round.
-    Verdict(RpcError, Said),
+    Verdict(RpcError, MemberErrors),
     /// Only errors that may be local to each member.
-    Each(Said),
+    Each(MemberErrors),
 }
 
 impl Members {
@@ -141,7 +141,7 @@ impl Members {
     }
 
     /// Adds the missing seeds to the targets, after the known members have failed to serve a call.
-    fn fall_back(&self, said: &Said) {
+    fn fall_back(&self, said: &MemberErrors) {
         let mut known = self.known.write().unwrap_or_else(PoisonError::into_inner);
         // If all members rejected the call, trying more nodes would not help.
         if said.is_final(known.targets.len()) {
@@ -165,8 +165,8 @@ impl Members {
     pub async fn open(&self, request: &Request, timeout: Duration) -> Result<Reply, RpcError> {
         match self.round(request, Instant::now() + timeout).await {
             Ok(reply) => Ok(reply),
-            Err(Unanswered::Verdict(error, _)) => Err(error),
-            Err(Unanswered::Each(said)) => Err(said.error()),
+            Err(RoundError::Verdict(error, _)) => Err(error),
+            Err(RoundError::Each(said)) => Err(said.error()),
         }
     }
 
@@ -188,11 +188,11 @@ impl Members {
     pub async fn call_each(&self, request: &Request) -> Result<Vec<Response>, RpcError> {
         let known = self.known();
         let members = &known.targets[..known.members];
-        let (mut answers, mut said) = (Vec::with_capacity(members.len()), Said::default());
+        let (mut answers, mut said) = (Vec::with_capacity(members.len()), MemberErrors::default());
         for member in members.iter() {
             match self.endpoint.call(member, request, CALL_TIMEOUT / 4).await {
                 Ok(answer) => answers.push(answer),
-                Err(error) => said.hear(&member.node, error),
+                Err(error) => said.record(&member.node, error),
             }
         }
         if answers.is_empty() {
@@ -213,22 +213,22 @@ impl Members {
     /// Like [`Self::call_until`], but also reports whether a failed request may have taken effect.
     pub async fn try_until(&self, request: &Request, deadline: Instant) -> Result<Response, Refused> {
         let mut pause = FIRST_PAUSE;
-        let mut said = Said::default();
+        let mut said = MemberErrors::default();
         loop {
             match self.round(request, deadline.min(Instant::now() + CALL_TIMEOUT)).await {
                 Ok(reply) => return Ok(reply.response),
-                Err(Unanswered::Verdict(error, words)) => {
+                Err(RoundError::Verdict(error, words)) => {
                     let may_have_effect = said.is_uncertain() || words.is_uncertain();
                     return Err(Refused { error, may_have_effect });
                 }
-                Err(Unanswered::Each(words)) if words.is_final(self.known().targets.len()) => {
+                Err(RoundError::Each(words)) if words.is_final(self.known().targets.len()) => {
                     let may_have_effect = said.is_uncertain() || words.is_uncertain();
                     return Err(Refused { error: words.error(), may_have_effect });
                 }
-                Err(Unanswered::Each(words)) => said.take(words),
+                Err(RoundError::Each(words)) => said.take(words),
             }
             if left(deadline) <= pause {
-                return Err(Refused { error: said.given_up(), may_have_effect: true });
+                return Err(Refused { error: said.deadline_error(), may_have_effect: true });
             }
             tokio::time::sleep(pause).await;
             pause = (pause * 2).min(LONGEST_PAUSE);
@@ -257,13 +257,13 @@ impl Members {
         let (members, seeds) = known.targets.split_at(known.members);
         let first = self.next.fetch_add(1, Ordering::Relaxed) % members.len();
         let (deadline, count) = (Instant::now() + timeout, known.targets.len());
-        let mut said = Said::default();
+        let mut said = MemberErrors::default();
         for (i, member) in members[first..].iter().chain(&members[..first]).chain(seeds).enumerate() {
             // Split the remaining time among the members not yet tried, so that an unresponsive one uses only
             // its share.
             let share = left(deadline) / (count - i) as u32;
             match self.endpoint.call(member, request, share).await {
-                Err(error) if moves_on(error.code) => said.hear(&member.node, error),
+                Err(error) if moves_on(error.code) => said.record(&member.node, error),
                 answer => return answer,
             }
         }
@@ -271,9 +271,9 @@ impl Members {
         Err(said.error())
     }
 
-    async fn round(&self, request: &Request, deadline: Instant) -> Result<Reply, Unanswered> {
+    async fn round(&self, request: &Request, deadline: Instant) -> Result<Reply, RoundError> {
         let mut members = self.known().targets.clone();
-        let (mut said, mut again) = (Said::default(), false);
+        let (mut said, mut again) = (MemberErrors::default(), false);
         let mut next = Some(self.leader.load(Ordering::Relaxed) % members.len());
         while let Some(at) = next {
             let time = share(left(deadline), members.len().saturating_sub(said.count()));
@@ -286,7 +286,7 @@ impl Members {
                     self.leader.store(at, Ordering::Relaxed);
                     return Ok(reply);
                 }
-                Err(error) if !error.code.is_own_view() => return Err(Unanswered::Verdict(error, said)),
+                Err(error) if !error.code.is_own_view() => return Err(RoundError::Verdict(error, said)),
                 Err(error) => error,
             };
             if error.code == ErrorCode::Timeout {
@@ -300,9 +300,9 @@ impl Members {
             }
             // Stop if the leader is busy, because no other member can serve the call. A member counts as the
             // leader if another member has named it.
-            let full = error.code == ErrorCode::Busy && said.is_named(&member.node);
+            let full = error.code == ErrorCode::Busy && said.is_named_as_leader(&member.node);
             let hinted = members.iter().position(|m| Some(m.node.as_str()) == error.leader_name());
-            said.hear(&member.node, error);
+            said.record(&member.node, error);
             let code_of = |to: usize| said.code_of(&members[to].node);
             next = match hinted {
                 _ if full => None,
@@ -319,7 +319,7 @@ impl Members {
             };
         }
         self.fall_back(&said);
-        Err(Unanswered::Each(said))
+        Err(RoundError::Each(said))
     }
 }
 
@@ -334,7 +334,7 @@ fn left(deadline: Instant) -> Duration {
 /// Returns one member's share of the time `left`. `unasked` is the number of members still to try, including
 /// this one.
 fn share(left: Duration, unasked: usize) -> Duration {
-    if unasked > 1 { left - left / KEPT_FOR_OTHERS } else { left }
+    if unasked > 1 { left - left / RESERVED_TIME_DIVISOR } else { left }
 }
 
 #[cfg(test)]

@@ -30,7 +30,7 @@ const BACKOFF: Duration = Duration::from_millis(500);
 
 /// A pooled connection, its peer, and the generation of the local certificate that it was made with.
 #[derive(Clone)]
-struct Made {
+struct PooledConnection {
     connection: Connection,
     peer: Peer,
     generation: u64,
@@ -38,14 +38,14 @@ struct Made {
 
 #[derive(Default)]
 struct Slot {
-    made: Option<Made>,
+    made: Option<PooledConnection>,
     failed: Option<(Instant, RpcError)>,
     /// Remote address of the last successful connection.
     answered: Option<SocketAddr>,
 }
 
 type Slots = HashMap<(NodeName, Address), Arc<tokio::sync::Mutex<Slot>>>;
-type Elsewhere = HashMap<(Role, NodeName), Vec<Address>>;
+type FallbackAddresses = HashMap<(Role, NodeName), Vec<Address>>;
 type Configure = Box<dyn Fn(SocketAddr) -> ClientConfig + Send + Sync>;
 
 pub(crate) struct Pool {
@@ -57,7 +57,7 @@ pub(crate) struct Pool {
     // Bounded by the number of nodes in the cluster map.
     slots: Mutex<Slots>,
     /// Fallback addresses of nodes. Bounded by the configuration.
-    elsewhere: Mutex<Elsewhere>,
+    elsewhere: Mutex<FallbackAddresses>,
 }
 
 impl Pool {
@@ -106,7 +106,7 @@ impl Pool {
     }
 
     /// Returns whether the connection is still open and its peer is not revoked.
-    fn is_usable(&self, made: &Made) -> bool {
+    fn is_usable(&self, made: &PooledConnection) -> bool {
         made.connection.close_reason().is_none() && !self.is_revoked(&made.peer)
     }
 
@@ -141,7 +141,7 @@ impl Pool {
                 // A dual-stack socket reports IPv4 peers as IPv4-mapped IPv6 addresses.
                 let at = connection.remote_address();
                 let answered = Some(SocketAddr::new(at.ip().to_canonical(), at.port()));
-                let made = Some(Made { connection: connection.clone(), peer, generation });
+                let made = Some(PooledConnection { connection: connection.clone(), peer, generation });
                 *slot = Slot { made, failed: None, answered };
                 Ok(connection)
             }
@@ -161,7 +161,7 @@ impl Pool {
         answered: Option<SocketAddr>,
     ) -> Result<(Connection, Peer), RpcError> {
         let (addresses, name) = (self.addresses(target), target.node.as_str());
-        let is_meant = |connection: &Connection| self.is_meant(target, connection);
+        let is_meant = |connection: &Connection| self.verify_peer(target, connection);
         let places = (addresses.as_slice(), answered);
         let dialling = dial(&self.resolver, &self.sockets, &*self.configure, places, name, is_meant);
         dialling.await.map_err(|error| match error {
@@ -174,7 +174,7 @@ impl Pool {
 
     /// Checks the cluster, role and revocation status in the peer's certificate. Closes the connection if a
     /// check fails.
-    fn is_meant(&self, target: &Target, connection: &Connection) -> Result<Peer, RpcError> {
+    fn verify_peer(&self, target: &Target, connection: &Connection) -> Result<Peer, RpcError> {
         let cluster = self.credentials.peer().cluster;
         let Some(peer) = peer_of(connection).filter(|p| p.cluster == cluster) else {
             connection.close(CLOSED_OTHER_CLUSTER.into(), b"another cluster");

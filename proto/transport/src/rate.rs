@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 /// Number of buckets above which those that have refilled completely are dropped.
-const MANY: usize = 1024;
+const PRUNE_THRESHOLD: usize = 1024;
 
 /// The parameters of a token bucket.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -53,7 +53,7 @@ impl<K: Ord + Clone> Rates<K> {
     }
 
     fn take_at(&mut self, who: &K, rate: Rate, now: Duration) -> bool {
-        if self.buckets.len() > MANY {
+        if self.buckets.len() > PRUNE_THRESHOLD {
             self.buckets.retain(|_, bucket| rate.refilled(*bucket, now) < rate.full());
         }
         let new = Bucket { left: rate.full(), at: now };
@@ -98,11 +98,11 @@ mod tests {
     }
 
     #[test]
-    fn who_has_a_full_bucket_is_forgotten() {
+    fn full_buckets_are_pruned() {
         let mut rates: Rates<u32> = Rates::new();
-        for who in 0..2 * MANY as u32 {
+        for who in 0..2 * PRUNE_THRESHOLD as u32 {
             rates.take_at(&who, RATE, Duration::from_secs(u64::from(who)));
         }
-        assert!(rates.buckets.len() <= MANY + 1, "{}", rates.buckets.len());
+        assert!(rates.buckets.len() <= PRUNE_THRESHOLD + 1, "{}", rates.buckets.len());
     }
 }

@@ -24,10 +24,10 @@ use crate::members::Members;
 /// Timeout for one renewal attempt.
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum interval between checks of the wall clock, which may be adjusted at any time.
-const LOOK: Duration = Duration::from_secs(600);
+const CLOCK_CHECK_INTERVAL: Duration = Duration::from_secs(600);
 /// Maximum pause after a failed attempt. The pause is one tenth of the remaining validity if that is shorter.
 const RETRY: Duration = Duration::from_secs(60);
-const SHORTEST: Duration = Duration::from_millis(200);
+const MIN_RETRY: Duration = Duration::from_millis(200);
 
 /// The source of renewed certificates.
 pub enum RenewBy {
@@ -52,12 +52,12 @@ impl Renewal {
             let (peer, now) = (endpoint.peer(), now_ms());
             let due = peer.due_in(now);
             if !due.is_zero() {
-                tokio::time::sleep(due.min(LOOK)).await;
+                tokio::time::sleep(due.min(CLOCK_CHECK_INTERVAL)).await;
                 continue;
             }
             let left = peer.remaining(now);
-            let pause = (left / 10).clamp(SHORTEST, RETRY);
-            match self.show_another(&endpoint).await {
+            let pause = (left / 10).clamp(MIN_RETRY, RETRY);
+            match self.switch_certificate(&endpoint).await {
                 Ok(identity) => {
                     also(&identity);
                     let due = identity.peer().is_due(now_ms());
@@ -79,8 +79,8 @@ impl Renewal {
     }
 
     /// Switches the endpoint to another valid certificate from the directory, or else to a newly issued one.
-    async fn show_another(&self, endpoint: &Endpoint) -> Result<Identity, RpcError> {
-        let identity = match self.better_than(&endpoint.peer()) {
+    async fn switch_certificate(&self, endpoint: &Endpoint) -> Result<Identity, RpcError> {
+        let identity = match self.stored_replacement_for(&endpoint.peer()) {
             Some(identity) => identity,
             None => self.renew().await?,
         };
@@ -90,7 +90,7 @@ impl Renewal {
 
     /// Returns a valid certificate from the directory that differs from the one in use. Either the newest
     /// certificate has become valid, or the clock was set back and the previous one is valid again.
-    fn better_than(&self, shown: &Peer) -> Option<Identity> {
+    fn stored_replacement_for(&self, shown: &Peer) -> Option<Identity> {
         let identity = Identity::load(&self.folder).ok()?;
         let peer = identity.peer();
         let same = peer.actor() == shown.actor() && peer.cluster == shown.cluster;
@@ -128,17 +128,17 @@ impl Renewal {
     fn keep(&self, before: &Identity, issued: &IssuedCertificate) -> Result<Identity, RpcError> {
         let (peer, now) = (check(before, issued)?, now_ms());
         if peer.remaining(now).is_zero() {
-            return Err(out_of_step("has already expired according to the local clock"));
+            return Err(clock_skew_error("has already expired according to the local clock"));
         }
         let early = peer.is_ahead(now).then(|| {
             let seconds = peer.begins_ms.saturating_sub(now).div_ceil(1000);
-            out_of_step(&format!(
+            clock_skew_error(&format!(
                 "is not valid for another {seconds} s according to the local clock, and will be used from \
                  then on"
             ))
         });
         if let Some(error) = &early
-            && self.has_waiting_before(&peer, now)
+            && self.has_earlier_pending(&peer, now)
         {
             return Err(error.clone());
         }
@@ -158,7 +158,7 @@ impl Renewal {
 
     /// Returns whether the directory already holds a not-yet-valid certificate that starts no later than
     /// `new`. Replacing it on every retry would postpone the start forever.
-    fn has_waiting_before(&self, new: &Peer, now_ms: u64) -> bool {
+    fn has_earlier_pending(&self, new: &Peer, now_ms: u64) -> bool {
         let waiting = Identity::with(&self.folder, CERT_FILE);
         waiting.is_ok_and(|w| w.peer().is_ahead(now_ms) && w.peer().begins_ms <= new.begins_ms)
     }
@@ -178,7 +178,7 @@ fn check(before: &Identity, issued: &IssuedCertificate) -> Result<Peer, RpcError
     Ok(peer)
 }
 
-fn out_of_step(how: &str) -> RpcError {
+fn clock_skew_error(how: &str) -> RpcError {
     RpcError::new(ErrorCode::BadRequest, format!("the new certificate {how}"))
         .hint("check the clocks here and on the metadata nodes")
 }

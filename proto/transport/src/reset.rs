@@ -65,7 +65,7 @@ mod tests {
 
     use crate::endpoint::Endpoint;
     use crate::target::Target;
-    use crate::testing::{STATUS, Says, TestCluster, serve};
+    use crate::testing::{FixedResponder, STATUS, TestCluster, serve};
 
     const LIMIT: Duration = Duration::from_secs(20);
 
@@ -80,7 +80,7 @@ mod tests {
         let server = cluster.identity(Role::Metadata, "metadata-1");
         let user = cluster.identity(Role::Client, "user");
         let killed = runtime();
-        let member = killed.block_on(async { serve(&server, Says::new(Ok(Response::Done))) });
+        let member = killed.block_on(async { serve(&server, FixedResponder::new(Ok(Response::Done))) });
         let target = Target { role: Role::Metadata, node: member.name, address: member.address };
         runtime().block_on(async {
             let client = Endpoint::client(&user).unwrap();
@@ -97,7 +97,7 @@ mod tests {
                 }
             };
             let again = tokio::time::timeout(LIMIT, again).await.unwrap();
-            tokio::spawn(async move { again.serve(Says::new(Ok(Response::Done))).await });
+            tokio::spawn(async move { again.serve(FixedResponder::new(Ok(Response::Done))).await });
             let ended = tokio::time::timeout(LIMIT, connection.closed()).await.unwrap();
             assert_eq!(ended, quinn::ConnectionError::Reset);
         });

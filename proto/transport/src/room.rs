@@ -144,7 +144,7 @@ mod tests {
     const BOUNDS: Bounds = Bounds { room: 100, most: 60, kept: 30, first: 10, reserve: 20 };
 
     #[tokio::test]
-    async fn who_waits_gets_what_is_given_back() {
+    async fn waiter_gets_released_capacity() {
         let room = Room::new(BOUNDS);
         let first = room.try_take("a", false, 40).unwrap();
         let second = room.try_take("b", false, 30).unwrap();

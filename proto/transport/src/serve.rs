@@ -2,7 +2,7 @@
 //!
 //! There is one task per handshake, per connection and per call. `holders.rs` limits each principal's share
 //! of these tasks and of the memory for headers and responses. A handler is cancelled after
-//! [`HANDLER_TIMEOUT`], and a response is aborted if the caller reads nothing for [`TAKING_NOTHING`]. A
+//! [`HANDLER_TIMEOUT`], and a response is aborted if the caller reads nothing for [`READER_STALL_TIMEOUT`]. A
 //! connection's flow control windows are sized once its principal is known, and resized as other connections
 //! open and close (`tuning.rs`).
 
@@ -25,7 +25,9 @@ use wmall_traces::{Carried, Frame};
 use crate::body::Body;
 use crate::clock::now_ms;
 use crate::endpoint::{Endpoint, server_config};
-use crate::holders::{Answers, Client, FREE_ANSWER, FREE_HEADER, Holder, Holders, TAKING_NOTHING, source};
+use crate::holders::{
+    Answers, Client, FREE_ANSWER, FREE_HEADER, Holder, Holders, READER_STALL_TIMEOUT, source,
+};
 use crate::identity::Peer;
 use crate::pool::{CLOSED_EXPIRED, CLOSED_OTHER_CLUSTER, CLOSED_REVOKED, CLOSED_TOO_MANY, peer_of};
 use crate::room::{Reservation, Room};
@@ -37,16 +39,16 @@ const HEADER_STEP: usize = 256 << 10;
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long a connection waits for a handshake slot, since many clients behind one address may connect
 /// together. quinn limits the number of waiting connections.
-const HANDSHAKE_TURN: Duration = Duration::from_secs(1);
+const HANDSHAKE_QUEUE_TIMEOUT: Duration = Duration::from_secs(1);
 /// Timeout for receiving a request header.
 const HEADER_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Timeout for sending `Busy` to a call that exceeds a limit.
-const REFUSING: Duration = Duration::from_secs(1);
+const REJECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// Stream error code for a response that the caller did not read, or a request that the server will not read.
 const NOT_READ: u32 = 2;
 /// Time that a peer gets to read its last responses after its certificate has expired.
-const LAST_ANSWERS: Duration = Duration::from_secs(5);
+const EXPIRY_GRACE: Duration = Duration::from_secs(5);
 /// Interval at which a connection's windows are recomputed from the number of connections.
 const MEASURE_EVERY: Duration = Duration::from_secs(2);
 /// Maximum duration of one timer. Longer waits are split.
@@ -109,7 +111,7 @@ impl Replier {
             return;
         }
         // Keep the reservation until the peer acknowledges the data, which stays in memory until then.
-        if place.is_some() && tokio::time::timeout(TAKING_NOTHING, self.send.stopped()).await.is_err() {
+        if place.is_some() && tokio::time::timeout(READER_STALL_TIMEOUT, self.send.stopped()).await.is_err() {
             let _ = self.send.reset(NOT_READ.into());
         }
     }
@@ -125,11 +127,11 @@ impl Replier {
         self.write(Bytes::from(codec::encode_frame(&Ok::<_, RpcError>(response)))).await
     }
 
-    /// Sends part of the response body. Resets the stream if the caller reads nothing for `TAKING_NOTHING`.
+    /// Sends part of the response body. Resets the stream if the caller reads nothing for `READER_STALL_TIMEOUT`.
     pub async fn write(&mut self, mut part: Bytes) -> Result<(), RpcError> {
         while !part.is_empty() {
             let writing = self.send.write_chunks(std::slice::from_mut(&mut part));
-            match tokio::time::timeout(TAKING_NOTHING, writing).await {
+            match tokio::time::timeout(READER_STALL_TIMEOUT, writing).await {
                 Ok(Ok(_)) => {}
                 Ok(Err(error)) => {
                     let reason = format!("the caller disconnected: {error}");
@@ -137,7 +139,8 @@ impl Replier {
                 }
                 Err(_) => {
                     let _ = self.send.reset(NOT_READ.into());
-                    let reason = format!("the caller read nothing of the response for {TAKING_NOTHING:?}");
+                    let reason =
+                        format!("the caller read nothing of the response for {READER_STALL_TIMEOUT:?}");
                     return Err(RpcError::new(ErrorCode::Timeout, reason));
                 }
             }
@@ -192,7 +195,7 @@ impl Endpoint {
             };
             tokio::spawn(async move {
                 let from = source(incoming.remote_address().ip());
-                let place = serving.holders.handshakes().take(from, false, 1, HANDSHAKE_TURN).await;
+                let place = serving.holders.handshakes().take(from, false, 1, HANDSHAKE_QUEUE_TIMEOUT).await;
                 let Ok(shaking) = place else { return incoming.refuse() };
                 match incoming.accept_with(Arc::new(config)) {
                     Ok(connecting) => match tokio::time::timeout(HANDSHAKE_TIMEOUT, connecting).await {
@@ -300,7 +303,7 @@ impl<H: Handler> Serving<H> {
                     while calls.join_next().await.is_some() {}
                     // Give the peer time to read the last responses and disconnect, then close the
                     // connection.
-                    let _ = tokio::time::timeout(LAST_ANSWERS, connection.closed()).await;
+                    let _ = tokio::time::timeout(EXPIRY_GRACE, connection.closed()).await;
                     return connection.close(CLOSED_EXPIRED.into(), b"expired");
                 }
             }
@@ -326,7 +329,7 @@ struct Caller {
 /// Rejects a call that exceeds a limit, without reading its request.
 async fn refuse_call(replier: Replier, mut receive: RecvStream, busy: RpcError) {
     let _ = receive.stop(NOT_READ.into());
-    let _ = tokio::time::timeout(REFUSING, replier.send(Err(busy))).await;
+    let _ = tokio::time::timeout(REJECT_TIMEOUT, replier.send(Err(busy))).await;
 }
 
 async fn serve_call_in_time<H: Handler>(
@@ -388,7 +391,7 @@ async fn read_request(
     while bytes.len() < length {
         if bytes.len() == room {
             let step = HEADER_STEP.min(length - room);
-            place.grow(step as u64).map_err(|refusal| client.no_header(refusal))?;
+            place.grow(step as u64).map_err(|refusal| client.header_limit_error(refusal))?;
             bytes.reserve_exact(step);
             room += step;
         }

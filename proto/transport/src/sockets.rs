@@ -10,7 +10,7 @@ use quinn::{Runtime, ServerConfig, TokioRuntime};
 
 use crate::connection_id::ephemeral_config;
 use crate::reset::ResetSecret;
-use crate::socket::Compact;
+use crate::socket::CompactSocket;
 use crate::tuning;
 
 /// The main UDP socket of an endpoint, and an optional second one for the other address family.
@@ -32,7 +32,8 @@ fn open(address: SocketAddr, resets: Option<ResetSecret>) -> io::Result<(quinn::
     tuning::take_large_datagrams(&mut config);
     let wrapped = TokioRuntime.wrap_udp_socket(socket.socket)?;
     let runtime = Arc::new(TokioRuntime);
-    let quinn = quinn::Endpoint::new_with_abstract_socket(config, None, Arc::new(Compact(wrapped)), runtime)?;
+    let quinn =
+        quinn::Endpoint::new_with_abstract_socket(config, None, Arc::new(CompactSocket(wrapped)), runtime)?;
     Ok((quinn, socket.buffer_bytes))
 }
 

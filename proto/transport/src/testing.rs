@@ -68,12 +68,12 @@ pub(crate) fn loopback() -> SocketAddr {
 }
 
 /// A handler that returns the same response to every call and counts the calls.
-pub(crate) struct Says {
+pub(crate) struct FixedResponder {
     answer: Result<Response, RpcError>,
     asked: AtomicUsize,
 }
 
-impl Says {
+impl FixedResponder {
     pub(crate) fn new(answer: Result<Response, RpcError>) -> Arc<Self> {
         Arc::new(Self { answer, asked: AtomicUsize::new(0) })
     }
@@ -83,7 +83,7 @@ impl Says {
     }
 }
 
-impl Handler for Says {
+impl Handler for FixedResponder {
     async fn handle(&self, call: Incoming) {
         self.asked.fetch_add(1, Ordering::SeqCst);
         call.replier.send(self.answer.clone()).await;

@@ -30,7 +30,7 @@ fn protocols() -> Vec<Vec<u8>> {
     vec![TRACED_ALPN.to_vec(), ALPN.to_vec()]
 }
 
-fn without_memory(
+fn without_resumption(
     mut config: rustls::ServerConfig,
     protocols: Vec<Vec<u8>>,
 ) -> Result<Arc<QuicServerConfig>, TlsError> {
@@ -51,7 +51,7 @@ pub(crate) fn server(
         .with_protocol_versions(&[&rustls::version::TLS13])?
         .with_client_cert_verifier(verifier)
         .with_cert_resolver(credentials);
-    without_memory(config, protocols())
+    without_resumption(config, protocols())
 }
 
 pub(crate) fn client(
@@ -79,7 +79,7 @@ pub(crate) fn join_server(identity: &Identity) -> Result<Arc<QuicServerConfig>, 
         .with_protocol_versions(&[&rustls::version::TLS13])?
         .with_no_client_auth()
         .with_cert_resolver(Arc::new(SingleCertAndKey::from(key)));
-    without_memory(config, vec![JOIN_ALPN.to_vec()])
+    without_resumption(config, vec![JOIN_ALPN.to_vec()])
 }
 
 pub(crate) fn join_client(ca_fingerprint: [u8; 32]) -> Result<Arc<QuicClientConfig>, TlsError> {

@@ -23,7 +23,7 @@ pub(crate) const FIRST_WINDOW: u64 = 256 << 10;
 /// opens, and again every few seconds.
 const WINDOW_BUDGET: u64 = 512 << 20;
 /// Minimum divisor of `WINDOW_BUDGET`, so that the first connection gets no more than `FULL_WINDOW`.
-const FEW_CONNECTIONS: u64 = 8;
+const MIN_COUNTED_CONNECTIONS: u64 = 8;
 /// Maximum bytes in flight for one call.
 const STREAM_WINDOW: u64 = 16 << 20;
 /// Socket buffer size in bytes to request from the kernel.
@@ -53,7 +53,7 @@ pub(crate) fn first_window_of(own: u64, all: u64) -> u64 {
 /// Returns the window in bytes for an established connection, given that its principal has `own` connections
 /// and the server has `all`. A principal's connections get equal shares.
 pub(crate) fn window_of(own: u64, all: u64) -> u64 {
-    (FULL_WINDOW / own.max(1)).min(WINDOW_BUDGET / all.max(FEW_CONNECTIONS)).max(FIRST_WINDOW)
+    (FULL_WINDOW / own.max(1)).min(WINDOW_BUDGET / all.max(MIN_COUNTED_CONNECTIONS)).max(FIRST_WINDOW)
 }
 
 /// A UDP socket with the buffer size that the kernel granted.

@@ -18,14 +18,14 @@ const QUARTER: usize = 2;
 
 /// A leaf, and whether it has changed since the page was written.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Present<'a> {
+pub(super) struct UpdatedLeaf<'a> {
     pub(super) leaf: Leaf<'a>,
     pub(super) is_new: bool,
 }
 
 /// Computes the nodes above a list of leaves sorted by key.
 pub(super) struct Nodes<'a> {
-    leaves: &'a [Present<'a>],
+    leaves: &'a [UpdatedLeaf<'a>],
     /// Nodes cached in the previous version of the page.
     known: &'a [Shortcut<'a>],
     /// Depth of the page's root, in bits.
@@ -42,7 +42,7 @@ fn common(a: &Key, b: &Key) -> usize {
 }
 
 impl<'a> Nodes<'a> {
-    pub(super) fn new(leaves: &'a [Present<'a>], known: &'a [Shortcut<'a>], top: usize) -> Self {
+    pub(super) fn new(leaves: &'a [UpdatedLeaf<'a>], known: &'a [Shortcut<'a>], top: usize) -> Self {
         Self { leaves, known, top, shortcuts: Vec::with_capacity(known.len()) }
     }
 
@@ -55,7 +55,7 @@ impl<'a> Nodes<'a> {
         let leaves = self.leaves.get(range.clone()).unwrap_or_default();
         let (first, last) = match leaves {
             [] => return TERMINATOR,
-            [Present { leaf: (key, value), .. }] => {
+            [UpdatedLeaf { leaf: (key, value), .. }] => {
                 let value_hash = Hasher::hash_value(value);
                 return Hasher::hash_leaf(&LeafData { key_path: **key, value_hash });
             }
@@ -88,7 +88,7 @@ impl<'a> Nodes<'a> {
     /// Returns the node at `depth` above leaves whose keys share their first `end` bits.
     fn join(&mut self, (depth, end): (usize, usize), range: Range<usize>) -> Node {
         let leaves = self.leaves.get(range.clone()).unwrap_or_default();
-        let Some(Present { leaf: (first, _), .. }) = leaves.first() else { return TERMINATOR };
+        let Some(UpdatedLeaf { leaf: (first, _), .. }) = leaves.first() else { return TERMINATOR };
         let zeros = leaves.partition_point(|leaf| !bit(leaf.leaf.0, end));
         let (middle, next) = (range.start.saturating_add(zeros), end.saturating_add(1));
         let (left, right) = (self.above(next, range.start..middle), self.above(next, middle..range.end));

@@ -12,7 +12,7 @@ use crate::codec::Malformed;
 use crate::keys::Key;
 
 /// Number of children of an inner page: one per nibble value.
-pub(super) const FAN: usize = 16;
+pub(super) const FANOUT: usize = 16;
 
 const LEAVES: u32 = 0;
 const INNER: u32 = 1;
@@ -20,12 +20,12 @@ const SHORTCUTS: u32 = 2;
 
 /// The root of a subtree, and its number of leaves.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Below {
+pub(super) struct ChildSummary {
     pub(super) node: Node,
     pub(super) leaves: u64,
 }
 
-impl Below {
+impl ChildSummary {
     pub(super) const NOTHING: Self = Self { node: TERMINATOR, leaves: 0 };
 }
 
@@ -52,7 +52,7 @@ pub(super) struct Shortcut<'a> {
 )]
 pub(super) enum Page<'a> {
     Leaves(Vec<Leaf<'a>>, Vec<Shortcut<'a>>),
-    Inner([Below; FAN]),
+    Inner([ChildSummary; FANOUT]),
 }
 
 /// A cursor over the unread bytes of a page.
@@ -113,9 +113,9 @@ impl<'a> Page<'a> {
                 Self::Leaves(leaves, shortcuts)
             }
             INNER => {
-                let mut below = [Below::NOTHING; FAN];
+                let mut below = [ChildSummary::NOTHING; FANOUT];
                 for below in &mut below {
-                    *below = Below { node: *reader.array()?, leaves: reader.number()? };
+                    *below = ChildSummary { node: *reader.array()?, leaves: reader.number()? };
                 }
                 Self::Inner(below)
             }
@@ -156,10 +156,10 @@ pub fn is_inner(page: &[u8]) -> bool {
 }
 
 /// Encodes an inner page.
-pub(super) fn write_inner(below: &[Below; FAN]) -> Vec<u8> {
+pub(super) fn write_inner(below: &[ChildSummary; FANOUT]) -> Vec<u8> {
     let mut page = Vec::with_capacity(644);
     page.extend(INNER.to_le_bytes());
-    for Below { node, leaves } in below {
+    for ChildSummary { node, leaves } in below {
         page.extend_from_slice(node);
         page.extend(leaves.to_le_bytes());
     }

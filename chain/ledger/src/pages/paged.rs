@@ -5,7 +5,7 @@ use std::ops::{Range, RangeInclusive};
 use nomt_core::trie::Node;
 
 use super::page::Page;
-use super::{HALF_BITS, PageId, Pages, damaged, join, owned, present};
+use super::{NIBBLE_BITS, PageId, Pages, damaged, join, owned, present};
 use crate::account::Holding;
 use crate::codec::decode;
 use crate::ids::{AccountId, AssetId};
@@ -104,7 +104,7 @@ impl PagedState<'_> {
                 }
             };
             let mut own = below.as_slice();
-            for at in half_bits(&id) {
+            for at in nibble_bits(&id) {
                 count = own.iter().fold(0u64, |sum, below| sum.saturating_add(below.leaves));
                 if at >= bits || !goes_on(count) {
                     return Ok((beside, self.with_prefix(towards, at)?));
@@ -186,6 +186,6 @@ fn span(key: &Key, bits: usize) -> RangeInclusive<Key> {
 }
 
 /// Returns the bit positions of the nibble that follows a page's prefix.
-fn half_bits(id: &PageId) -> Range<usize> {
-    id.bits()..id.bits().saturating_add(HALF_BITS)
+fn nibble_bits(id: &PageId) -> Range<usize> {
+    id.bits()..id.bits().saturating_add(NIBBLE_BITS)
 }

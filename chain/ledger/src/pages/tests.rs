@@ -93,7 +93,7 @@ fn a_page_that_shrinks_keeps_what_comes_in_the_same_update() {
 }
 
 #[test]
-fn a_page_that_is_lost_is_no_empty_state() {
+fn missing_page_is_an_error() {
     let mut both = Both::default();
     both.write(&(0..300).map(|seed| (key(seed), Some(vec![1; 9]))).collect());
     let all: Vec<PageId> = both.pages.keys().copied().filter(|id| *id != PageId::ROOT).collect();
@@ -140,7 +140,7 @@ fn what_an_account_holds_comes_in_parts_that_miss_nothing() {
 
 /// A page that lost a cached node would still have the right root, but would cost many more hashes.
 #[test]
-fn a_changed_page_remembers_all_that_a_new_one_does() {
+fn updated_page_caches_the_same_nodes_as_a_new_one() {
     let key = |n: u8| -> Key { std::array::from_fn(|at| if at < 16 { n / 2 * 16 } else { n }) };
     let (mut changed, mut new) = (Both::default(), Both::default());
     changed.write(&(0..32).map(|n| (key(n), Some(vec![1]))).collect());

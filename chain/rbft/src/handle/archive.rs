@@ -18,23 +18,23 @@ impl ArchiveHandler<'_> {
         let rises = self.archive.rise(sequence);
         if rises {
             self.member.persist(Record::Archived(sequence));
-            self.hear_own();
+            self.record_own_height();
         }
         rises
     }
 
     /// Counts this replica's own archived height, which survives restarts, towards the agreed height.
-    pub(crate) fn hear_own(&mut self) {
+    pub(crate) fn record_own_height(&mut self) {
         if let Some(seat) = self.member.seat() {
-            self.archive.hear(seat, self.archive.own(), &self.member.durable().set);
+            self.archive.record_height(seat, self.archive.own(), &self.member.durable().set);
         }
     }
 
     /// Records the archived height that a validator of the current epoch reports.
-    pub(crate) fn hear(&mut self, from: &PublicKey, epoch: Epoch, persisted: Sequence) {
+    pub(crate) fn record_height(&mut self, from: &PublicKey, epoch: Epoch, persisted: Sequence) {
         let set = &self.member.durable().set;
         if let Some(seat) = set.seat_of(from).filter(|_| epoch == set.epoch()) {
-            self.archive.hear(seat, persisted, set);
+            self.archive.record_height(seat, persisted, set);
         }
     }
 }

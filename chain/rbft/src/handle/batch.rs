@@ -19,7 +19,7 @@ use crate::state::timers::Timers;
 use crate::state::view::PresentView;
 
 /// Maximum number of batches forwarded in one round. A full round is followed by a pause of `resend_ms`.
-const FORWARDED_AT_ONCE: usize = 64;
+const MAX_FORWARDED_PER_ROUND: usize = 64;
 
 /// Result of checking for overdue batches.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -66,7 +66,7 @@ impl BatchHandler<'_> {
 
     /// Whether a proposal, a committed block or a pending new view lists the batch.
     fn is_wanted(&self, batch: &Digest) -> bool {
-        self.log.lists(batch) || self.member.durable().committed.lists(batch) || self.may_bring(batch)
+        self.log.lists(batch) || self.member.durable().committed.lists(batch) || self.may_repropose(batch)
     }
 
     /// Handles a batch of requests from this replica's own clients.
@@ -92,7 +92,7 @@ impl BatchHandler<'_> {
             self.member.push(Output::DropBatch(digest));
             return false;
         };
-        if done && !self.is_listed(&digest) && !self.may_bring(&digest) {
+        if done && !self.is_listed(&digest) && !self.may_repropose(&digest) {
             // It counts against no quota, so any number of such batches could pile up until the chain
             // advances.
             self.batches.remove(&digest);
@@ -100,19 +100,19 @@ impl BatchHandler<'_> {
             return false;
         }
         if done {
-            self.batches.is_in_the_state(&digest, self.execution.executed());
+            self.batches.mark_executed(&digest, self.execution.executed());
         }
         if account == Account::Made(self.member.key()) {
             self.member.push(Output::SendBatch { to: To::All, digest });
         }
-        self.log.is_stored(&digest);
+        self.log.on_batch_stored(&digest);
         self.batches.refresh_ready(&digest, self.log);
         self.member.send(To::All, Message::Stored(vec![digest]));
-        self.may_bring(&digest)
+        self.may_repropose(&digest)
     }
 
     /// Handles `Stored`: records that the sender has these batches on disk.
-    pub(crate) fn hear_stored(&mut self, from: &PublicKey, digests: &[Digest]) {
+    pub(crate) fn record_stored(&mut self, from: &PublicKey, digests: &[Digest]) {
         let Some(seat) = self.member.durable().set.seat_of(from) else { return };
         let enough = self.batches.report(seat, digests, self.member.config().reports_per_seat());
         enough.iter().for_each(|digest| self.batches.refresh_ready(digest, self.log));
@@ -137,8 +137,8 @@ impl BatchHandler<'_> {
         if !self.timers.forward.is_due(now) {
             return Overdue::Nothing;
         }
-        let overdue = self.batches.overdue(now, next, FORWARDED_AT_ONCE);
-        if overdue.len() == FORWARDED_AT_ONCE {
+        let overdue = self.batches.overdue(now, next, MAX_FORWARDED_PER_ROUND);
+        if overdue.len() == MAX_FORWARDED_PER_ROUND {
             self.timers.forward.set(now.plus(self.member.config().resend_ms));
         }
         let (enough, active) = (self.member.quorum(), self.present.is_active());
@@ -181,7 +181,7 @@ impl BatchHandler<'_> {
             return self.batches.reset_tries();
         }
         self.timers.fetch.set(self.member.now().plus(self.member.config().resend_ms));
-        let (tries, round) = self.batches.lack_again();
+        let (tries, round) = self.batches.next_fetch_round();
         // Request all of them, so that an unavailable batch does not delay the others.
         let mut asked: BTreeMap<Option<Seat>, Vec<Digest>> = BTreeMap::new();
         for digest in missing {
@@ -210,7 +210,7 @@ impl BatchHandler<'_> {
     fn missing(&self) -> BTreeSet<Digest> {
         let next = self.execution.handed_out().next();
         let committed = self.member.durable().committed.range(next..).map(|(_, c)| &c.proposal);
-        let needed = self.log.proposals().chain(committed).chain(self.may_begin_with());
+        let needed = self.log.proposals().chain(committed).chain(self.reproposal_candidates());
         needed.flat_map(|p| &p.batches).filter(|d| !self.batches.knows(d)).copied().collect()
     }
 
@@ -225,7 +225,7 @@ impl BatchHandler<'_> {
             self.member.stable().min(self.execution.executed()).min(archived)
         };
         for digest in self.batches.over(up_to) {
-            if early || !(self.is_listed(&digest) || self.may_bring(&digest)) {
+            if early || !(self.is_listed(&digest) || self.may_repropose(&digest)) {
                 self.batches.remove(&digest);
                 self.member.push(Output::DropBatch(digest));
             }
@@ -258,21 +258,21 @@ impl BatchHandler<'_> {
     }
 
     /// Whether a view change is in progress and this replica is the new primary.
-    fn is_to_begin(&self) -> bool {
+    fn is_pending_primary(&self) -> bool {
         !self.present.is_active() && self.member.is_primary()
     }
 
     /// On the new primary, returns the prepared proposals in the `ViewChange` messages for its view. The new
     /// view may have to propose them again.
-    fn may_begin_with(&self) -> impl Iterator<Item = &Proposal> {
-        let (begins, view, low) = (self.is_to_begin(), self.member.view(), self.member.stable());
+    fn reproposal_candidates(&self) -> impl Iterator<Item = &Proposal> {
+        let (begins, view, low) = (self.is_pending_primary(), self.member.view(), self.member.stable());
         let wishes = self.present.changes().values().filter(move |c| begins && c.view == view);
         let proposals = wishes.flat_map(|c| &c.prepared).map(|p| &p.proposal);
         proposals.filter(move |p| p.sequence > low)
     }
 
     /// Whether this replica is the new primary and its view may have to propose the batch again.
-    fn may_bring(&self, batch: &Digest) -> bool {
-        self.is_to_begin() && self.present.changes().bring(batch)
+    fn may_repropose(&self, batch: &Digest) -> bool {
+        self.is_pending_primary() && self.present.changes().lists_batch(batch)
     }
 }

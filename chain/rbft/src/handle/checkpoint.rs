@@ -78,14 +78,14 @@ impl CheckpointHandler<'_> {
         }
         // The signature does not cover `persisted`, so accept it only directly from the voter.
         if self.member.durable().set.key(seat) == Some(from) {
-            self.archive.hear(seat, persisted, &self.member.durable().set);
+            self.archive.record_height(seat, persisted, &self.member.durable().set);
         }
         if said.sequence <= self.member.stable() || !self.member.config().is_boundary(said.sequence) {
             return None;
         }
-        let high = (!injected!(self.member, UnboundedLog)).then(|| self.member.window_end());
+        let high = (!injected!(self.member, UnboundedLog)).then(|| self.member.high_water_mark());
         let first = self.checkpoints.add(vote, high)?;
-        self.member.hold_against(first, vote);
+        self.member.check_equivocation(first, vote);
         self.certificate(said.sequence)
     }
 

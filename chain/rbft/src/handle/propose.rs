@@ -57,7 +57,7 @@ impl ProposeHandler<'_> {
                 return;
             }
             let batches = self.batches.choose(max_batches);
-            if batches.is_empty() && !self.wants_nothing() {
+            if batches.is_empty() && !self.wants_empty_block() {
                 return;
             }
             let (epoch, time_ms) = (self.member.epoch(), self.member.now().0);
@@ -73,8 +73,8 @@ impl ProposeHandler<'_> {
     }
 
     /// Whether an empty block should be proposed now.
-    fn wants_nothing(&self) -> bool {
-        self.agenda.must_go_on(self.member, self.executed, self.archived)
+    fn wants_empty_block(&self) -> bool {
+        self.agenda.needs_block(self.member, self.executed, self.archived)
             && self.proposer.has_all_executed(self.executed)
             && self.member.now() >= self.proposer.idle_until(self.member.config())
     }
@@ -108,7 +108,7 @@ impl ProposeHandler<'_> {
 
     /// Handles a pre-prepare from the primary.
     pub(crate) fn take(&mut self, proposal: Proposal, vote: SignedVote) {
-        if !self.present.has_room_for(&vote, self.member) {
+        if !self.present.accepts_vote(&vote, self.member) {
             return;
         }
         let fresh = !self.log.has_proposal(proposal.sequence);
@@ -122,6 +122,6 @@ impl ProposeHandler<'_> {
 
     fn add(&mut self, vote: SignedVote) {
         let first = self.log.add(vote);
-        self.member.hold_against(first, vote);
+        self.member.check_equivocation(first, vote);
     }
 }

@@ -34,12 +34,12 @@ impl RecoveryHandler<'_> {
         let nonce = self.recovery.nonce();
         let own = BTreeMap::from([(self.member.key(), self.member.durable().new_view.clone())]);
         self.recovery.turn_to(Step::Negotiating { nonce, answers: own });
-        self.ask_for_the_view(nonce);
+        self.send_negotiate(nonce);
     }
 
     /// Broadcasts `Negotiate`, which asks for the `NewView` of any view that this replica has not entered
     /// yet.
-    fn ask_for_the_view(&mut self, nonce: Nonce) {
+    fn send_negotiate(&mut self, nonce: Nonce) {
         let (epoch, own) = (self.member.epoch(), self.member.view());
         let view = if self.is_active { own.next() } else { own };
         self.member.send(To::All, Message::Negotiate { nonce, epoch, view });
@@ -52,30 +52,30 @@ impl RecoveryHandler<'_> {
         let nonce = self.recovery.nonce();
         let own = BTreeMap::from([(self.member.key(), self.member.durable().stable.clone())]);
         self.recovery.turn_to(Step::Locating { first, nonce, answers: own });
-        self.ask_for_the_place(first, nonce);
+        self.send_recovery_init(first, nonce);
     }
 
     /// Broadcasts `RecoveryInit`. Also asks for the view again, except at startup, when it was just
     /// negotiated.
-    fn ask_for_the_place(&mut self, first: bool, nonce: Nonce) {
+    fn send_recovery_init(&mut self, first: bool, nonce: Nonce) {
         self.member.send(To::All, Message::RecoveryInit { nonce, epoch: self.member.epoch() });
         if !first {
-            self.ask_for_the_view(nonce);
+            self.send_negotiate(nonce);
         }
     }
 
     /// Resends the current step's request, since it or its responses may have been lost.
     pub(crate) fn repeat(&mut self) {
         match self.recovery.step() {
-            Some(Step::Negotiating { nonce, .. }) => self.ask_for_the_view(*nonce),
-            Some(Step::Locating { first, nonce, .. }) => self.ask_for_the_place(*first, *nonce),
+            Some(Step::Negotiating { nonce, .. }) => self.send_negotiate(*nonce),
+            Some(Step::Locating { first, nonce, .. }) => self.send_recovery_init(*first, *nonce),
             Some(Step::Updating { .. }) | None => {}
         }
     }
 
     /// Records that a validator sent a message from a later epoch. Once F + 1 have, at least one is correct,
     /// so this replica has missed an epoch change and starts recovery.
-    pub(crate) fn hear_of_later(&mut self, seat: Seat) {
+    pub(crate) fn record_later_epoch(&mut self, seat: Seat) {
         if self.recovery.is_behind(seat, self.member.durable().set.faulty()) {
             self.locate(false);
         }
@@ -140,7 +140,7 @@ impl RecoveryHandler<'_> {
     pub(crate) fn update(&mut self) {
         // A diverged replica keeps its state for investigation. A replica that is starting up must first
         // collect a quorum of responses, because leaving that step allows it to vote.
-        let may_fetch = !self.checkpoints.has_diverged() && !self.recovery.is_lost();
+        let may_fetch = !self.checkpoints.has_diverged() && !self.recovery.is_starting_up();
         let Some(certificate) = self.checkpoints.ahead().filter(|_| may_fetch).cloned() else { return };
         let sequence = certificate.vote.sequence;
         let under_way = self.recovery.awaits(sequence);
@@ -154,7 +154,7 @@ impl RecoveryHandler<'_> {
     /// Runs the last step of recovery: requests proposals and votes from the next block up to the high water
     /// mark.
     pub(crate) fn fetch(&mut self) {
-        let (from, to) = (self.execution.handed_out().next(), self.member.window_end());
+        let (from, to) = (self.execution.handed_out().next(), self.member.high_water_mark());
         if from <= to {
             self.member.send(To::All, Message::FetchPqc { from, to });
         }

@@ -49,7 +49,7 @@ impl ViewHandler<'_> {
     }
 
     /// Signs and broadcasts a `ViewChange` for the current view. Returns false if the replica may not vote.
-    pub(crate) fn wish(&mut self) -> bool {
+    pub(crate) fn request_view(&mut self) -> bool {
         let Some(seat) = self.member.seat().filter(|_| self.may_vote) else { return false };
         let (epoch, view) = (self.member.epoch(), self.member.view());
         let durable = self.member.durable();
@@ -62,7 +62,7 @@ impl ViewHandler<'_> {
         let stable = durable.stable.clone();
         let mut change = ViewChange { epoch, view, stable, prepared, seat, signature: [0; 64] };
         change.signature = self.member.sign(&change.signing_bytes(self.member.chain()));
-        self.present.wish(change.clone());
+        self.present.request_view(change.clone());
         self.member.send(To::All, Message::ViewChange(change));
         true
     }
@@ -70,7 +70,7 @@ impl ViewHandler<'_> {
     /// Handles a `ViewChange`. Returns false if it is stale or does not fit the current epoch.
     pub(crate) fn take(&mut self, from: &PublicKey, change: ViewChange) -> bool {
         if change.epoch < self.member.epoch() {
-            self.tell_the_epoch(change.epoch, change.seat);
+            self.send_current_epoch(change.epoch, change.seat);
             return false;
         }
         if !self.fits_the_epoch(&change) {
@@ -89,16 +89,16 @@ impl ViewHandler<'_> {
             }
             return false;
         }
-        self.present.hear_a_wish(self.member.now());
+        self.present.start_patience_timer(self.member.now());
         // Return true for a duplicate too: the first copy had no effect if it arrived during recovery.
         if self.present.changes().get(change.seat).is_none_or(|known| known.view < change.view) {
-            self.present.wish(change);
+            self.present.request_view(change);
         }
         true
     }
 
     /// Reports the current epoch to a validator that sent a `ViewChange` for a past one.
-    fn tell_the_epoch(&mut self, theirs: Epoch, seat: Seat) {
+    fn send_current_epoch(&mut self, theirs: Epoch, seat: Seat) {
         if let Some(key) = self.member.durable().sets.get(theirs).and_then(|set| set.key(seat)).copied() {
             self.member.send(To::One(key), self.archive.report(self.member.epoch()));
         }
@@ -127,11 +127,11 @@ impl ViewHandler<'_> {
 
     /// Decides whether to join a view change that fewer than F + 1 validators have been requesting for a long
     /// time. Each time it does, the next wait is longer.
-    pub(crate) fn follows_too_few(&mut self) -> bool {
+    pub(crate) fn joins_minority(&mut self) -> bool {
         let (config, now) = (self.member.config(), self.member.now());
         let follows = self.may_vote && self.present.has_patience_ended(config, now);
         if follows {
-            self.present.follow_a_wish(config, now);
+            self.present.record_minority_join(config, now);
         }
         follows
     }
@@ -154,7 +154,7 @@ impl ViewHandler<'_> {
         if !self.member.is_primary() || !self.may_vote {
             return Counted::Waits;
         }
-        let Some(changes) = self.beginning() else { return Counted::Lacks };
+        let Some(changes) = self.choose_view_changes() else { return Counted::Lacks };
         let mut new_view = NewView { epoch: self.member.epoch(), view, changes, signature: [0; 64] };
         new_view.signature = self.member.sign(&new_view.signing_bytes(self.member.chain()));
         Counted::Begins(new_view)
@@ -165,7 +165,7 @@ impl ViewHandler<'_> {
     ///
     /// Any quorum includes every committed proposal. A faulty replica may prove a prepared proposal whose
     /// batches no correct replica has, and a view that started with it would stall.
-    fn beginning(&self) -> Option<Vec<ViewChange>> {
+    fn choose_view_changes(&self) -> Option<Vec<ViewChange>> {
         let (view, quorum) = (self.member.view(), self.member.quorum());
         let mut wishes: Vec<&ViewChange> =
             self.present.changes().values().filter(|c| c.view == view).collect();

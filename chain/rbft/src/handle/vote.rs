@@ -122,7 +122,7 @@ impl VoteHandler<'_> {
 
     /// Handles a prepare or commit vote.
     pub(crate) fn take(&mut self, vote: SignedVote) {
-        if self.present.has_room_for(&vote, self.member) {
+        if self.present.accepts_vote(&vote, self.member) {
             self.add(vote);
         }
     }
@@ -131,7 +131,7 @@ impl VoteHandler<'_> {
     /// not counted.
     fn add(&mut self, vote: SignedVote) {
         let first = self.log.add(vote);
-        self.member.hold_against(first, vote);
+        self.member.check_equivocation(first, vote);
     }
 
     /// Advances a sequence through the prepare and commit phases as far as possible.
@@ -169,7 +169,7 @@ impl VoteHandler<'_> {
         let Some(vote) = self.member.vote(VoteKind::Commit, self.context.view, sequence, digest) else {
             return;
         };
-        self.log.is_prepared(sequence);
+        self.log.mark_prepared(sequence);
         self.member.persist(Record::Prepared { prepared, vote });
         self.add(vote);
         self.member.send(To::All, Message::Commit(vote));
@@ -182,10 +182,10 @@ impl VoteHandler<'_> {
         let known =
             sequence <= self.execution.executed() || self.member.durable().committed.contains(&sequence);
         // `u64::MAX` has no successor, so a block there would make `execute` loop forever.
-        if !known && (sequence > self.member.window_end() || sequence == Sequence(u64::MAX)) {
+        if !known && (sequence > self.member.high_water_mark() || sequence == Sequence(u64::MAX)) {
             return;
         }
-        self.log.is_committed(sequence);
+        self.log.mark_committed(sequence);
         if known {
             return;
         }

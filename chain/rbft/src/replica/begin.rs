@@ -18,14 +18,14 @@ impl Rbft {
         self.end_epoch_for(change);
         // Count the archived height from before the restart, in case all validators restart while the archive
         // is unreachable.
-        self.archive_handler().hear_own();
+        self.archive_handler().record_own_height();
         let now = self.member.now();
         let deadline = now.plus(self.timeout());
         for KnownBatch { digest, origin, done } in batches {
             let own = (origin == self.member.key()).then_some(origin);
             self.batches.found(digest, own, now, deadline);
             if done {
-                self.batches.is_in_the_state(&digest, self.execution.executed());
+                self.batches.mark_executed(&digest, self.execution.executed());
             }
             self.batches.refresh_ready(&digest, &self.log);
         }
@@ -66,7 +66,7 @@ impl Rbft {
         self.begin_with(outcome);
         self.batch_handler().give_back();
         let deadline = self.member.now().plus(self.timeout());
-        self.batches.begin_anew(deadline);
+        self.batches.restart_timeouts(deadline);
         self.timers.progress.set(deadline);
         self.batch_handler().repeat_stored();
     }
@@ -112,14 +112,14 @@ impl Rbft {
         };
         let rejoins = change.rejoined.iter().any(own);
         self.member.persist(Record::Epoch { set: set.clone(), base, ended: Some(ended), rejoins });
-        self.member.take_seat();
+        self.member.refresh_seat();
         self.present.begin_epoch(base);
         self.log = Log::default();
         self.checkpoints.forget_votes();
         self.archive.begin_epoch(self.member.seat(), &self.member.durable().set);
         self.proposer.begin_at(base.next());
         self.batches.new_epoch(self.member.durable().set.faulty() + 1);
-        self.batches.begin_anew(self.member.now().plus(self.member.config().request_timeout_ms));
+        self.batches.restart_timeouts(self.member.now().plus(self.member.config().request_timeout_ms));
         self.member.push(Output::Epoch(set));
         self.batch_handler().repeat_stored();
         // The new validator set needs this replica's archived height.

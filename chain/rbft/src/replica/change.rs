@@ -17,18 +17,18 @@ impl Rbft {
         if self.view_handler().turn_to(view) {
             self.last_turn = Some((self.last_turn.map_or(1, |(turns, _)| turns + 1), cause));
             self.batch_handler().forget_log(Sequence(u64::MAX));
-            self.wish();
+            self.request_view();
         }
     }
 
     /// Broadcasts a `ViewChange` for the current view, then checks for a quorum.
-    pub(super) fn wish(&mut self) {
-        if self.view_handler().wish() {
-            self.count_changes();
+    pub(super) fn request_view(&mut self) {
+        if self.view_handler().request_view() {
+            self.tally_view_changes();
         }
     }
 
-    pub(super) fn count_changes(&mut self) {
+    pub(super) fn tally_view_changes(&mut self) {
         match self.view_handler().count() {
             Counted::Waits => {}
             Counted::Lacks => self.batch_handler().fetch(),
@@ -41,17 +41,17 @@ impl Rbft {
 
     pub(crate) fn take_view_change(&mut self, from: &PublicKey, change: ViewChange) {
         if change.epoch > self.epoch() {
-            return self.recovery_handler().hear_of_later(change.seat);
+            return self.recovery_handler().record_later_epoch(change.seat);
         }
         if !self.view_handler().take(from, change) {
             return;
         }
         if let Some(view) = self.view_handler().to_join() {
             self.change_view(view, ViewCause::Others);
-        } else if !self.is_waiting_for_the_archive() && self.view_handler().follows_too_few() {
+        } else if !self.is_waiting_for_the_archive() && self.view_handler().joins_minority() {
             self.change_view(self.view().next(), ViewCause::Others);
         }
-        self.count_changes();
+        self.tally_view_changes();
     }
 
     pub(crate) fn take_new_view(&mut self, new_view: NewView) {
@@ -62,7 +62,7 @@ impl Rbft {
 
     pub(crate) fn take_checkpoint(&mut self, from: &PublicKey, vote: SignedVote, persisted: Sequence) {
         if vote.vote.epoch > self.epoch() {
-            return self.recovery_handler().hear_of_later(vote.seat);
+            return self.recovery_handler().record_later_epoch(vote.seat);
         }
         if let Some(certificate) = self.checkpoint_handler().take(from, vote, persisted) {
             self.certified(certificate);
@@ -82,7 +82,7 @@ impl Rbft {
         self.recovery_handler().fetch();
         // Resume a view change that a restart interrupted.
         if !self.present.is_active() {
-            self.wish();
+            self.request_view();
         }
     }
 

@@ -98,22 +98,24 @@ impl Rbft {
             }
             Input::FutureEpoch(from) => {
                 if let Some(seat) = self.set().seat_of(&from) {
-                    self.recovery_handler().hear_of_later(seat);
+                    self.recovery_handler().record_later_epoch(seat);
                 }
             }
             Input::Submit(batch) => self.batch_handler().submit(batch),
             Input::BatchStored { digest, done } => {
                 if self.batch_handler().store(digest, done) {
-                    self.count_changes();
+                    self.tally_view_changes();
                 }
             }
             Input::Executed { sequence, state, change, done } => {
-                done.iter().for_each(|batch| self.batches.is_in_the_state(batch, sequence));
-                self.has_executed(sequence, state, change);
+                done.iter().for_each(|batch| self.batches.mark_executed(batch, sequence));
+                self.on_executed(sequence, state, change);
             }
-            Input::Archived(sequence) => self.has_archived(sequence),
+            Input::Archived(sequence) => self.on_archived(sequence),
             Input::VotesLost(nonce) => self.member.persist(Record::Amnesia(nonce)),
-            Input::StateSynced { certificate, change, done } => self.has_updated(certificate, change, &done),
+            Input::StateSynced { certificate, change, done } => {
+                self.on_state_synced(certificate, change, &done)
+            }
         }
         self.make_progress();
         self.member.take_outputs()
@@ -125,12 +127,14 @@ impl Rbft {
                 let digest = digest.unwrap_or_else(|| batch.digest());
                 self.batch_handler().take(from, digest, batch);
             }
-            Message::Stored(digests) => self.batch_handler().hear_stored(&from, &digests),
+            Message::Stored(digests) => self.batch_handler().record_stored(&from, &digests),
             Message::FetchBatches(digests) => self.answer_handler(from).batches(digests),
             Message::PrePrepare { proposal, vote } => self.propose_handler().take(proposal, vote),
             Message::Prepare(vote) | Message::Commit(vote) => self.vote_handler().take(vote),
             Message::Checkpoint { vote, persisted } => self.take_checkpoint(&from, vote, persisted),
-            Message::Archived { epoch, persisted } => self.archive_handler().hear(&from, epoch, persisted),
+            Message::Archived { epoch, persisted } => {
+                self.archive_handler().record_height(&from, epoch, persisted)
+            }
             Message::ViewChange(change) => self.take_view_change(&from, change),
             Message::NewView(new_view) => self.take_new_view(new_view),
             Message::Negotiate { nonce, epoch, view } => self.answer_handler(from).view(nonce, epoch, view),
@@ -251,7 +255,7 @@ impl Rbft {
         self.member.seat().is_some()
             && !silent
             && !self.checkpoints.has_diverged()
-            && !self.recovery.is_lost()
+            && !self.recovery.is_starting_up()
     }
 
     /// Returns the replica's status as one word, for operators, logs and metrics.
@@ -259,7 +263,7 @@ impl Rbft {
         match (self.recovery.step(), self.present.phase()) {
             _ if self.checkpoints.has_diverged() => "diverged",
             // Until it has located the chain after startup, its state may be stale.
-            _ if self.recovery.is_lost() => "negotiating",
+            _ if self.recovery.is_starting_up() => "negotiating",
             (Some(Step::Updating { .. }), _) => "updating",
             (Some(_), _) => "locating",
             _ if self.member.durable().amnesia.is_some() => "rejoining",
@@ -314,7 +318,7 @@ impl Rbft {
     /// Returns the highest sequence at which the replica may vote: the high water mark, limited by the end of
     /// the epoch and by the archive bound.
     pub(crate) fn high(&self) -> Sequence {
-        let window = self.member.window_end();
+        let window = self.member.high_water_mark();
         let end = self.epoch_end().unwrap_or(Sequence(u64::MAX));
         let archive = self.archive.agreed().plus(self.member.config().archive_bound);
         // `u64::MAX` has no successor, so a primary that proposed up to it would loop forever.

@@ -9,27 +9,27 @@ use crate::io::{Output, SetChange};
 
 impl Rbft {
     /// Handles `Input::Executed`, and votes for a checkpoint if the block is at a boundary.
-    pub(super) fn has_executed(&mut self, sequence: Sequence, state: Digest, change: Option<SetChange>) {
+    pub(super) fn on_executed(&mut self, sequence: Sequence, state: Digest, change: Option<SetChange>) {
         if sequence != self.execution.executed().next() {
             return;
         }
         self.execution.reach(sequence);
         self.timers.look.set(self.member.now().plus(2 * self.member.config().request_timeout_ms));
         self.timers.progress.stop();
-        self.present.has_progressed();
-        self.recovery.has_progressed();
-        self.recovery.has_reached(sequence);
+        self.present.on_progress();
+        self.recovery.on_progress();
+        self.recovery.on_reached(sequence);
         self.end_epoch_for(change);
         if self.member.config().is_boundary(sequence)
             && let Some(certificate) = self.checkpoint_handler().reach(sequence, state)
         {
             self.certified(certificate);
         }
-        self.catch_up_with_the_certified();
+        self.stabilize_reached_checkpoint();
     }
 
     /// Handles `Input::StateSynced`: jumps to the checkpoint without executing the blocks before it.
-    pub(super) fn has_updated(
+    pub(super) fn on_state_synced(
         &mut self,
         certificate: Certificate,
         change: Option<SetChange>,
@@ -37,24 +37,24 @@ impl Rbft {
     ) {
         let (sequence, digest) = (certificate.vote.sequence, certificate.vote.digest);
         if sequence <= self.execution.executed() || certificate.vote.epoch != self.epoch() {
-            return self.recovery.has_reached(sequence);
+            return self.recovery.on_reached(sequence);
         }
         self.execution.reach(sequence);
         self.proposer.skip_to(sequence.next());
         self.checkpoints.put_state(sequence, digest);
-        done.iter().for_each(|batch| self.batches.is_in_the_state(batch, sequence));
+        done.iter().for_each(|batch| self.batches.mark_executed(batch, sequence));
         self.end_epoch_for(change);
-        self.recovery.has_reached(sequence);
+        self.recovery.on_reached(sequence);
         self.make_stable(certificate);
-        self.catch_up_with_the_certified();
+        self.stabilize_reached_checkpoint();
         self.timers.progress.stop();
         // The other replicas have advanced during the transfer.
         self.recovery_handler().fetch();
-        self.leap();
+        self.sync_if_beyond_window();
     }
 
     /// Handles `Input::Archived`, and broadcasts the new height because the chain may be waiting for it.
-    pub(super) fn has_archived(&mut self, sequence: Sequence) {
+    pub(super) fn on_archived(&mut self, sequence: Sequence) {
         if self.archive_handler().rise(sequence) {
             self.batch_handler().forget();
             self.repeat_checkpoint();
@@ -80,20 +80,20 @@ impl Rbft {
         }
         self.checkpoints.certified_ahead(certificate);
         self.timers.progress.set_by(self.member.now().plus(self.member.config().request_timeout_ms));
-        self.leap();
+        self.sync_if_beyond_window();
     }
 
     /// Starts a state transfer as soon as a checkpoint above the high water mark is certified. The replica
     /// discards messages outside its window, so waiting for those blocks would only let it fall further
     /// behind.
-    fn leap(&mut self) {
-        let end = self.member.window_end();
+    fn sync_if_beyond_window(&mut self) {
+        let end = self.member.high_water_mark();
         if self.recovery.step().is_none() && self.checkpoints.ahead().is_some_and(|c| c.vote.sequence > end) {
             self.recovery_handler().update();
         }
     }
 
-    fn catch_up_with_the_certified(&mut self) {
+    fn stabilize_reached_checkpoint(&mut self) {
         if let Some(certificate) = self.checkpoints.take_reached(self.execution.executed()) {
             self.make_stable(certificate);
         }
@@ -116,7 +116,7 @@ impl Rbft {
             None => return,
         }
         self.member.persist(Record::Stable(certificate.clone()));
-        self.batches.is_stable(sequence);
+        self.batches.prune_late(sequence);
         self.batch_handler().forget_log(sequence);
         self.checkpoints.forget(sequence);
         self.batch_handler().forget();

@@ -23,7 +23,7 @@ impl Rbft {
                     self.recovery_handler().locate(false);
                 }
                 Overdue::PassedOver if self.checkpoints.ahead().is_none() => {
-                    self.complain(ViewCause::PassedOver)
+                    self.suspect_primary(ViewCause::PassedOver)
                 }
                 _ => {}
             }
@@ -38,7 +38,7 @@ impl Rbft {
     }
 
     /// Suspects the primary and starts a view change to the next view.
-    fn complain(&mut self, cause: ViewCause) {
+    fn suspect_primary(&mut self, cause: ViewCause) {
         if !injected!(self.member, NeverComplains) {
             self.change_view(self.view().next(), cause);
         }
@@ -55,7 +55,7 @@ impl Rbft {
             return;
         }
         let open = self.log.slots().any(|s| s.proposal.is_some() && !s.committed);
-        let due = self.must_go_on() || open || self.has_gap();
+        let due = self.needs_block() || open || self.has_gap();
         if !due || self.is_waiting_for_the_archive() {
             return self.timers.progress.stop();
         }
@@ -64,7 +64,7 @@ impl Rbft {
             return self.recovery_handler().locate(false);
         }
         if self.present.is_active() {
-            self.complain(ViewCause::Standstill);
+            self.suspect_primary(ViewCause::Standstill);
         }
     }
 
@@ -77,8 +77,8 @@ impl Rbft {
         committed.range(next..).next().is_some_and(|(sequence, _)| *sequence != next)
     }
 
-    fn must_go_on(&self) -> bool {
-        self.agenda.must_go_on(&self.member, self.execution.executed(), self.archive.own())
+    fn needs_block(&self) -> bool {
+        self.agenda.needs_block(&self.member, self.execution.executed(), self.archive.own())
     }
 
     /// Retransmits messages that may have been lost.
@@ -86,7 +86,7 @@ impl Rbft {
         let now = self.member.now();
         self.recovery_handler().repeat();
         if !self.present.is_active() {
-            self.wish();
+            self.request_view();
         }
         // Ask even during a state transfer: the peers may have moved to a later checkpoint and pruned the
         // requested state.
@@ -98,7 +98,7 @@ impl Rbft {
         if open || self.checkpoints.ahead().is_some() {
             self.recovery_handler().fetch();
         }
-        let due = open || self.must_go_on() || self.checkpoints.ahead().is_some();
+        let due = open || self.needs_block() || self.checkpoints.ahead().is_some();
         if due {
             self.timers.progress.start(now.plus(self.timeout()));
         }

@@ -43,7 +43,7 @@ impl Archive {
     }
 
     /// Records a validator's archived height, and updates the agreed height.
-    pub(crate) fn hear(&mut self, seat: Seat, sequence: Sequence, set: &ValidatorSet) {
+    pub(crate) fn record_height(&mut self, seat: Seat, sequence: Sequence, set: &ValidatorSet) {
         let known = self.heard.entry(seat).or_default();
         if *known < sequence {
             *known = sequence;

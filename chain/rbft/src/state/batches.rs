@@ -106,7 +106,7 @@ impl Batches {
         let account = self.held.get(digest)?.account;
         // The batch may have arrived after its block was committed.
         if let Some(sequence) = self.late.remove(digest) {
-            self.is_committed(digest, sequence);
+            self.mark_committed(digest, sequence);
         }
         Some(account)
     }
@@ -127,13 +127,13 @@ impl Batches {
     }
 
     /// Marks a batch as executed: all its transactions were executed at or before `at`.
-    pub(crate) fn is_in_the_state(&mut self, digest: &Digest, at: Sequence) {
+    pub(crate) fn mark_executed(&mut self, digest: &Digest, at: Sequence) {
         if self.held.get(digest).is_some_and(|held| held.done.is_none()) {
-            self.is_over(digest, at);
+            self.mark_done(digest, at);
         }
     }
 
-    fn is_over(&mut self, digest: &Digest, at: Sequence) {
+    fn mark_done(&mut self, digest: &Digest, at: Sequence) {
         self.change(digest, |held| held.done = Some(at));
         self.reports.forget(digest);
     }
@@ -204,7 +204,7 @@ impl Batches {
     /// Marks the batches of a committed proposal as done.
     pub(crate) fn committed(&mut self, proposal: &Proposal) {
         for digest in &proposal.batches {
-            self.is_committed(digest, proposal.sequence);
+            self.mark_committed(digest, proposal.sequence);
             if !self.has(digest) {
                 let late = self.late.entry(*digest).or_insert(proposal.sequence);
                 *late = (*late).min(proposal.sequence);
@@ -212,9 +212,9 @@ impl Batches {
         }
     }
 
-    fn is_committed(&mut self, digest: &Digest, at: Sequence) {
+    fn mark_committed(&mut self, digest: &Digest, at: Sequence) {
         if let Some(held) = self.held.get(digest) {
-            self.is_over(digest, held.done.map_or(at, |done| done.max(at)));
+            self.mark_done(digest, held.done.map_or(at, |done| done.max(at)));
         }
     }
 
@@ -224,7 +224,7 @@ impl Batches {
     }
 
     /// Prunes the commit sequences of late batches up to a stable checkpoint.
-    pub(crate) fn is_stable(&mut self, up_to: Sequence) {
+    pub(crate) fn prune_late(&mut self, up_to: Sequence) {
         self.late.retain(|_, sequence| *sequence > up_to);
     }
 
@@ -255,7 +255,7 @@ impl Batches {
     /// Starts a fetch round. Returns the number of consecutive fruitless rounds before it, and the round
     /// number. The round number rotates the peer asked, so that an unresponsive peer is skipped even while
     /// other batches arrive.
-    pub(crate) fn lack_again(&mut self) -> (u32, usize) {
+    pub(crate) fn next_fetch_round(&mut self) -> (u32, usize) {
         let before = (self.tries, self.rounds);
         (self.tries, self.rounds) = (self.tries.saturating_add(1), self.rounds.wrapping_add(1));
         before
@@ -305,7 +305,7 @@ impl Batches {
     }
 
     /// Restarts the timeout of every waiting batch for a new primary.
-    pub(crate) fn begin_anew(&mut self, deadline: Time) {
+    pub(crate) fn restart_timeouts(&mut self, deadline: Time) {
         let waiting: Vec<Digest> = self.tables.due.values().copied().collect();
         for digest in waiting {
             self.change(&digest, |held| (held.waiting, held.deadline) = (Waiting::Fresh, deadline));

@@ -87,14 +87,14 @@ impl Log {
     }
 
     /// Marks a sequence as prepared, once this replica has cast its commit vote.
-    pub(crate) fn is_prepared(&mut self, sequence: Sequence) {
+    pub(crate) fn mark_prepared(&mut self, sequence: Sequence) {
         if let Some(slot) = self.slots.get_mut(&sequence) {
             slot.prepared = true;
         }
     }
 
     /// Marks a sequence as committed, possibly with a different proposal than the one logged.
-    pub(crate) fn is_committed(&mut self, sequence: Sequence) {
+    pub(crate) fn mark_committed(&mut self, sequence: Sequence) {
         if let Some(slot) = self.slots.get_mut(&sequence) {
             slot.committed = true;
             self.touched.insert(sequence);
@@ -102,7 +102,7 @@ impl Log {
     }
 
     /// Queues the sequences that list a newly stored batch, since they may have been waiting for it.
-    pub(crate) fn is_stored(&mut self, digest: &Digest) {
+    pub(crate) fn on_batch_stored(&mut self, digest: &Digest) {
         self.touched.extend(self.listed.at(digest));
     }
 

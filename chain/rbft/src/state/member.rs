@@ -169,7 +169,7 @@ impl Member {
     }
 
     /// Returns the high water mark (H in PBFT section 4.3). Prepare and commit votes above it are discarded.
-    pub(crate) fn window_end(&self) -> Sequence {
+    pub(crate) fn high_water_mark(&self) -> Sequence {
         self.durable.low().plus(self.config.window())
     }
 
@@ -197,7 +197,7 @@ impl Member {
 
     /// Compares two votes of the same kind, view and sequence from one validator, and emits evidence if they
     /// conflict. Reports each validator once per epoch.
-    pub(crate) fn hold_against(&mut self, first: SignedVote, second: SignedVote) {
+    pub(crate) fn check_equivocation(&mut self, first: SignedVote, second: SignedVote) {
         let seat = first.seat;
         if first.vote != second.vote && !self.equivocators.contains_key(&seat) {
             let evidence = Evidence { seat, first, second };
@@ -207,7 +207,7 @@ impl Member {
     }
 
     /// Looks up this replica's index in the new epoch's validator set, and clears the known equivocators.
-    pub(crate) fn take_seat(&mut self) {
+    pub(crate) fn refresh_seat(&mut self) {
         self.seat = self.durable.set.seat_of(&self.key);
         self.equivocators.clear();
     }

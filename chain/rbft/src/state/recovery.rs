@@ -65,7 +65,7 @@ impl Recovery {
     }
 
     /// Whether the replica has yet to locate the chain after startup. It does not vote until then.
-    pub(crate) fn is_lost(&self) -> bool {
+    pub(crate) fn is_starting_up(&self) -> bool {
         matches!(self.step, Some(Step::Negotiating { .. } | Step::Locating { first: true, .. }))
     }
 
@@ -80,7 +80,7 @@ impl Recovery {
     }
 
     /// Ends the wait for a state transfer if `sequence` has reached its target.
-    pub(crate) fn has_reached(&mut self, sequence: Sequence) {
+    pub(crate) fn on_reached(&mut self, sequence: Sequence) {
         if matches!(&self.step, Some(Step::Updating { sequence: wanted }) if *wanted <= sequence) {
             self.step = None;
         }
@@ -104,7 +104,7 @@ impl Recovery {
     }
 
     /// Allows the peers to be asked about a gap again, after a block was executed.
-    pub(crate) fn has_progressed(&mut self) {
+    pub(crate) fn on_progress(&mut self) {
         self.has_looked = false;
     }
 }

@@ -12,12 +12,12 @@ use crate::vote::SignedVote;
 const PATIENCE: u64 = 5;
 /// Maximum number of times that the patience doubles. It doubles for each such view change joined recently,
 /// so that one faulty validator cannot force frequent view changes.
-const DOUBLINGS: u32 = 5;
+const MAX_PATIENCE_DOUBLINGS: u32 = 5;
 /// Number of request timeouts without such a view change after which the patience resets. Twice the maximum
 /// patience, so that a validator gains nothing by requesting view changes continuously.
-const FORGIVEN: u64 = 2 * (PATIENCE << DOUBLINGS);
+const PATIENCE_RESET_AFTER: u64 = 2 * (PATIENCE << MAX_PATIENCE_DOUBLINGS);
 /// Maximum number of times that the view timeout doubles.
-const MOST_FAILED: u32 = 5;
+const MAX_TIMEOUT_DOUBLINGS: u32 = 5;
 
 /// Whether a replica is in normal operation or in a view change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -66,10 +66,10 @@ impl PresentView {
 
     /// Whether a vote is for the current epoch and active view, and between the water marks. Correct replicas
     /// do not vote at or below the checkpoint that a view starts from.
-    pub(crate) fn has_room_for(&self, vote: &SignedVote, member: &Member) -> bool {
+    pub(crate) fn accepts_vote(&self, vote: &SignedVote, member: &Member) -> bool {
         let low = member.durable().low().max(self.begun_at);
         let epoch = vote.vote.epoch == member.epoch() || injected!(member, EpochNotInVote);
-        let high = member.window_end();
+        let high = member.high_water_mark();
         let within =
             low < vote.vote.sequence && (vote.vote.sequence <= high || injected!(member, UnboundedLog));
         epoch && vote.vote.view == member.view() && self.is_active() && within
@@ -81,12 +81,12 @@ impl PresentView {
     }
 
     /// Records a validator's `ViewChange`, replacing its previous one.
-    pub(crate) fn wish(&mut self, change: crate::message::ViewChange) {
+    pub(crate) fn request_view(&mut self, change: crate::message::ViewChange) {
         self.changes.insert(change);
     }
 
     /// Starts the patience timer on the first `ViewChange` that arrives while the view is active.
-    pub(crate) fn hear_a_wish(&mut self, now: Time) {
+    pub(crate) fn start_patience_timer(&mut self, now: Time) {
         if self.is_active() {
             self.wished_away.get_or_insert(now);
         }
@@ -101,12 +101,12 @@ impl PresentView {
 
     fn followed_lately(&self, config: &Config, now: Time) -> u32 {
         let (count, last) = self.followed;
-        let forgotten = last.plus(config.request_timeout_ms.saturating_mul(FORGIVEN));
-        if forgotten <= now { 0 } else { count.min(DOUBLINGS) }
+        let forgotten = last.plus(config.request_timeout_ms.saturating_mul(PATIENCE_RESET_AFTER));
+        if forgotten <= now { 0 } else { count.min(MAX_PATIENCE_DOUBLINGS) }
     }
 
     /// Records that this replica joined a minority view change, which doubles its patience.
-    pub(crate) fn follow_a_wish(&mut self, config: &Config, now: Time) {
+    pub(crate) fn record_minority_join(&mut self, config: &Config, now: Time) {
         self.followed = (self.followed_lately(config, now).saturating_add(1), now);
     }
 
@@ -115,7 +115,7 @@ impl PresentView {
         self.phase = Phase::Changing { deadline: None };
         self.wished_away = None;
         self.changes.turn_to(view);
-        self.failed = self.failed.saturating_add(1).min(MOST_FAILED);
+        self.failed = self.failed.saturating_add(1).min(MAX_TIMEOUT_DOUBLINGS);
     }
 
     /// Starts the view-change timer, once a quorum has requested the view.
@@ -144,7 +144,7 @@ impl PresentView {
 
     /// Undoes one doubling of the timeout after a block was executed. It is not reset fully, because on slow
     /// machines the next block may again take longer than the initial timeout.
-    pub(crate) fn has_progressed(&mut self) {
+    pub(crate) fn on_progress(&mut self) {
         self.failed = self.failed.saturating_sub(1);
     }
 }

@@ -58,7 +58,7 @@ impl ViewChanges {
     }
 
     /// Whether the pending view may propose the batch again.
-    pub(crate) fn bring(&self, batch: &Digest) -> bool {
+    pub(crate) fn lists_batch(&self, batch: &Digest) -> bool {
         self.brings.contains(batch)
     }
 }

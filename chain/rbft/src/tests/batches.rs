@@ -24,7 +24,7 @@ fn a_batch_is_held_on_the_account_of_who_sent_it() {
     assert_eq!(batches.lent(), [digest(2)]);
     batches.give_back(&digest(2));
     // A committed batch frees its quota.
-    batches.is_in_the_state(&digest(0), Sequence(1));
+    batches.mark_executed(&digest(0), Sequence(1));
     assert_eq!(offer(&mut batches, 2, Account::Forwarded(b)), Offered::New);
     // A batch accepted only for a proposal stays once it is charged to a validator's account.
     batches.lend(digest(5));
@@ -36,7 +36,7 @@ fn a_batch_is_held_on_the_account_of_who_sent_it() {
 /// The primary serves the accounts round-robin, so it is not at fault for a batch that has others ahead of it
 /// in its account.
 #[test]
-fn only_what_stays_the_first_of_its_account_is_passed_over() {
+fn primary_is_blamed_only_for_the_oldest_batch_of_an_account() {
     let (a, b) = ([1; 32], [2; 32]);
     let mut batches = Batches::new(2);
     let digest = |n: u8| Digest([n; 32]);
@@ -52,12 +52,12 @@ fn only_what_stays_the_first_of_its_account_is_passed_over() {
     // Round-robin over the accounts; the rest follow in the next call.
     assert_eq!(overdue(&mut batches, 10, 3), [(0, false), (3, false), (1, false)]);
     assert_eq!(overdue(&mut batches, 10, 3), [(2, false)]);
-    batches.is_in_the_state(&digest(0), Sequence(1));
+    batches.mark_executed(&digest(0), Sequence(1));
     // a's second batch has only just become the oldest. b's batch was the oldest both times.
     assert_eq!(overdue(&mut batches, 20, 9), [(1, false), (3, true), (2, false)]);
     assert_eq!(overdue(&mut batches, 30, 9), [(1, true), (3, true), (2, false)]);
     // A new view restarts all timeouts.
-    batches.begin_anew(Time(40));
+    batches.restart_timeouts(Time(40));
     assert_eq!(overdue(&mut batches, 40, 9), [(1, false), (3, false), (2, false)]);
 }
 
@@ -72,7 +72,7 @@ fn what_is_committed_takes_no_room_among_the_reports() {
     assert_eq!(known(&batches), [0, 1, 1, 0], "the oldest is gone");
     batches.report(Seat(1), &[1, 3].map(digest), 2);
     assert_eq!(known(&batches), [0, 1, 0, 1], "said again is new");
-    batches.is_in_the_state(&digest(0), Sequence(1));
+    batches.mark_executed(&digest(0), Sequence(1));
     batches.report(Seat(1), &[digest(0)], 2);
     assert_eq!(known(&batches), [0, 1, 0, 1], "nobody cares for what is committed");
     // This replica counts itself as soon as the batch is on disk, also after a restart.
@@ -82,12 +82,12 @@ fn what_is_committed_takes_no_room_among_the_reports() {
 
 /// Every later block may report the batch as executed again. The first report decides when it can be pruned.
 #[test]
-fn what_the_state_has_is_over_when_it_first_had_it() {
+fn executed_batch_keeps_its_first_sequence() {
     let mut batches = Batches::new(2);
     let digest = Digest([1; 32]);
     batches.found(digest, None, Time(0), Time(1));
     for at in 7..20 {
-        batches.is_in_the_state(&digest, Sequence(at));
+        batches.mark_executed(&digest, Sequence(at));
     }
     assert_eq!((batches.over(Sequence(6)), batches.over(Sequence(7))), (vec![], vec![digest]));
     // Unless the batch is committed again in a later block.

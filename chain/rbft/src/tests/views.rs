@@ -11,7 +11,7 @@ fn a_view_begins_only_with_what_its_primary_has() {
     let (epoch, sequence, digest) = (set(4).epoch(), Sequence(1), batch.digest());
     let proposal = Proposal { epoch, sequence, time_ms: 1, batches: vec![digest] };
     let prepared = Prepared { proposal: proposal.clone(), certificate: checkpoint(1) };
-    let wish = |seat: u16, prepared: Vec<Prepared>| {
+    let request_view = |seat: u16, prepared: Vec<Prepared>| {
         let (view, seat, signature) = (View(3), Seat(seat), [0; 64]);
         ViewChange { epoch, view, stable: None, prepared, seat, signature }
     };
@@ -20,8 +20,8 @@ fn a_view_begins_only_with_what_its_primary_has() {
         replica.recovery.end();
         replica.change_view(View(3), ViewCause::Standstill);
         replica.member.outputs().clear();
-        replica.take_view_change(&key, wish(0, vec![prepared.clone()]));
-        replica.take_view_change(&key, wish(1, Vec::new()));
+        replica.take_view_change(&key, request_view(0, vec![prepared.clone()]));
+        replica.take_view_change(&key, request_view(1, Vec::new()));
         let out: Vec<&str> = replica.member.outputs().iter().map(name).collect();
         assert_eq!(out, ["fetch_batches"], "a quorum wishes for it; what is not here is asked for, once");
         replica
@@ -32,13 +32,13 @@ fn a_view_begins_only_with_what_its_primary_has() {
     };
     // Another quorum does not need the batch.
     let mut replica = waits();
-    replica.take_view_change(&key, wish(2, Vec::new()));
+    replica.take_view_change(&key, request_view(2, Vec::new()));
     assert_eq!((begun(&replica), replica.present.is_active()), (Some(vec![1, 2, 3]), true));
     assert_eq!(replica.log.len(), 0);
     // Messages with the latest checkpoint are preferred. They must be sorted by validator index, or the
     // backups would reject the `NewView`.
     let mut replica = waits();
-    let further = ViewChange { stable: Some(checkpoint(1)), ..wish(2, Vec::new()) };
+    let further = ViewChange { stable: Some(checkpoint(1)), ..request_view(2, Vec::new()) };
     replica.take_view_change(&key, further);
     assert_eq!(begun(&replica), Some(vec![0, 1, 2]), "what is below the checkpoint nobody needs");
     // Or the batch does arrive, and is accepted although its sender's account is full.
@@ -57,7 +57,7 @@ fn a_view_begins_only_with_what_its_primary_has() {
 fn a_view_has_no_votes_below_where_it_begins() {
     let mut replica = alone(10, Durable::new(set(4)), None);
     replica.recovery.end();
-    let wish = |seat: u16| {
+    let request_view = |seat: u16| {
         let (epoch, view, signature) = (set(4).epoch(), View(1), [0; 64]);
         ViewChange {
             epoch,
@@ -69,7 +69,7 @@ fn a_view_has_no_votes_below_where_it_begins() {
         }
     };
     let (epoch, view, signature) = (set(4).epoch(), View(1), [0; 64]);
-    replica.take_new_view(NewView { epoch, view, changes: [0, 1, 2].map(wish).to_vec(), signature });
+    replica.take_new_view(NewView { epoch, view, changes: [0, 1, 2].map(request_view).to_vec(), signature });
     assert_eq!((replica.view(), replica.stable(), replica.log.len()), (View(1), Sequence(0), 0));
     let vote = checkpoint(1).vote;
     for sequence in [1, 40, 41].map(Sequence) {
@@ -83,7 +83,7 @@ fn a_view_has_no_votes_below_where_it_begins() {
 /// join it after a while, so that it is not missing until the next primary fails. They wait longer the next
 /// time, unless that is much later.
 #[test]
-fn a_wish_of_one_alone_is_followed_after_a_while() {
+fn lone_view_change_is_joined_after_a_delay() {
     let mut cluster = Cluster::new();
     cluster.start();
     let timeout = cluster.config.request_timeout_ms;

@@ -101,7 +101,7 @@ fn the_council_gives_the_next_epoch_its_validators() {
 }
 
 #[test]
-fn validators_tell_of_themselves_and_of_each_other_for_free() {
+fn validator_system_transactions_are_free() {
     let mut chain = Chain::new(FeeRule { asset: POINTS, base: 1, per_byte: 0, per_leaf: 0 });
     let mut nonces = BTreeMap::<u8, u64>::new();
     let mut emit = |chain: &mut Chain, who: u8, duty: Duty| {

@@ -93,7 +93,7 @@ fn a_client_with_the_genesis_knows_what_is_final() {
 }
 
 #[test]
-fn a_client_with_the_genesis_knows_what_has_its_place() {
+fn light_client_verifies_ordered_transactions() {
     let genesis = genesis(FeeRule::FREE);
     let (chain, client) = (Chain::of(&genesis), LightClient::new(&genesis).unwrap());
     let sent: Vec<Transaction> = (0..3).map(|n| signed(chain.act(1, n, transfer(2, 5)), &[1])).collect();

@@ -23,7 +23,7 @@ use wmall_kv::StoreError;
 use wmall_proto::UploadId;
 use wmall_proto::feed::PoolChunk;
 
-use self::policy::{AT_EASE, Sealed, Unprofitable, min_dead_ratio, pick_segment};
+use self::policy::{DEAD_RATIO_DEFAULT, Sealed, Unprofitable, min_dead_ratio, pick_segment};
 use super::bad_piece::must_stay;
 use super::index::{IndexEntry, IndexReader, PieceState};
 use super::index_writer::{IndexOp, Move};
@@ -35,18 +35,18 @@ const BATCH_BYTES: u64 = 8 << 20;
 /// Maximum number of records in one batch. Must be below the capacity of the journal's queue.
 const BATCH_RECORDS: usize = 1024;
 /// Delay before retrying a segment that could not be compacted.
-const GIVE_UP_FOR: Duration = Duration::from_secs(60);
+const RETRY_DELAY: Duration = Duration::from_secs(60);
 /// Retry delay for a segment with a bad piece that must be kept. Such a piece is either repaired soon or
 /// cannot be repaired.
-const KEEP_BAD_FOR: Duration = Duration::from_secs(600);
+const BAD_PIECE_RETRY_DELAY: Duration = Duration::from_secs(600);
 /// Time after which a full disk accepts puts again on trial, since space may have been freed externally.
-const FULL_FOR: Duration = Duration::from_secs(30);
+const FULL_RETRY_DELAY: Duration = Duration::from_secs(30);
 /// Index entries read per page when searching for the pieces in a damaged region.
 const PAGE: usize = 4096;
 /// Size of a tombstone record in a segment, in bytes.
 const TOMBSTONE_BYTES: u64 = 96;
 /// Interval between checks for segments to compact.
-const LOOK_EVERY: Duration = Duration::from_millis(500);
+const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 pub(super) struct Compactor {
     pub(super) journal: Arc<Journal>,
@@ -68,7 +68,7 @@ pub(super) struct Compactor {
 
 /// Reason why a segment was not compacted.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum Left {
+pub(super) enum SkipReason {
     #[error("cannot read the segment")]
     Read(#[from] OpenError),
     #[error("cannot read a piece: {0}")]
@@ -102,13 +102,13 @@ impl Compactor {
     /// Runs until the other end of `stop` is dropped.
     pub(super) fn run(mut self, stop: &mpsc::Receiver<()>) {
         let mut looked = Instant::now();
-        while let Err(mpsc::RecvTimeoutError::Timeout) = stop.recv_timeout(LOOK_EVERY) {
+        while let Err(mpsc::RecvTimeoutError::Timeout) = stop.recv_timeout(CHECK_INTERVAL) {
             self.given_up.retain(|(_, until)| Instant::now() < *until);
             if self.ballast.relieve() {
                 looked = Instant::now();
                 self.stats.set_full(true);
             }
-            if looked.elapsed() >= FULL_FOR {
+            if looked.elapsed() >= FULL_RETRY_DELAY {
                 looked = Instant::now();
                 self.stats.set_full(false);
             }
@@ -129,16 +129,19 @@ impl Compactor {
                     self.stats.set_full(false);
                     tracing::info!(disk = %self.name, segment, "compacted a segment");
                 }
-                Err(Left::Closing) => return ControlFlow::Break(()),
+                Err(SkipReason::Closing) => return ControlFlow::Break(()),
                 // This segment has to wait for the oldest one, which cannot be compacted right now.
-                Err(Left::OldestFirst(oldest)) if self.is_given_up(oldest) => {
-                    self.given_up.push((segment, Instant::now() + GIVE_UP_FOR));
+                Err(SkipReason::OldestFirst(oldest)) if self.is_given_up(oldest) => {
+                    self.given_up.push((segment, Instant::now() + RETRY_DELAY));
                 }
-                Err(Left::OldestFirst(oldest)) => self.first = Some(oldest),
-                Err(Left::Unprofitable(garbage)) => self.unprofitable.record(victim, self.oldest(), garbage),
+                Err(SkipReason::OldestFirst(oldest)) => self.first = Some(oldest),
+                Err(SkipReason::Unprofitable(garbage)) => {
+                    self.unprofitable.record(victim, self.oldest(), garbage)
+                }
                 Err(error) => {
                     tracing::warn!(%error, disk = %self.name, segment, "failed to compact a segment; will retry later");
-                    let pause = if matches!(error, Left::Bad) { KEEP_BAD_FOR } else { GIVE_UP_FOR };
+                    let pause =
+                        if matches!(error, SkipReason::Bad) { BAD_PIECE_RETRY_DELAY } else { RETRY_DELAY };
                     self.given_up.push((segment, Instant::now() + pause));
                 }
             }
@@ -179,10 +182,15 @@ impl Compactor {
     }
 
     /// Copies a segment's live records and deletes the segment, if its garbage ratio is at least `least`.
-    pub(super) fn compact(&self, segment: u64, least: f64, stop: &mpsc::Receiver<()>) -> Result<(), Left> {
+    pub(super) fn compact(
+        &self,
+        segment: u64,
+        least: f64,
+        stop: &mpsc::Receiver<()>,
+    ) -> Result<(), SkipReason> {
         // Records of a recently sealed segment may not be indexed yet.
         self.catch_up()?;
-        let (mut carried, garbage) = self.wanted_of(segment)?;
+        let (mut carried, garbage) = self.live_records(segment)?;
         // Copy pieces first: if a bad piece aborts the compaction, no stamps or tombstones have been written
         // needlessly.
         carried.sort_by_key(|carried| !matches!(carried, Carried::Piece(..)));
@@ -191,11 +199,11 @@ impl Compactor {
         let size = self.journal.segment_bytes(segment).unwrap_or(u64::MAX) as f64;
         let (garbage, stones) = (garbage as f64 / size, (stones * TOMBSTONE_BYTES) as f64 / size);
         // Compact the oldest segment just to drop tombstones only if that frees much of this segment.
-        if segment != oldest && stones > 0.25 && garbage + stones >= least.max(AT_EASE) {
-            return Err(Left::OldestFirst(oldest));
+        if segment != oldest && stones > 0.25 && garbage + stones >= least.max(DEAD_RATIO_DEFAULT) {
+            return Err(SkipReason::OldestFirst(oldest));
         }
         if garbage < least && !carried.is_empty() {
-            return Err(Left::Unprofitable(garbage));
+            return Err(SkipReason::Unprofitable(garbage));
         }
         if self.stats.full() {
             // Only the compaction reserve is left, and it is regained only if the whole segment can be
@@ -210,17 +218,17 @@ impl Compactor {
             self.carry(batch)?;
             let pause = if self.stats.full() { Duration::ZERO } else { started.elapsed() };
             if !matches!(stop.recv_timeout(pause), Err(mpsc::RecvTimeoutError::Timeout)) {
-                return Err(Left::Closing);
+                return Err(SkipReason::Closing);
             }
         }
         self.finish(segment)
     }
 
     /// Reads and verifies all pieces that are to be copied, and reports the bad ones.
-    fn check(&self, carried: &[Carried]) -> Result<(), Left> {
+    fn check(&self, carried: &[Carried]) -> Result<(), SkipReason> {
         for carried in carried {
             if let Carried::Piece(header, position, length) = carried
-                && self.read(header, *position, *length).map_err(Left::Piece)?.is_none()
+                && self.read(header, *position, *length).map_err(SkipReason::Piece)?.is_none()
             {
                 self.report(header, *position)?;
             }
@@ -229,7 +237,7 @@ impl Compactor {
     }
 
     /// Returns the records of a segment that must be copied, and the size of its garbage in bytes.
-    pub(super) fn wanted_of(&self, segment: u64) -> Result<(Vec<Carried>, u64), Left> {
+    pub(super) fn live_records(&self, segment: u64) -> Result<(Vec<Carried>, u64), SkipReason> {
         let (mut carried, mut garbage, mut gaps) = (Vec::new(), 0, Vec::new());
         let (oldest, mut failed) = (self.oldest(), None);
         let visit = |found: wmall_journal::Found<'_>| {
@@ -302,10 +310,10 @@ impl Compactor {
     }
 
     /// Waits until the index writer has applied all operations queued so far.
-    fn catch_up(&self) -> Result<(), Left> {
+    fn catch_up(&self) -> Result<(), SkipReason> {
         let (sender, done) = mpsc::channel();
         self.send(IndexOp::EndMoves(Vec::new(), sender))?;
-        done.recv().map_err(|_| Left::Closing)
+        done.recv().map_err(|_| SkipReason::Closing)
     }
 
     /// Returns what must be copied of a record, or `None` if the record is garbage.
@@ -349,7 +357,7 @@ impl Compactor {
         started >= held.held_until_ms.max(self.stats.fenced_before_ms())
     }
 
-    pub(super) fn carry(&self, batch: &[Carried]) -> Result<(), Left> {
+    pub(super) fn carry(&self, batch: &[Carried]) -> Result<(), SkipReason> {
         let pieces: Vec<(PoolChunk, Position)> = batch
             .iter()
             .filter_map(|c| match c {
@@ -359,7 +367,7 @@ impl Compactor {
             .collect();
         let (sender, answers) = mpsc::channel();
         self.send(IndexOp::BeginMoves(pieces, sender))?;
-        let mut still = answers.recv().map_err(|_| Left::Closing)?.into_iter();
+        let mut still = answers.recv().map_err(|_| SkipReason::Closing)?.into_iter();
         let (mut records, mut moves) = (Vec::new(), Vec::new());
         let mut io_fault = None;
         for carried in batch {
@@ -380,7 +388,7 @@ impl Compactor {
                     match self.read(header, *position, *length) {
                         Ok(Some(record)) => records.push((Some(moves.len() - 1), record)),
                         Ok(None) => io_fault = self.report(header, *position).err().or(io_fault),
-                        Err(error) => io_fault = Some(Left::Piece(error)),
+                        Err(error) => io_fault = Some(SkipReason::Piece(error)),
                     }
                 }
                 Carried::Stamp(header) => records.push((None, stamp(header))),
@@ -402,7 +410,7 @@ impl Compactor {
     }
 
     /// Appends the copied records and stores their new positions in `moves`.
-    fn append(&self, records: Vec<(Option<usize>, Record)>, moves: &mut [Move]) -> Result<(), Left> {
+    fn append(&self, records: Vec<(Option<usize>, Record)>, moves: &mut [Move]) -> Result<(), SkipReason> {
         let (of, mut records): (Vec<_>, Vec<_>) = records.into_iter().unzip();
         if records.is_empty() {
             return Ok(());
@@ -451,36 +459,36 @@ impl Compactor {
         Ok(Some(Record { kind: KIND_COPY, meta: header.encode(), payload, payload_crc: None, cold: true }))
     }
 
-    /// Reports a bad piece for repair. Fails with `Left::Bad` if the piece must be kept until it is replaced;
+    /// Reports a bad piece for repair. Fails with `SkipReason::Bad` if the piece must be kept until it is replaced;
     /// otherwise discards it.
-    fn report(&self, header: &PieceHeader, position: Position) -> Result<(), Left> {
+    fn report(&self, header: &PieceHeader, position: Position) -> Result<(), SkipReason> {
         tracing::error!(disk = %self.name, chunk = %header.chunk, "compaction found a corrupt piece");
         let held = self.reader.held(&header.key())?.filter(|held| held.located.position == position);
         // The piece has already been replaced.
         let Some(IndexEntry { located, .. }) = held else { return Ok(()) };
         if must_stay(&located, &self.reader, &self.stats)? {
             self.stats.add_corrupt(header.key());
-            return Err(Left::Bad);
+            return Err(SkipReason::Bad);
         }
         self.send(IndexOp::Rotten(header.key(), position))
     }
 
     /// Flushes the index, then deletes the segment. All its live records must have been copied.
-    pub(super) fn finish(&self, segment: u64) -> Result<(), Left> {
+    pub(super) fn finish(&self, segment: u64) -> Result<(), SkipReason> {
         let (sender, written) = mpsc::channel();
         self.send(IndexOp::Barrier(sender))?;
-        if !written.recv().map_err(|_| Left::Closing)? {
-            return Err(Left::Closing);
+        if !written.recv().map_err(|_| SkipReason::Closing)? {
+            return Err(SkipReason::Closing);
         }
         if self.stats.live_bytes().get(&segment).copied().unwrap_or(0) > 0 {
-            return Err(Left::StillWanted);
+            return Err(SkipReason::StillWanted);
         }
-        self.journal.retire(segment).map_err(Left::Retire)?;
+        self.journal.retire(segment).map_err(SkipReason::Retire)?;
         self.send(IndexOp::Retired(segment))
     }
 
-    fn send(&self, work: IndexOp) -> Result<(), Left> {
-        self.work.send(work).map_err(|_| Left::Closing)
+    fn send(&self, work: IndexOp) -> Result<(), SkipReason> {
+        self.work.send(work).map_err(|_| SkipReason::Closing)
     }
 }
 

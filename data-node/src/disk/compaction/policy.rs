@@ -3,7 +3,7 @@
 //! Compaction costs in proportion to a segment's live data and reclaims its dead data. While the disk has
 //! ample free space, a segment must be half dead to qualify. The threshold drops as the disk fills, because
 //! dead bytes count towards the completeness ratio and the capacity warning at 0.70 should reflect live data.
-//! At or above the warning level, at most a fraction [`KEEN`] of the disk stays dead for longer than
+//! At or above the warning level, at most a fraction [`DEAD_RATIO_AT_WARNING`] of the disk stays dead for longer than
 //! compaction takes.
 //!
 //! A sealed segment has unused space at its end, where the next piece did not fit. That is not garbage:
@@ -15,13 +15,13 @@ use std::collections::BTreeMap;
 use wmall_proto::capacity::CapacityLevel;
 
 /// Minimum dead ratio of a segment while the disk has ample free space.
-pub(in crate::disk) const AT_EASE: f64 = 0.5;
+pub(in crate::disk) const DEAD_RATIO_DEFAULT: f64 = 0.5;
 /// Disk fill ratio up to which free space counts as ample.
-const ROOMY: f64 = 0.5;
+const LOW_FILL_RATIO: f64 = 0.5;
 /// Minimum dead ratio of a segment once the disk has reached the capacity warning level.
-const KEEN: f64 = 0.1;
+const DEAD_RATIO_AT_WARNING: f64 = 0.1;
 /// Minimum dead ratio of a segment while the disk is full and rejects puts.
-const FULL: f64 = 0.05;
+const DEAD_RATIO_WHEN_FULL: f64 = 0.05;
 
 /// A segment that no longer receives appends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -43,10 +43,10 @@ impl Sealed {
 pub(in crate::disk) fn min_dead_ratio(fill: f64, full: bool) -> f64 {
     const ALARM: f64 = CapacityLevel::WARNING_PPM as f64 / 1e6;
     if full {
-        return FULL;
+        return DEAD_RATIO_WHEN_FULL;
     }
-    let way = ((fill - ROOMY) / (ALARM - ROOMY)).clamp(0.0, 1.0);
-    AT_EASE + (KEEN - AT_EASE) * way
+    let way = ((fill - LOW_FILL_RATIO) / (ALARM - LOW_FILL_RATIO)).clamp(0.0, 1.0);
+    DEAD_RATIO_DEFAULT + (DEAD_RATIO_AT_WARNING - DEAD_RATIO_DEFAULT) * way
 }
 
 /// Segments found to have too little garbage. Maps each to its live bytes, the oldest segment (which

@@ -43,7 +43,7 @@ impl PieceLocation {
     }
 
     /// Returns whether this piece has the digest and shard details given in `header`.
-    pub(crate) fn is_what(&self, header: &PieceHeader) -> bool {
+    pub(crate) fn matches_header(&self, header: &PieceHeader) -> bool {
         self.digest(&header.key()) == header.digest() && self.shard == header.shard
     }
 

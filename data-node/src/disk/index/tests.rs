@@ -138,7 +138,7 @@ fn a_moved_piece_is_where_it_was_moved_to_and_dead_where_it_was() {
 }
 
 #[test]
-fn a_mark_whose_piece_was_moved_behind_it_outlives_a_rebuild() {
+fn stamp_that_precedes_its_moved_piece_survives_a_rebuild() {
     let (_folder, mut index) = open();
     // The stamp in segment 7 is for a piece that compaction has since moved from segment 3 to segment 9.
     change(&mut index, |i, b| i.enter(b, &Entry::Stamp(header(1, 50)), at(7, 64), 0)).unwrap();
@@ -179,7 +179,7 @@ fn a_damaged_entry_is_an_error() {
 }
 
 #[test]
-fn a_late_write_by_a_row_of_before_does_not_replace_a_shard() {
+fn late_write_with_old_row_version_does_not_replace_a_shard() {
     let shard = Some(wmall_proto::chunk::Shard { digest: [9; 32], chunk_length: 77 });
     let put = |slot: u8, row_version: u64| PieceHeader { slot, row_version, shard, ..header(1, 5) };
     let (_folder, mut index) = open();

@@ -295,7 +295,7 @@ fn bytes(n: u8) -> Vec<u8> {
 
 /// Outcomes that the store confirmed during `history`.
 #[derive(Default)]
-struct Told {
+struct Confirmed {
     /// Pieces that got a receipt and were not deleted.
     promised: Vec<u8>,
     /// Pieces that were removed from the index, so their tombstones are durable.
@@ -305,8 +305,8 @@ struct Told {
 }
 
 /// Runs a fixed workload that puts, commits, stamps, deletes and rewrites pieces, then compacts segments.
-async fn history(disk: &SimDisk, view: Arc<MemoryStore>) -> Told {
-    let mut told = Told::default();
+async fn history(disk: &SimDisk, view: Arc<MemoryStore>) -> Confirmed {
+    let mut told = Confirmed::default();
     let Ok(store) = simulated(disk, view) else { return told };
     for n in 0..16u8 {
         if try_put(&store, &bytes(n), 1).await.is_ok() {
@@ -339,7 +339,7 @@ async fn history(disk: &SimDisk, view: Arc<MemoryStore>) -> Told {
 /// Each segment fits three pieces, one of which is deleted, so nearly a third is dead. After compaction, the
 /// unusable space at the end of each segment must not trigger further compaction.
 #[tokio::test]
-async fn a_disk_that_is_filled_beyond_the_alarm_is_swept_of_what_is_dead_and_then_left_alone() {
+async fn disk_above_warning_level_is_compacted_once() {
     let store = simulated(&SimDisk::new(), Arc::default()).unwrap();
     let content = |n: u8| vec![n; 1050];
     for n in 0..30 {

@@ -19,7 +19,7 @@ use crate::disk::sign::{DueReceipt, ReceiptSender};
 
 impl DiskStore {
     /// Fails if the disk cannot accept writes because it has failed, is stalled or is full.
-    pub(crate) fn check_room(&self) -> Result<(), RpcError> {
+    pub(crate) fn check_writable(&self) -> Result<(), RpcError> {
         if let Some(why) = self.journal.fenced() {
             return Err(fenced(&self.name, &why));
         }
@@ -43,7 +43,7 @@ impl DiskStore {
         cold: bool,
     ) -> Result<SignedReceipt, RpcError> {
         let length = parts.iter().map(Bytes::len).sum::<usize>() as u32;
-        self.check_room()?;
+        self.check_writable()?;
         #[cfg(feature = "testing")]
         if crate::injected::active().false_receipts {
             return self.signer.promise(&header, length);
@@ -67,7 +67,7 @@ impl DiskStore {
     ) -> Result<Option<SignedReceipt>, RpcError> {
         // Verify the data first: an index entry alone does not justify a receipt.
         let Look::Good(located) = self.look_in_turn(header.key()).await? else { return Ok(None) };
-        if located.slot != header.slot || !located.is_what(&header) {
+        if located.slot != header.slot || !located.matches_header(&header) {
             return Ok(None);
         }
         let record = Record { kind: KIND_STAMP, meta: header.encode(), ..Record::default() };
@@ -106,12 +106,12 @@ impl DiskStore {
     pub(crate) fn vouch(&self, header: PieceHeader) -> Result<Option<SignedReceipt>, RpcError> {
         let key = header.key();
         let there = self.locate(&key)?;
-        let there = there.filter(|l| l.slot == header.slot && l.is_what(&header));
+        let there = there.filter(|l| l.slot == header.slot && l.matches_header(&header));
         if there.is_none() {
             return Ok(None);
         }
         match self.look(&key)? {
-            Look::Good(seen) if seen.slot == header.slot && seen.is_what(&header) => {
+            Look::Good(seen) if seen.slot == header.slot && seen.matches_header(&header) => {
                 self.signer.promise(&header, seen.length).map(Some)
             }
             _ => Ok(None),

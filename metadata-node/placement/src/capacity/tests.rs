@@ -88,7 +88,7 @@ fn one_tiny_disk_that_is_full_stops_nobody() {
 proptest! {
     /// One node shifts the ratio by at most its share, whatever usage it reports.
     #[test]
-    fn the_word_of_one_node_moves_the_ratio_by_its_share_at_most(
+    fn one_node_shifts_the_ratio_by_at_most_its_share(
         spec in proptest::collection::vec((0u32..3, 1u64..1000, 0u64..1000, 0u64..1000), 2..9),
         width in 1u8..4,
         stored in 0u64..300,
@@ -101,9 +101,9 @@ proptest! {
         let report = capacity(&before, &need);
         prop_assume!(report.total_bytes > 0);
         let counting: Vec<&DiskSpace> = before.iter().collect();
-        let room = Room::of(&counting, &need);
+        let room = UsableSpace::of(&counting, &need);
         for liar in 0..before.len() {
-            let share = parts(room.counted(&counting[liar..=liar], |_| u64::MAX), report.total_bytes);
+            let share = to_ppm(room.counted(&counting[liar..=liar], |_| u64::MAX), report.total_bytes);
             let mut after = before.clone();
             (after[liar].used_bytes, after[liar].dead_bytes) = said;
             let moved = capacity(&after, &need);
@@ -113,7 +113,7 @@ proptest! {
 
     /// Whatever capacity a node reports, it cannot stop writes that would continue without it.
     #[test]
-    fn a_node_that_denies_its_room_stops_no_more_than_one_that_is_gone(
+    fn misreported_capacity_is_no_worse_than_a_missing_node(
         nodes in 3usize..9,
         width in 1u8..4,
         fill in 0u64..80,

@@ -62,10 +62,11 @@ impl Planner<'_> {
                 // A placement group that is already moving may allow a move later. Its move in flight is
                 // already counted in the destination's load.
                 later |= !fitting.is_empty();
-                if moves_now || !self.has_room_from(from.candidate.disk, group.slot_bytes) {
+                if moves_now || !self.has_outbound_budget(from.candidate.disk, group.slot_bytes) {
                     return None;
                 }
-                let within = |to: &&&DiskFact| self.has_room_to(to, group.slot_bytes, BudgetShare::Half);
+                let within =
+                    |to: &&&DiskFact| self.has_inbound_budget(to, group.slot_bytes, BudgetShare::Half);
                 let best = fitting.iter().filter(within);
                 let best = best.min_by(|a, b| self.loads.compare(group.key, a, b))?;
                 Some((slot, best.candidate.disk))

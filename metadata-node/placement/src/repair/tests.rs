@@ -53,7 +53,7 @@ pub(crate) fn cluster(zones: &[u32], rows: &[&[u32]]) -> Snapshot {
 }
 
 /// Sets a disk's state and marks its pieces as suspect.
-fn silence(snapshot: &mut Snapshot, disk: u32, state: DiskState, at_ms: u64) {
+fn set_disk_state(snapshot: &mut Snapshot, disk: u32, state: DiskState, at_ms: u64) {
     let fact = snapshot.disks.get_mut(&DiskId(disk)).unwrap();
     fact.state = state;
     fact.down_since_ms = (state == DiskState::Down).then_some(at_ms);
@@ -97,9 +97,9 @@ fn moved(plan: &RepairPlan) -> Vec<(u32, u8, u32, u32, Reason)> {
 #[test]
 fn a_disk_that_is_down_is_replaced_under_the_zone_rule_and_a_suspect_one_waits() {
     let mut c = cluster(&[1, 2, 3, 3, 1], &[&[1, 2, 3], &[1, 2, 4]]);
-    silence(&mut c, 1, DiskState::Suspect, 0);
+    set_disk_state(&mut c, 1, DiskState::Suspect, 0);
     assert_eq!(plan(&c), RepairPlan::default(), "margin 1, so there is a grace");
-    silence(&mut c, 1, DiskState::Down, 5);
+    set_disk_state(&mut c, 1, DiskState::Down, 5);
     let planned = plan(&c);
     assert_eq!(moved(&planned), [(0, 0, 1, 5, Reason::Lost), (1, 0, 1, 5, Reason::Lost)]);
     apply(&mut c, &planned);
@@ -111,8 +111,8 @@ fn a_disk_that_is_down_is_replaced_under_the_zone_rule_and_a_suspect_one_waits()
 #[test]
 fn there_is_no_grace_at_margin_zero_and_the_next_loss_goes_first() {
     let mut c = cluster(&[1, 2, 3, 4, 5], &[&[1, 2, 3], &[1, 2, 4], &[1, 4, 5]]);
-    silence(&mut c, 1, DiskState::Down, 0);
-    silence(&mut c, 2, DiskState::Suspect, 0);
+    set_disk_state(&mut c, 1, DiskState::Down, 0);
+    set_disk_state(&mut c, 2, DiskState::Suspect, 0);
     let tight = Budget { to_disk: 1, from_disk: 1, ..Budget::ALL };
     let planned = plan_repairs(&c, &POLICY, &tight);
     assert_eq!(planned.moves[0].group.1.0, 0, "one piece left");
@@ -124,15 +124,15 @@ fn there_is_no_grace_at_margin_zero_and_the_next_loss_goes_first() {
 
 /// A placement group that drops to margin zero is repaired immediately, even while many moves are in flight.
 #[test]
-fn a_part_of_each_budget_is_for_what_the_next_loss_would_lose() {
+fn budget_is_reserved_for_groups_at_margin_zero() {
     let mut c = cluster(&[1, 2, 3, 4], &[&[1, 2, 3][..]; 6]);
     let budget = Budget { to_disk: 4, from_disk: 4, ..Budget::ALL };
-    silence(&mut c, 1, DiskState::Down, 0);
+    set_disk_state(&mut c, 1, DiskState::Down, 0);
     let first = plan_repairs(&c, &POLICY, &budget);
     assert_eq!((first.moves.len(), first.waiting[&Reason::Lost]), (3, 3));
     apply(&mut c, &first);
     assert_eq!(plan_repairs(&c, &POLICY, &budget).moves, [], "they wait for one another");
-    silence(&mut c, 2, DiskState::Suspect, 0);
+    set_disk_state(&mut c, 2, DiskState::Suspect, 0);
     let planned = plan_repairs(&c, &POLICY, &budget);
     assert_eq!(moved(&planned), [(3, 0, 1, 4, Reason::Lost)], "one piece left");
 }
@@ -160,7 +160,7 @@ fn bytes_on_the_way_are_bounded_for_each_disk_and_for_each_link() {
     apply(&mut c, &some);
     assert_eq!(to(&c, u64::MAX, 1600), [0, 0], "what is on its way counts");
     // Slots that were moving to the dead disk go to the other one, regardless of the link budget.
-    silence(&mut c, 6, DiskState::Down, 0);
+    set_disk_state(&mut c, 6, DiskState::Down, 0);
     let planned = plan_repairs(&c, &POLICY, &budget);
     let lost = |m: &&PlannedMove| (m.from.0, m.to.0, m.reason) == (6, 5, Reason::Lost);
     assert_eq!(planned.moves.iter().filter(lost).count(), 4, "{planned:?}");
@@ -176,7 +176,7 @@ fn what_is_lost_is_bounded_by_slots_and_not_by_bytes() {
     assert!(!drained.moves.is_empty());
     apply(&mut c, &drained);
     assert!(plan_repairs(&c, &POLICY, &budget).moves.is_empty(), "the drain has its part");
-    silence(&mut c, 1, DiskState::Down, 0);
+    set_disk_state(&mut c, 1, DiskState::Down, 0);
     let planned = plan_repairs(&c, &POLICY, &budget);
     let lost = planned.moves.iter().filter(|m| m.reason == Reason::Lost).count();
     assert_eq!(lost, 12, "eight, and four that were on their way there: {planned:?}");
@@ -186,17 +186,17 @@ fn what_is_lost_is_bounded_by_slots_and_not_by_bytes() {
 fn what_is_suspect_together_is_not_replaced_in_haste() {
     let rows: &[&[u32]] = &[&[1, 2, 3], &[1, 4, 5], &[2, 3, 4], &[3, 4, 5]];
     let mut c = cluster(&[1, 2, 3, 4, 5], rows);
-    silence(&mut c, 1, DiskState::Suspect, 0);
-    silence(&mut c, 2, DiskState::Suspect, 0);
+    set_disk_state(&mut c, 1, DiskState::Suspect, 0);
+    set_disk_state(&mut c, 2, DiskState::Suspect, 0);
     assert_eq!(plan(&c), RepairPlan::default(), "two of five");
     let now = c.now_ms;
-    silence(&mut c, 1, DiskState::Down, now);
+    set_disk_state(&mut c, 1, DiskState::Down, now);
     assert_eq!(plan(&c), RepairPlan::default(), "one of the two was found down a moment before the other");
-    silence(&mut c, 1, DiskState::Down, now - POLICY.together_ms);
+    set_disk_state(&mut c, 1, DiskState::Down, now - POLICY.together_ms);
     assert!(!plan(&c).moves.is_empty(), "two losses, one after the other");
     let mut c = cluster(&[1, 2, 3, 4, 5, 6, 7, 8, 9], &[&[1, 2, 3], &[4, 5, 6], &[7, 8, 9]]);
-    silence(&mut c, 1, DiskState::Suspect, 0);
-    silence(&mut c, 2, DiskState::Suspect, 0);
+    set_disk_state(&mut c, 1, DiskState::Suspect, 0);
+    set_disk_state(&mut c, 2, DiskState::Suspect, 0);
     assert_eq!(plan(&c).moves.len(), 1, "two of nine, and a group that has one left");
 }
 
@@ -208,20 +208,20 @@ fn a_slot_whose_new_disk_died_on_the_way_is_made_anew_from_where_it_came() {
     let group = &mut c.groups[0];
     group.needed = 2;
     (group.slots[0].sources, group.slots[0].arriving) = (vec![DiskId(1)], true);
-    silence(&mut c, 4, DiskState::Down, 0);
-    silence(&mut c, 3, DiskState::Down, 5000);
+    set_disk_state(&mut c, 4, DiskState::Down, 0);
+    set_disk_state(&mut c, 3, DiskState::Down, 5000);
     let planned = plan(&c);
     assert!(matches!(moved(&planned)[..], [(0, 0, 4, _, Reason::Lost)]), "{planned:?}");
     assert_eq!(planned.waiting, BTreeMap::from([(Reason::Lost, 1)]), "one slot of a row at a time");
-    silence(&mut c, 1, DiskState::Down, 10_000);
+    set_disk_state(&mut c, 1, DiskState::Down, 10_000);
     assert_eq!(plan(&c), RepairPlan::default(), "now it can't be read");
 }
 
 #[test]
-fn what_cannot_be_read_is_left_where_it_may_come_back() {
+fn unreadable_group_is_not_moved_unless_empty() {
     let mut c = cluster(&[1, 2, 3, 4, 5], &[&[1, 2]]);
-    silence(&mut c, 1, DiskState::Down, 0);
-    silence(&mut c, 2, DiskState::Down, 5000);
+    set_disk_state(&mut c, 1, DiskState::Down, 0);
+    set_disk_state(&mut c, 2, DiskState::Down, 5000);
     assert_eq!(plan(&c), RepairPlan::default());
     // An empty placement group is moved anyway, because it cannot accept new chunks until its slots have
     // moved.
@@ -241,7 +241,7 @@ fn a_drain_moves_within_the_budget_and_never_before_a_loss() {
     assert_eq!(planned.moves.len(), 2);
     assert_eq!(planned.waiting[&Reason::Drain], 1);
     assert!(planned.moves.iter().all(|m| m.to.0 > 2 && m.reason == Reason::Drain));
-    silence(&mut c, 3, DiskState::Down, 0);
+    set_disk_state(&mut c, 3, DiskState::Down, 0);
     let planned = plan_repairs(&c, &POLICY, &budget);
     assert_eq!(planned.moves[0].reason, Reason::Lost, "{planned:?}");
 }
@@ -251,7 +251,7 @@ fn the_rule_yields_to_a_loss_and_to_nothing_else_and_is_restored_later() {
     let mut c = cluster(&[1, 2, 3, 3], &[&[1, 2, 3]]);
     c.disks.get_mut(&DiskId(1)).unwrap().draining = true;
     assert_eq!(plan(&c).stuck[&Reason::Drain], 1, "only zone 3 has room, and has its share");
-    silence(&mut c, 1, DiskState::Down, 0);
+    set_disk_state(&mut c, 1, DiskState::Down, 0);
     let planned = plan(&c);
     assert_eq!(moved(&planned), [(0, 0, 1, 4, Reason::Lost)]);
     apply(&mut c, &planned);
@@ -269,7 +269,7 @@ fn a_full_disk_takes_nothing() {
     // Space that is reserved for lost slots is not available to a drain.
     c.disks.get_mut(&DiskId(1)).unwrap().draining = true;
     assert_eq!(plan(&c).stuck[&Reason::Drain], 1);
-    silence(&mut c, 1, DiskState::Down, 0);
+    set_disk_state(&mut c, 1, DiskState::Down, 0);
     c.disks.get_mut(&DiskId(4)).unwrap().last_bytes = 99;
     assert_eq!(moved(&plan(&c)), [(0, 0, 1, 5, Reason::Lost)]);
     c.disks.get_mut(&DiskId(5)).unwrap().last_bytes = 0;
@@ -282,29 +282,29 @@ fn too_much_at_once_halts_and_one_after_another_does_not() {
     let rows: Vec<&[u32]> = rows.iter().map(Vec::as_slice).collect();
     let mut c = cluster(&[1, 1, 2, 2, 3, 3, 4, 4], &rows);
     for d in [1, 3, 5] {
-        silence(&mut c, d, DiskState::Down, u64::from(d) * 100);
+        set_disk_state(&mut c, d, DiskState::Down, u64::from(d) * 100);
     }
     let planned = plan(&c);
     assert_eq!((planned.halted.as_ref().unwrap().disks.len(), planned.moves.len()), (3, 0));
     let go_on = Policy { override_halt: true, ..POLICY };
     assert!(!plan_repairs(&c, &go_on, &BUDGET).moves.is_empty());
-    silence(&mut c, 5, DiskState::Down, 10_000);
+    set_disk_state(&mut c, 5, DiskState::Down, 10_000);
     assert!(plan(&c).halted.is_none(), "two, and one later");
     let mut zones = cluster(&[1, 1, 2, 2, 3, 3, 4, 4], &rows);
     for d in [1, 2] {
-        silence(&mut zones, d, DiskState::Down, 0);
+        set_disk_state(&mut zones, d, DiskState::Down, 0);
     }
     assert!(plan(&zones).halted.is_none(), "one zone");
     // In the round in which the grace period ends, `down_since_ms` is not recorded yet. More disks may follow
     // shortly.
     let mut fresh = cluster(&[1, 1, 2, 2, 3, 3, 4, 4], &rows);
     for d in [1, 3, 5] {
-        silence(&mut fresh, d, DiskState::Down, 0);
+        set_disk_state(&mut fresh, d, DiskState::Down, 0);
         fresh.disks.get_mut(&DiskId(d)).unwrap().down_since_ms = None;
     }
     assert!(plan(&fresh).halted.is_some());
     let mut one = cluster(&[1, 1, 2, 2, 3, 3, 4, 4], &rows);
-    silence(&mut one, 1, DiskState::Down, 999_500);
+    set_disk_state(&mut one, 1, DiskState::Down, 999_500);
     assert_eq!(plan(&one), RepairPlan::default(), "others may follow within a second");
     one.now_ms += 1000;
     assert!(!plan(&one).moves.is_empty());
@@ -335,11 +335,11 @@ fn a_new_disk_gets_its_share_and_no_more_moves_than_that_takes() {
 
 /// A slot that has the maximum number of sources can only move back to one of them.
 #[test]
-fn a_slot_of_as_many_sources_as_there_may_be_goes_back_or_nowhere() {
+fn slot_with_max_sources_can_only_move_back() {
     let mut c = cluster(&[1, 2, 3, 4, 5, 6, 7, 8], &[&[1, 2, 3]]);
     let slot = &mut c.groups[0].slots[0];
     (slot.arriving, slot.sources) = (true, (5..9).map(DiskId).collect());
-    silence(&mut c, 1, DiskState::Down, 0);
+    set_disk_state(&mut c, 1, DiskState::Down, 0);
     assert!(matches!(moved(&plan(&c))[..], [(0, 0, 1, 5..9, Reason::Lost)]), "{:?}", plan(&c));
     for disk in 5..9 {
         c.disks.get_mut(&DiskId(disk)).unwrap().last_bytes = 0;
@@ -362,7 +362,7 @@ fn nothing_is_evened_out_for_a_disk_that_was_just_lost() {
     }
     rest(&mut c);
     let now = c.now_ms;
-    silence(&mut c, 4, DiskState::Down, now - 1);
+    set_disk_state(&mut c, 4, DiskState::Down, now - 1);
     assert_eq!(plan(&c), RepairPlan::default());
     // The exception is a timestamp from a leader whose clock was ahead.
     let ahead = Some(now + 3_600_000);
@@ -408,10 +408,10 @@ fn a_paused_drain_begins_nothing_and_takes_nothing() {
     (first.draining, first.drain_paused) = (true, true);
     assert_eq!(moved(&plan(&c)), []);
     // A disk with a paused drain does not receive lost slots either.
-    silence(&mut c, 2, DiskState::Down, 0);
+    set_disk_state(&mut c, 2, DiskState::Down, 0);
     assert_eq!(moved(&plan(&c)), [(0, 1, 2, 4, Reason::Lost)]);
     c.disks.get_mut(&DiskId(1)).unwrap().drain_paused = false;
-    silence(&mut c, 2, DiskState::Up, 0);
+    set_disk_state(&mut c, 2, DiskState::Up, 0);
     arrive(&mut c);
     assert_eq!(moved(&plan(&c)), [(0, 0, 1, 4, Reason::Drain)]);
 }
@@ -419,7 +419,7 @@ fn a_paused_drain_begins_nothing_and_takes_nothing() {
 /// A move to a successor may wait indefinitely for an unavailable piece. That must not block rebalancing of
 /// the other disks.
 #[test]
-fn what_waits_while_nothing_is_on_its_way_does_not_stop_balance() {
+fn stalled_move_does_not_block_rebalancing() {
     let rows = [&[&[1, 2][..]][..], &[&[3, 2][..]; 30][..]].concat();
     let mut c = cluster(&[1, 2, 3, 4, 3], &rows);
     let first = c.disks.get_mut(&DiskId(1)).unwrap();
@@ -477,11 +477,11 @@ fn a_replaced_disk_goes_to_its_successor_where_the_rule_allows_it() {
 }
 
 #[test]
-fn of_one_margin_the_one_goes_first_that_more_losses_would_lose() {
+fn wider_group_goes_first_at_equal_margin() {
     // Both have margin 1: five shards are live where four are needed, and two copies where one is needed.
     let mut c = cluster(&[1, 2, 3, 4, 5, 6, 7, 8], &[&[1, 2, 3], &[1, 2, 3, 4, 5, 6]]);
     c.groups[1].needed = 4;
-    silence(&mut c, 1, DiskState::Down, 0);
+    set_disk_state(&mut c, 1, DiskState::Down, 0);
     let planned = moved(&plan(&c));
     assert_eq!(planned.iter().map(|m| m.0).collect::<Vec<_>>(), [1, 0], "{planned:?}");
 }

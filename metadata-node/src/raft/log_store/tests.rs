@@ -282,7 +282,7 @@ async fn a_power_cut_at_any_operation_breaks_no_promise_of_raft() {
 /// After a failed sync the log rejects all further writes, and the next process does not trust data that
 /// never reached the disk.
 #[tokio::test]
-async fn a_log_whose_sync_failed_takes_nothing_more_and_believes_nothing_more() {
+async fn failed_sync_stops_writes_and_unsynced_data_is_not_trusted() {
     let whole = SimDisk::new();
     history(&whole).await;
     for at in 1..=whole.operations() {

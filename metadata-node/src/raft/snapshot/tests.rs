@@ -49,7 +49,7 @@ fn two_snapshots() -> (tempfile::TempDir, State, Meta, Meta) {
 }
 
 #[test]
-fn of_a_snapshot_that_was_cut_anywhere_nothing_is_believed() {
+fn truncated_snapshot_is_skipped() {
     let (folder, state, first, second) = two_snapshots();
     let expected = pairs(&state);
     let path = folder.path().join(&second.snapshot_id);

@@ -20,20 +20,20 @@ const DISK_FACTOR: u64 = 2;
 /// number of disks.
 const NODE_FACTOR: u64 = 3;
 /// Typical disk weight when no other node has any weight. Equals the configuration's default.
-const FIRST_WEIGHT: u64 = 100;
-/// The largest `1 / UNUSUAL_PART` of the other nodes are ignored as outliers.
-const UNUSUAL_PART: usize = 4;
+const DEFAULT_DISK_WEIGHT: u64 = 100;
+/// The largest `1 / OUTLIER_DIVISOR` of the other nodes are ignored as outliers.
+const OUTLIER_DIVISOR: usize = 4;
 
 /// Typical weights among the other data nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Usual {
+pub(crate) struct TypicalWeights {
     /// Typical weight of one disk.
     disk: u64,
     /// Typical total weight of a node. `None` if no other node has any weight.
     node: Option<u64>,
 }
 
-impl Usual {
+impl TypicalWeights {
     /// Computes the typical weights from the disks with non-zero weight on all nodes except `node`.
     pub(crate) fn beside(node: &NodeName, topology: &Topology) -> Self {
         let mut others: BTreeMap<&NodeName, (u64, u64)> = BTreeMap::new();
@@ -41,7 +41,7 @@ impl Usual {
             let (largest, sum) = others.entry(&disk.node).or_default();
             (*largest, *sum) = ((*largest).max(u64::from(disk.weight)), *sum + u64::from(disk.weight));
         }
-        let disk = usual(others.values().map(|(largest, _)| *largest)).unwrap_or(FIRST_WEIGHT);
+        let disk = usual(others.values().map(|(largest, _)| *largest)).unwrap_or(DEFAULT_DISK_WEIGHT);
         Self { disk, node: usual(others.values().map(|(_, sum)| *sum)) }
     }
 
@@ -66,7 +66,7 @@ impl Usual {
 fn usual(values: impl Iterator<Item = u64>) -> Option<u64> {
     let mut values: Vec<u64> = values.collect();
     values.sort_unstable();
-    let unusual = values.len() / UNUSUAL_PART;
+    let unusual = values.len() / OUTLIER_DIVISOR;
     values.iter().rev().nth(unusual).copied()
 }
 
@@ -117,7 +117,7 @@ pub(crate) fn of_node<'a>(topology: &'a Topology, node: &'a NodeName) -> impl It
 }
 
 /// Returns the zone in the node's configuration: the pending zone if there is one, else the effective zone.
-pub(crate) fn said_zone(node: &NodeInfo) -> &ZoneName {
+pub(crate) fn configured_zone(node: &NodeInfo) -> &ZoneName {
     node.waiting_zone.as_ref().unwrap_or(&node.zone)
 }
 
@@ -133,7 +133,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_usual_is_what_all_but_the_largest_quarter_keep_to() {
+    fn typical_weight_ignores_the_largest_quarter() {
         assert_eq!(usual([].into_iter()), None);
         assert_eq!(usual([7].into_iter()), Some(7));
         assert_eq!(usual([100, 900, 100].into_iter()), Some(900), "one of three is no exception");
@@ -143,8 +143,8 @@ mod tests {
     }
 
     #[test]
-    fn twice_the_usual_is_taken_and_what_is_above_it_waits() {
-        let usual = Usual { disk: 100, node: Some(200) };
+    fn weight_above_twice_the_typical_stays_pending() {
+        let usual = TypicalWeights { disk: 100, node: Some(200) };
         assert_eq!(usual.admit(200, 0, None), (200, false));
         assert_eq!(usual.admit(201, 0, None), (100, true), "it begins with the usual");
         assert_eq!(usual.admit(1_000_000, 550, None), (50, true), "as far as the node's share goes");
@@ -152,7 +152,7 @@ mod tests {
         assert_eq!(usual.admit(1_000_000, 0, Some(100)), (100, true), "a known one keeps what it has");
         assert_eq!(usual.admit(150, 0, Some(100)), (150, false));
         assert_eq!(usual.admit(500, 9000, Some(900)), (500, false), "an operator gave it more");
-        let first = Usual { disk: FIRST_WEIGHT, node: None };
+        let first = TypicalWeights { disk: DEFAULT_DISK_WEIGHT, node: None };
         assert_eq!(first.admit(100, 6300, None), (100, false));
         assert_eq!(first.admit(1_000_000, 0, None), (100, true));
     }

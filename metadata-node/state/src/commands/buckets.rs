@@ -9,7 +9,7 @@ use crate::context::{Context, Outcome, Refusal, exists};
 use crate::keys;
 
 /// Maximum number of noncurrent versions deleted per step of a bucket removal. Each may release a whole file.
-const DROPPED_AT_ONCE: usize = 256;
+const VERSIONS_PER_STEP: usize = 256;
 
 impl Context<'_> {
     pub(crate) fn create_bucket(&mut self, name: BucketName, pool: &PoolName, rules: BucketRules) -> Outcome {
@@ -107,11 +107,11 @@ impl Context<'_> {
     /// Runs one step of a bucket removal: deletes a batch of noncurrent versions, and the bucket once none
     /// are left.
     pub(crate) fn drop_bucket(&mut self, at_ms: u64, name: &BucketName) -> Result<(), Refusal> {
-        let versions = self.txn.first_under(&keys::trash_of(name), DROPPED_AT_ONCE)?;
+        let versions = self.txn.first_under(&keys::trash_of(name), VERSIONS_PER_STEP)?;
         for (bucket, name, version) in versions.iter().filter_map(|key| keys::parse_trash(key)) {
             self.drop_version(&bucket, &name, version)?;
         }
-        if versions.len() < DROPPED_AT_ONCE {
+        if versions.len() < VERSIONS_PER_STEP {
             self.txn.remove(keys::bucket(name));
             self.txn.remove(keys::due(at_ms, &Due::Bucket(name.clone())));
         }
@@ -120,7 +120,7 @@ impl Context<'_> {
 }
 
 /// Returns `QuotaExceeded` if `wanted` is above `quota`. `what` names the unit: "objects" or "bytes".
-pub(crate) fn over_quota(
+pub(crate) fn check_quota(
     bucket: &BucketName,
     what: &str,
     wanted: u64,

@@ -45,7 +45,7 @@ pub(crate) struct CheckedChunk {
 }
 
 impl CheckedChunk {
-    pub(crate) fn in_places(self, places: u64) -> Self {
+    pub(crate) fn with_occurrences(self, places: u64) -> Self {
         Self { places, ..self }
     }
 }
@@ -68,7 +68,7 @@ impl Context<'_> {
         if let Some(part) = parts.iter().find(|part| part.rows_from != rows_from) {
             return Ok(Response::NeedChunks(vec![part.block]));
         }
-        let judged = match self.judge_all(file.pool, &chunks, file.ack)? {
+        let judged = match self.validate_chunks(file.pool, &chunks, file.ack)? {
             CommitCheck::Good(judged) => judged,
             CommitCheck::Need(chunks) => return Ok(Response::NeedChunks(chunks)),
         };
@@ -76,7 +76,7 @@ impl Context<'_> {
             let bucket = self.bucket_in(&place.0, file.pool)?;
             let counts = |part: &&StagedPart| part.bucket.as_ref().is_some_and(|b| b.1 == bucket.made_at);
             let staged = parts.iter().filter(counts).map(StagedPart::bytes).sum();
-            self.check_point(place, file.condition, (&file.id, file.size), (0, staged))?;
+            self.check_set_name(place, file.condition, (&file.id, file.size), (0, staged))?;
         }
         for (number, part) in parts.iter().enumerate() {
             self.txn.remove(keys::upload_part(&file.upload, file.pool, number as u32));
@@ -108,7 +108,7 @@ impl Context<'_> {
     }
 
     /// Validates each distinct chunk of a commit once, however often it occurs.
-    pub(crate) fn judge_all(
+    pub(crate) fn validate_chunks(
         &self,
         pool: PoolId,
         chunks: &[PromisedChunk],
@@ -117,15 +117,15 @@ impl Context<'_> {
         let (mut judged, mut need) = (Vec::with_capacity(chunks.len()), Vec::new());
         for (chunk, places) in distinct(chunks)? {
             let found = if chunk.promises.is_empty() {
-                self.judge_known(pool, chunk)?
+                self.validate_claimed_chunk(pool, chunk)?
             } else if chunk.row_version < self.derived.counters.rows_from {
                 // The receipts are from an earlier metadata incarnation, which may have deleted the pieces.
                 None
             } else {
-                Some(self.judge(pool, chunk, ack)?)
+                Some(self.validate_pieces(pool, chunk, ack)?)
             };
             match found {
-                Some(found) => judged.push(found.in_places(places)),
+                Some(found) => judged.push(found.with_occurrences(places)),
                 // The response is cached, so keep it short. The client resends all chunks anyway.
                 None if need.len() < MAX_NEEDED => need.push(chunk.id),
                 None => {}
@@ -136,7 +136,11 @@ impl Context<'_> {
 
     /// Validates a claim that a chunk is already committed. Returns `None` unless the chunk exists, is not
     /// condemned, and has enough pieces to be read.
-    fn judge_known(&self, pool: PoolId, chunk: &PromisedChunk) -> Result<Option<CheckedChunk>, Refusal> {
+    fn validate_claimed_chunk(
+        &self,
+        pool: PoolId,
+        chunk: &PromisedChunk,
+    ) -> Result<Option<CheckedChunk>, Refusal> {
         let record: Option<ChunkRecord> = self.txn.get(&keys::chunk(pool, &chunk.id))?;
         let topology = &self.derived.topology;
         let (Some(record), Some((group, row)), Some(table)) =
@@ -169,7 +173,12 @@ impl Context<'_> {
 
     /// Validates a chunk's receipts against its current replica set. Ignores receipts from untrusted disks
     /// and from earlier disk incarnations.
-    fn judge(&self, pool: PoolId, chunk: &PromisedChunk, ack: Ack) -> Result<CheckedChunk, Refusal> {
+    fn validate_pieces(
+        &self,
+        pool: PoolId,
+        chunk: &PromisedChunk,
+        ack: Ack,
+    ) -> Result<CheckedChunk, Refusal> {
         let topology = &self.derived.topology;
         let table = topology
             .pools
@@ -243,7 +252,7 @@ impl Context<'_> {
 
     /// Builds the `CheckedChunk` for a chunk that a metadata rebuild found in `slots`. No receipts are
     /// needed.
-    pub(crate) fn judge_found(
+    pub(crate) fn chunk_from_found_pieces(
         &self,
         pool: PoolId,
         chunk: ChunkId,
@@ -278,13 +287,13 @@ impl Context<'_> {
         }
         let mut stored = match before {
             Some(before) => {
-                self.drop_copies(&parts, file.pool, new_in_pool)?;
+                self.drop_duplicate_lists(&parts, file.pool, new_in_pool)?;
                 before
             }
             None => {
                 self.derived.counters.files += 1;
                 let mut lists = parts;
-                lists.push(self.keep_list(&rest));
+                lists.push(self.store_list(&rest));
                 let record = FileRecord {
                     size: file.size,
                     chunk_size: file.chunk_size,
@@ -302,7 +311,7 @@ impl Context<'_> {
         }
         if file.object.is_none() {
             // No name refers to the file, so pin it.
-            self.forget_due(&file.id, &stored.record);
+            self.cancel_pin_expiry(&file.id, &stored.record);
             stored.record.pin = Pin::Held;
         }
         self.txn.put(key, &stored);
@@ -311,12 +320,17 @@ impl Context<'_> {
 
     /// Discards the chunk lists of `parts`, because the file already exists with identical lists. If the file
     /// is new to `pool`, its existing lists take over the parts' references there.
-    fn drop_copies(&mut self, parts: &[u64], pool: PoolId, new_in_pool: bool) -> Result<(), Refusal> {
+    fn drop_duplicate_lists(
+        &mut self,
+        parts: &[u64],
+        pool: PoolId,
+        new_in_pool: bool,
+    ) -> Result<(), Refusal> {
         for &list in parts {
             if new_in_pool {
                 self.txn.remove(keys::list(list));
             } else {
-                self.let_list_go(list, MAX_PIECES_PER_COMMIT as u64, &[pool])?;
+                self.orphan_list(list, MAX_PIECES_PER_COMMIT as u64, &[pool])?;
             }
         }
         Ok(())
@@ -372,7 +386,7 @@ impl Context<'_> {
             committed_at: self.index,
             condemned: None,
         });
-        self.lift_sentence(pool, &judged.chunk, &mut record);
+        self.clear_condemned(pool, &judged.chunk, &mut record);
         record.references = record.references.saturating_add(references);
         self.txn.put(key, &record);
         let chunk = PoolChunk { pool, chunk: judged.chunk };

@@ -67,7 +67,7 @@ impl Context<'_> {
         self.txn.remove(key);
         lower(&mut self.derived.counters.files, 1);
         for (&list, chunks) in stored.lists.iter().zip(list_lengths(file)) {
-            self.let_list_go(list, chunks, &file.pools)?;
+            self.orphan_list(list, chunks, &file.pools)?;
         }
         Ok(())
     }
@@ -97,7 +97,7 @@ impl Context<'_> {
     }
 
     /// Clears a chunk's condemned state, if set. Called when the chunk is referenced again or deleted.
-    pub(crate) fn lift_sentence(&mut self, pool: PoolId, chunk: &ChunkId, record: &mut ChunkRecord) {
+    pub(crate) fn clear_condemned(&mut self, pool: PoolId, chunk: &ChunkId, record: &mut ChunkRecord) {
         if let Some(condemned) = record.condemned.take() {
             self.txn.remove(keys::condemned(condemned.since_ms, pool, chunk));
             let counters = &mut self.derived.counters.condemned;
@@ -123,7 +123,7 @@ impl Context<'_> {
             for disk in row.holders().map(|(_, disk)| disk).collect::<Vec<_>>() {
                 self.close_ticket(disk, group, &chunk, |_| true)?;
             }
-            self.lift_sentence(pool, &chunk, &mut record);
+            self.clear_condemned(pool, &chunk, &mut record);
             let count = self.derived.groups.entry(group).or_insert(0);
             lower(count, 1);
             let count = *count;

@@ -99,7 +99,7 @@ impl Context<'_> {
         if token.role == Role::Data && token.wait_for_layout {
             self.wait_for_layout(&name);
         }
-        self.record_act(None, format!("join as {} {name} with token {id}", token.role), None);
+        self.append_audit_record(None, format!("join as {} {name} with token {id}", token.role), None);
         let used = TokenRecord { used: Some((name, key)), ..token };
         self.txn.put(keys::token(&id), &used);
         self.derived.join_tokens.insert(id, used);
@@ -139,7 +139,7 @@ impl Context<'_> {
         for role in Role::ALL {
             let actor = Actor { role, name: name.clone() };
             let revoked = self.derived.topology.revoked.iter().any(|r| r.actor == actor);
-            let token = self.derived.join_tokens.values().any(|t| is_of(t, &actor));
+            let token = self.derived.join_tokens.values().any(|t| token_belongs_to(t, &actor));
             if revoked || token || self.txn.get::<()>(&keys::holder(&actor))?.is_some() {
                 roles.push(role);
             }
@@ -217,7 +217,7 @@ impl Context<'_> {
         }
         expired.iter().for_each(|actor| self.txn.remove(keys::revoked(actor)));
         // Remove the principal's tokens, used or not, so that it cannot join again with one of them.
-        let tokens = self.derived.join_tokens.values().filter(|t| is_of(t, &actor)).map(|t| t.id);
+        let tokens = self.derived.join_tokens.values().filter(|t| token_belongs_to(t, &actor)).map(|t| t.id);
         let tokens: Vec<TokenId> = tokens.collect();
         tokens.into_iter().for_each(|id| self.remove_token(id));
         let at_ms = self.now_ms;
@@ -246,7 +246,7 @@ impl Context<'_> {
 }
 
 /// Returns whether the token is bound to `actor` or was used by it.
-fn is_of(token: &TokenRecord, actor: &Actor) -> bool {
+fn token_belongs_to(token: &TokenRecord, actor: &Actor) -> bool {
     let used = token.used.as_ref().map(|(name, _)| name);
     token.role == actor.role && (token.name.as_ref() == Some(&actor.name) || used == Some(&actor.name))
 }

@@ -5,7 +5,7 @@ use wmall_proto::pool::Bucket;
 use wmall_proto::rpc::{Condition, Reference, Response};
 use wmall_proto::{BucketName, ErrorCode, FileId, RpcError};
 
-use super::buckets::over_quota;
+use super::buckets::check_quota;
 use crate::command::Due;
 use crate::context::{Context, Outcome, Refusal};
 use crate::keys;
@@ -22,7 +22,7 @@ impl Context<'_> {
                     return Ok(Response::Done);
                 }
                 let place = (bucket, name);
-                self.check_point(&place, Condition::Absent, (&file, size), (0, 0))?;
+                self.check_set_name(&place, Condition::Absent, (&file, size), (0, 0))?;
                 if rules.retention_ms > 0 {
                     let reason = format!(
                         "cannot import objects into bucket {} because it has a retention period",
@@ -35,8 +35,8 @@ impl Context<'_> {
             }
             Reference::Removed { bucket, name, modified_ms, removed_ms, due_ms } => {
                 let mut record = self.bucket_with(&bucket, &file, &stored.record)?;
-                over_quota(&bucket, "objects", record.objects + record.trash + 1, record.rules.max_objects)?;
-                over_quota(
+                check_quota(&bucket, "objects", record.objects + record.trash + 1, record.rules.max_objects)?;
+                check_quota(
                     &bucket,
                     "bytes",
                     record.all_bytes().saturating_add(size),
@@ -48,7 +48,7 @@ impl Context<'_> {
                 self.txn.put(keys::bucket(&bucket), &record);
             }
             Reference::Pin(pin) if lasts_until(pin) > lasts_until(stored.record.pin) => {
-                self.forget_due(&file, &stored.record);
+                self.cancel_pin_expiry(&file, &stored.record);
                 if let Pin::Until(due_ms) = pin {
                     self.txn.put(keys::due(due_ms, &Due::Pin(file)), &());
                 }

@@ -16,7 +16,9 @@ impl Context<'_> {
         }
         match self.derived.counters.feature_level {
             0 => Ok(()),
-            level => release.check(node, level).map_err(|refused| name_release(refused, self.derived, level)),
+            level => {
+                release.check(node, level).map_err(|refused| add_release_hint(refused, self.derived, level))
+            }
         }
     }
 
@@ -48,7 +50,7 @@ impl Context<'_> {
 }
 
 /// Adds a hint that names a release to install, if any data node runs one that supports `level`.
-fn name_release(refused: RpcError, known: &Derived, level: u32) -> RpcError {
+fn add_release_hint(refused: RpcError, known: &Derived, level: u32) -> RpcError {
     let releases = known.starts.values().filter_map(|starts| starts.release.as_ref());
     let fits = |release: &&Release| (release.oldest_level..=release.newest_level).contains(&level);
     match releases.filter(fits).map(|release| &release.version).min() {
@@ -68,7 +70,7 @@ impl State {
             0 => Ok(()),
             level => {
                 let refused = Release::own().check(what, level);
-                refused.map_err(|refused| name_release(refused, &self.read(), level))
+                refused.map_err(|refused| add_release_hint(refused, &self.read(), level))
             }
         }
     }

@@ -3,7 +3,7 @@
 //! A move assigns the slot to its new disk immediately and marks it dirty. The new disk backfills the whole
 //! placement group, as after a data loss, and its pieces do not count until it has finished. The previous
 //! disk becomes the slot's *source* and counts for the chunks committed before the move. Once the new disk
-//! has no dirty mark and no repair tickets, the source is released and deletes its pieces (docs/adr/0016). A
+//! has no dirty mark and no repair tickets, the source is released and deletes its pieces (docs/adr/0003). A
 //! slot that moves again before then keeps all its sources until the last move completes.
 
 use std::collections::BTreeMap;
@@ -33,7 +33,7 @@ impl Context<'_> {
             let row = self.row(planned.group);
             let Some(row) = row.filter(|row| row.version == planned.row_version) else { continue };
             // The limit keeps the cluster map small enough for one message. Skipped moves are planned again.
-            if moving < MAX_MOVING && self.may_take(&row, planned) {
+            if moving < MAX_MOVING && self.is_valid_move(&row, planned) {
                 moving += 1;
                 self.move_slot(planned, row)?;
                 *moved.entry(planned.reason).or_default() += 1;
@@ -52,7 +52,7 @@ impl Context<'_> {
     /// Revalidates a planned move. The destination must be a known disk on a node that is neither holder nor
     /// source of another slot in the replica set. A source already stores a piece of each chunk, and a disk
     /// can store only one piece per chunk.
-    fn may_take(&self, row: &PgRow, planned: &SlotMove) -> bool {
+    fn is_valid_move(&self, row: &PgRow, planned: &SlotMove) -> bool {
         let topology = &self.derived.topology;
         let node = |disk: &DiskId| topology.disks.get(disk).map(|d| &d.node);
         let mut others = row.holders().filter(|(slot, _)| *slot != planned.slot);
@@ -97,7 +97,7 @@ impl Context<'_> {
 
     /// Completes the move of a slot to `disk` and releases the sources, if the disk has no dirty mark and no
     /// repair tickets in the group.
-    pub(crate) fn settle_move(&mut self, group: PgKey, disk: DiskId) -> Result<(), Refusal> {
+    pub(crate) fn try_complete_move(&mut self, group: PgKey, disk: DiskId) -> Result<(), Refusal> {
         if self.derived.counters.deletion_held {
             return Ok(());
         }
@@ -118,13 +118,13 @@ impl Context<'_> {
     }
 
     /// Completes the moves that were held back while deletion was suspended.
-    pub(crate) fn settle_all_moves(&mut self) -> Result<(), Refusal> {
+    pub(crate) fn try_complete_all_moves(&mut self) -> Result<(), Refusal> {
         let topology = self.derived.topology.clone();
         for (&pool, table) in &topology.pools {
             for (number, row) in table.rows.iter().enumerate() {
                 for (slot, sources) in row.sources.iter().enumerate() {
                     if !sources.is_empty() {
-                        self.settle_move((pool, wmall_proto::PgId(number as u32)), row.slots[slot])?;
+                        self.try_complete_move((pool, wmall_proto::PgId(number as u32)), row.slots[slot])?;
                     }
                 }
             }

@@ -7,7 +7,7 @@ use wmall_proto::pool::{Bucket, DEFAULT_UNDELETE_MS};
 use wmall_proto::rpc::{Condition, NameCommand, Response};
 use wmall_proto::{BucketName, ErrorCode, FileId, ObjectName, RpcError};
 
-use super::buckets::over_quota;
+use super::buckets::check_quota;
 use crate::command::Due;
 use crate::context::{Context, Outcome, Refusal};
 use crate::keys;
@@ -32,7 +32,7 @@ impl Context<'_> {
 
     /// Checks the precondition, retention and quotas for pointing a name at a file. Changes nothing.
     /// `counted_objects` and `counted_bytes` are the part of the file that is already charged to the quota.
-    pub(crate) fn check_point(
+    pub(crate) fn check_set_name(
         &self,
         (bucket, name): &(BucketName, ObjectName),
         condition: Condition,
@@ -50,11 +50,11 @@ impl Context<'_> {
         let (same_objects, same_bytes) = same.map_or((0, 0), |o| (1, o.size));
         let objects = (record.objects + record.trash + 1).saturating_sub(same_objects + counted_objects);
         let bytes = record.all_bytes().saturating_add(size).saturating_sub(same_bytes + counted_bytes);
-        over_quota(bucket, "objects", objects, record.rules.max_objects)?;
-        Ok(over_quota(bucket, "bytes", bytes, record.rules.max_bytes)?)
+        check_quota(bucket, "objects", objects, record.rules.max_objects)?;
+        Ok(check_quota(bucket, "bytes", bytes, record.rules.max_bytes)?)
     }
 
-    /// Points a name at a file. The caller must have called [`Context::check_point`] first.
+    /// Points a name at a file. The caller must have called [`Context::check_set_name`] first.
     pub(crate) fn point(
         &mut self,
         (bucket, name): &(BucketName, ObjectName),
@@ -159,7 +159,7 @@ impl Context<'_> {
         let trash = trash.ok_or_else(missing)?;
         let place = (bucket.clone(), name.clone());
         let file = (&trash.object.file, trash.object.size);
-        self.check_point(&place, Condition::Absent, file, (1, trash.object.size))?;
+        self.check_set_name(&place, Condition::Absent, file, (1, trash.object.size))?;
         // Add the new reference before dropping the old one, so that the file is not released in between.
         self.point(&place, trash.object.file, trash.object.size)?;
         self.drop_version(bucket, name, version)?;
@@ -221,7 +221,7 @@ impl Context<'_> {
                     .into());
             }
         }
-        self.forget_due(id, file);
+        self.cancel_pin_expiry(id, file);
         if purge {
             file.pin = Pin::None;
         } else {
@@ -239,14 +239,14 @@ impl Context<'_> {
         if !matches!(stored.record.pin, Pin::Until(_)) {
             return Err(RpcError::not_found(format!("removed file {id}")).into());
         }
-        self.forget_due(id, &stored.record);
+        self.cancel_pin_expiry(id, &stored.record);
         stored.record.pin = Pin::Held;
         self.txn.put(key, &stored);
         Ok(Response::Done)
     }
 
     /// Cancels the scheduled expiry of a file's pin, if there is one.
-    pub(crate) fn forget_due(&mut self, id: &FileId, file: &FileRecord) {
+    pub(crate) fn cancel_pin_expiry(&mut self, id: &FileId, file: &FileRecord) {
         if let Pin::Until(due_ms) = file.pin {
             self.txn.remove(keys::due(due_ms, &Due::Pin(*id)));
         }

@@ -11,7 +11,7 @@ use wmall_proto::status::CloneStatus;
 use wmall_proto::topology::{DiskInfo, NodeInfo, Topology};
 use wmall_proto::{Address, DiskId, ErrorCode, NodeName, Role, RpcError};
 
-use crate::commands::admission::{Usual, check_disks, of_node, said_zone, zone_changes_rows};
+use crate::commands::admission::{TypicalWeights, check_disks, configured_zone, of_node, zone_changes_rows};
 use crate::context::{Context, Outcome};
 use crate::recent::ChangedPart;
 use crate::starts::{CloneSeen, NO_PROCESS, NodeStarts};
@@ -67,7 +67,7 @@ impl Context<'_> {
             let is_copy = known.is_copy(id, &process, starts) || older.contains(&id);
             if !new_life && is_copy {
                 starts = known.disks.get(&id).map_or(starts, |known| starts.max(known.saturating_add(1)));
-                self.emit_copy(id);
+                self.handle_copied_disk(id);
             }
             now.disks.insert(id, starts);
             registered.push(RegisteredDisk { id, starts });
@@ -80,7 +80,7 @@ impl Context<'_> {
     }
 
     /// Handles a disk that is a stale or duplicate copy: marks it unverified and logs an event.
-    fn emit_copy(&mut self, disk: DiskId) {
+    fn handle_copied_disk(&mut self, disk: DiskId) {
         self.mark_unverified(disk);
         self.emit(EventKind::DiskCopied { disk });
     }
@@ -144,7 +144,7 @@ impl Context<'_> {
         }
         let others = of_node(topology, node).filter(|d| d.name != disk.name.as_str());
         let of_others = others.map(|d| u64::from(d.weight)).sum();
-        Usual::beside(node, topology).admit(disk.weight, of_others, present)
+        TypicalWeights::beside(node, topology).admit(disk.weight, of_others, present)
     }
 
     /// Records a duplicate process of a known node, to be shown in the status.
@@ -152,7 +152,7 @@ impl Context<'_> {
         let runs_at = self.derived.topology.nodes.get(&node).map(|known| known.address.clone());
         let starts = self.derived.starts.get(&node).cloned();
         if let Some((known, runs_at)) = starts.zip(runs_at)
-            && known.lacks_clone(address.as_ref(), self.now_ms)
+            && known.should_record_clone(address.as_ref(), self.now_ms)
         {
             let clone = Some(CloneSeen { at_ms: self.now_ms, address, runs_at });
             let starts = NodeStarts { clone, ..known };
@@ -183,7 +183,7 @@ fn disk_named<'a>(topology: &'a Topology, node: &NodeName, name: &str) -> Option
 impl NodeStarts {
     /// Returns whether a duplicate process should be recorded. False if the same one was recorded within
     /// [`CLONE_RECORD_MS`], or a different one within [`OTHER_CLONE_RECORD_MS`].
-    fn lacks_clone(&self, address: Option<&Address>, now_ms: u64) -> bool {
+    fn should_record_clone(&self, address: Option<&Address>, now_ms: u64) -> bool {
         self.clone.as_ref().is_none_or(|seen| {
             let same = seen.address.as_ref() == address;
             let pause = if same { CLONE_RECORD_MS } else { OTHER_CLONE_RECORD_MS };
@@ -213,7 +213,7 @@ impl State {
     /// Returns whether a duplicate process of this node should be recorded. Repeated reports are
     /// rate-limited.
     pub fn is_news(&self, node: &NodeName, address: Option<&Address>, now_ms: u64) -> bool {
-        self.read().starts.get(node).is_some_and(|starts| starts.lacks_clone(address, now_ms))
+        self.read().starts.get(node).is_some_and(|starts| starts.should_record_clone(address, now_ms))
     }
 
     /// Returns whether every known disk in a registration has a higher start count than the recorded one.
@@ -233,7 +233,7 @@ impl State {
         let derived = self.read();
         let node = derived.topology.nodes.get(&registration.node)?;
         let starts = derived.starts.get(&registration.node)?;
-        if *said_zone(node) != registration.zone
+        if *configured_zone(node) != registration.zone
             || node.address != registration.address
             || starts.process != registration.process
             || starts.release.as_ref() != Some(&registration.release)

@@ -19,8 +19,8 @@ use crate::context::{Context, Outcome, Refusal};
 use crate::recent::ChangedPart;
 use crate::{State, keys};
 
-/// At most `1 / QUARANTINED_PART` of the disks may be quarantined, but one disk always may.
-const QUARANTINED_PART: usize = 4;
+/// At most `1 / QUARANTINE_DIVISOR` of the disks may be quarantined, but one disk always may.
+const QUARANTINE_DIVISOR: usize = 4;
 /// Number of usage samples kept: one per hour for thirty days.
 pub(crate) const MAX_SAMPLES: usize = 720;
 
@@ -373,7 +373,7 @@ impl Context<'_> {
         // few.
         let disks = &self.derived.topology.disks;
         let already = disks.values().filter(|d| d.quarantined_ms.is_some()).count();
-        if already > 0 && (already + 1) * QUARANTINED_PART > disks.len() {
+        if already > 0 && (already + 1) * QUARANTINE_DIVISOR > disks.len() {
             return Ok(Response::Done);
         }
         if self.derived.topology.disks.get(&disk).is_some_and(fresh) {
@@ -401,7 +401,7 @@ impl Context<'_> {
     }
 }
 
-fn take_again(disk: &mut DiskInfo) {
+fn clear_drain_flags(disk: &mut DiskInfo) {
     (disk.draining, disk.drain_paused, disk.successor) = (false, false, None);
 }
 

@@ -15,7 +15,7 @@ use wmall_proto::rpc::{CommitOutcome, Response};
 use wmall_proto::{ChunkId, ErrorCode, PoolId, RpcError, UploadId};
 
 use crate::command::{FileCommit, PartCommit, PromisedChunk};
-use crate::commands::buckets::over_quota;
+use crate::commands::buckets::check_quota;
 use crate::commands::commit::CommitCheck;
 use crate::context::{Context, Outcome, Refusal};
 use crate::keys;
@@ -41,7 +41,7 @@ impl Context<'_> {
         let key = keys::upload_part(&upload, pool, number);
         let before: Option<StagedPart> = self.txn.get(&key)?;
         self.check_staging(&staged, before.as_ref())?;
-        let judged = match self.judge_all(pool, &chunks, ack)? {
+        let judged = match self.validate_chunks(pool, &chunks, ack)? {
             CommitCheck::Good(judged) => judged,
             CommitCheck::Need(chunks) => return Ok(Response::NeedChunks(chunks)),
         };
@@ -50,11 +50,11 @@ impl Context<'_> {
             let places = chunk.places;
             tickets += self.write_chunk(pool, chunk, places)?;
         }
-        staged.list = self.keep_list(&chunks.iter().map(|c| c.id).collect());
+        staged.list = self.store_list(&chunks.iter().map(|c| c.id).collect());
         // Add the new references before dropping the old ones, so that no chunk is condemned in between.
         if let Some(before) = before {
             self.unstage(&before)?;
-            self.let_list_go(before.list, MAX_PIECES_PER_COMMIT as u64, &[pool])?;
+            self.orphan_list(before.list, MAX_PIECES_PER_COMMIT as u64, &[pool])?;
         }
         self.change_staged(&staged, |staged, bytes| staged.saturating_add(bytes))?;
         self.txn.put(key, &staged);
@@ -69,7 +69,7 @@ impl Context<'_> {
         let bucket = self.bucket(name)?;
         let replaced = before.filter(|b| b.bucket == staged.bucket).map_or(0, StagedPart::bytes);
         let bytes = bucket.all_bytes().saturating_sub(replaced).saturating_add(staged.bytes());
-        Ok(over_quota(name, "bytes", bytes, bucket.rules.max_bytes)?)
+        Ok(check_quota(name, "bytes", bytes, bucket.rules.max_bytes)?)
     }
 
     /// Returns a file's staged parts in order. Fails if one is missing, or has a different bucket or chunk
@@ -129,7 +129,7 @@ impl Context<'_> {
             self.txn.remove(key);
             self.forget_part(upload, *pool, *number)?;
             self.unstage(&part)?;
-            self.let_list_go(part.list, MAX_PIECES_PER_COMMIT as u64, &[*pool])?;
+            self.orphan_list(part.list, MAX_PIECES_PER_COMMIT as u64, &[*pool])?;
         }
         Ok(Response::Done)
     }

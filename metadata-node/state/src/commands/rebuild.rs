@@ -41,15 +41,15 @@ pub struct FoundFile {
 }
 
 /// The pieces found on the disks, and the cluster map used to assign them to slots.
-struct There<'a> {
+struct FoundPieces<'a> {
     map: &'a Topology,
     holders: &'a Holders,
     shards: &'a Shards,
 }
 
-impl There<'_> {
+impl FoundPieces<'_> {
     /// Returns a `CheckedChunk` for each distinct chunk in `ids`, based on the pieces found on the disks.
-    fn judge(
+    fn validate_pieces(
         &self,
         context: &Context<'_>,
         pool: PoolId,
@@ -61,9 +61,9 @@ impl There<'_> {
         for (chunk, count) in places(ids) {
             let length = lengths.get(&chunk).copied().unwrap_or(0);
             let (digests, slots) = (self.digests(pool, &chunk), self.slots(pool, &chunk));
-            let found = context.judge_found(pool, chunk, length, digests, &slots);
+            let found = context.chunk_from_found_pieces(pool, chunk, length, digests, &slots);
             let unknown = || StoreError(format!("the cluster map has no pool number {}", pool.0));
-            judged.push(found.ok_or_else(unknown)?.in_places(count));
+            judged.push(found.ok_or_else(unknown)?.with_occurrences(count));
         }
         Ok(judged)
     }
@@ -149,20 +149,20 @@ impl State {
         shards: &Shards,
     ) -> Result<(), StoreError> {
         let index = self.read().index();
-        let there = There { map, holders, shards };
+        let there = FoundPieces { map, holders, shards };
         self.amend(index, |context| {
             for FoundFile { pool, manifest } in files {
                 let mut lists = lists_of(manifest);
                 let Some((rest, rest_lengths)) = lists.pop() else { continue };
                 let mut parts = Vec::with_capacity(lists.len());
                 for (ids, lengths) in lists {
-                    for chunk in there.judge(context, *pool, &ids, &lengths)? {
+                    for chunk in there.validate_pieces(context, *pool, &ids, &lengths)? {
                         let places = chunk.places;
                         context.write_chunk(*pool, chunk, places)?;
                     }
-                    parts.push(context.keep_list(&ids));
+                    parts.push(context.store_list(&ids));
                 }
-                let judged = there.judge(context, *pool, &rest, &rest_lengths)?;
+                let judged = there.validate_pieces(context, *pool, &rest, &rest_lengths)?;
                 let commit = FileCommit {
                     upload: UploadId([0; 16]),
                     pool: *pool,
@@ -271,7 +271,7 @@ impl Context<'_> {
         let counters = &mut self.derived.counters;
         if std::mem::take(&mut counters.deletion_held) {
             counters.feed_epoch = epoch;
-            self.settle_all_moves()?;
+            self.try_complete_all_moves()?;
         }
         Ok(Response::Done)
     }

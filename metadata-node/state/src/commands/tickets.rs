@@ -71,7 +71,7 @@ impl Context<'_> {
             lower(left, 1);
             if *left == 0 {
                 self.derived.tickets.remove(&(disk, group));
-                self.settle_move(group, disk)?;
+                self.try_complete_move(group, disk)?;
             }
         }
         Ok(())
@@ -87,7 +87,7 @@ impl Context<'_> {
         clean: &[(PoolId, PgId)],
         as_of: u64,
     ) -> Outcome {
-        self.check_life(disk, Some(incarnation))?;
+        self.check_disk_incarnation(disk, Some(incarnation))?;
         // Reports from a quarantined disk are not trusted.
         if self.derived.topology.disks.get(&disk).is_some_and(|d| d.quarantined_ms.is_some()) {
             let reason = format!("{disk} is in quarantine");
@@ -106,7 +106,7 @@ impl Context<'_> {
             // If more pieces went missing after the listing, the slot stays dirty.
             if self.derived.topology.dirty_at(group, disk).is_some_and(|at| at <= as_of) {
                 self.set_dirty(group, disk, None);
-                self.settle_move(group, disk)?;
+                self.try_complete_move(group, disk)?;
             }
         }
         Ok(Response::Done)
@@ -114,7 +114,7 @@ impl Context<'_> {
 
     /// Opens repair tickets for pieces that a disk reports as missing or corrupt.
     pub(crate) fn report_bad(&mut self, disk: DiskId, chunks: &[(PoolId, ChunkId)]) -> Outcome {
-        self.check_life(disk, None)?;
+        self.check_disk_incarnation(disk, None)?;
         let mut opened = 0;
         for (pool, chunk) in chunks {
             let committed: Option<ChunkRecord> = self.txn.get(&keys::chunk(*pool, chunk))?;
@@ -131,7 +131,7 @@ impl Context<'_> {
         Ok(Response::Done)
     }
 
-    fn check_life(&self, disk: DiskId, life: Option<Incarnation>) -> Result<(), Refusal> {
+    fn check_disk_incarnation(&self, disk: DiskId, life: Option<Incarnation>) -> Result<(), Refusal> {
         let known = self.derived.topology.disks.get(&disk);
         let info = known.ok_or_else(|| RpcError::not_found(disk))?;
         if life.is_some_and(|l| l != info.incarnation) {

@@ -207,7 +207,7 @@ fn facts(topology: &Topology, places: &Places, part: &GroupTickets) -> Option<Gr
     let row = table.rows.get(part.key.1.0 as usize)?;
     Some(GroupFacts {
         scheme: table.pool.scheme,
-        rule_kept: places.keeps_rule(row),
+        rule_kept: places.satisfies_zone_rule(row),
         row: places.row_facts(row),
         chunks: part.chunks,
         ticketed: part.ticketed.clone(),

@@ -27,9 +27,9 @@ const PAGE: usize = 1024;
 /// Limits on the placement groups, pieces and bytes in one listing. The last group may exceed the piece and
 /// byte limits. Short listings let the disk re-prioritize often, and let the leader plan more moves to it
 /// while it is still busy.
-const SET_GROUPS: usize = 256;
-const SET_PIECES: u64 = 128;
-const SET_BYTES: u64 = 64 << 20;
+const LISTING_MAX_GROUPS: usize = 256;
+const LISTING_MAX_PIECES: u64 = 128;
+const LISTING_MAX_BYTES: u64 = 64 << 20;
 
 /// Selects the placement groups and the page of a missing-piece listing.
 #[derive(Debug, Clone, Copy, Default)]
@@ -135,15 +135,16 @@ fn most_urgent(derived: &Derived, disk: DiskId, exclude: &[PgKey], silent: &Unav
         .into_iter()
         .filter(|group| !exclude.contains(group))
         .filter_map(|group| {
-            let pieces = owed_of(derived, disk, group)?;
-            Some((losses_to_bear((topology, &places), disk, group, silent), group, pieces))
+            let pieces = missing_piece_count(derived, disk, group)?;
+            Some((tolerable_losses((topology, &places), disk, group, silent), group, pieces))
         })
         .collect();
     owed.sort_unstable();
     let first = owed.first().map(|(losses, ..)| *losses);
     let (mut groups, mut pieces, mut bytes) = (Vec::new(), 0, 0u64);
     for (losses, group, more) in owed {
-        let full = groups.len() == SET_GROUPS || pieces >= SET_PIECES || bytes >= SET_BYTES;
+        let full =
+            groups.len() == LISTING_MAX_GROUPS || pieces >= LISTING_MAX_PIECES || bytes >= LISTING_MAX_BYTES;
         if Some(losses) != first || full {
             break;
         }
@@ -156,7 +157,7 @@ fn most_urgent(derived: &Derived, disk: DiskId, exclude: &[PgKey], silent: &Unav
 }
 
 /// Returns how many pieces of a placement group the disk may be missing, or `None` if it has them all.
-fn owed_of(derived: &Derived, disk: DiskId, group: PgKey) -> Option<u64> {
+fn missing_piece_count(derived: &Derived, disk: DiskId, group: PgKey) -> Option<u64> {
     let tickets = derived.tickets.get(&(disk, group)).copied().unwrap_or(0);
     match derived.topology.dirty_at(group, disk) {
         Some(_) => Some(derived.groups.get(&group).copied().unwrap_or(0)),
@@ -167,7 +168,7 @@ fn owed_of(derived: &Derived, disk: DiskId, group: PgKey) -> Option<u64> {
 /// Returns how many more pieces a placement group can lose before a chunk that `disk` lacks is lost. Returns
 /// 0 if the chunk is readable only through the source of a move, and `usize::MAX` (lowest priority) if it is
 /// unreadable.
-fn losses_to_bear(
+fn tolerable_losses(
     (topology, places): (&Topology, &Places),
     disk: DiskId,
     group: PgKey,

@@ -71,7 +71,7 @@ impl State {
             _ => self.answer(query, silent),
         };
         if let Err(QueryError::Store(error)) = &answer {
-            self.condemn(error);
+            self.mark_corrupt(error);
         }
         answer
     }
@@ -296,7 +296,7 @@ impl State {
             }
         }
         let scheme = topology.pools[&pool].pool.scheme;
-        let grade = grade(scheme, places.keeps_rule(row), &facts);
+        let grade = grade(scheme, places.satisfies_zone_rule(row), &facts);
         let digests = self.digests(pool, id)?;
         Ok(Some(ChunkView { pool, id: *id, record, row_version: row.version, digests, pieces, grade }))
     }

@@ -82,7 +82,7 @@ impl Places {
     }
 
     /// Returns whether a replica set satisfies the zone rule for the current number of zones.
-    pub(crate) fn keeps_rule(&self, row: &PgRow) -> bool {
+    pub(crate) fn satisfies_zone_rule(&self, row: &PgRow) -> bool {
         let places: Vec<_> = row.slots.iter().filter_map(|disk| self.of(*disk)?.at).collect();
         ZoneRule::new(places.len(), self.zones).keeps_places(&places)
     }

@@ -33,7 +33,7 @@ impl State {
         let (Some((group, true)), Some((last, _))) = (settled(&range.low), settled(&range.high)) else {
             return Ok(RangeVerdict::NotNow);
         };
-        let news = derived.feed.items_behind(claim.feed);
+        let news = derived.feed.items_after(claim.feed);
         let changes = |item: &FeedItem| match item {
             FeedItem::Committed { chunk, .. } | FeedItem::Deleted(chunk) => {
                 chunk.pool == range.pool && within(&chunk.chunk)

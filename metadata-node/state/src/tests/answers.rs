@@ -16,7 +16,7 @@ fn act(request: RequestId) -> Envelope {
 }
 
 /// Requests younger than this many milliseconds never expire, however full the cache is.
-const SPARED_MS: u64 = 15_000;
+const MIN_CACHE_AGE_MS: u64 = 15_000;
 
 fn now_ms(m: &Machine) -> u64 {
     m.index + m.ahead_ms
@@ -26,7 +26,7 @@ fn reloaded(m: &Machine, max_bytes: usize) -> Machine {
     let state = State::open(Box::new(MemoryStore::default())).unwrap();
     state.load(m.pairs().into_iter().map(Ok)).unwrap();
     assert_eq!(state.read().answers.requests(), m.state.read().answers.requests());
-    state.write().answers.set_bounds(max_bytes, SPARED_MS);
+    state.write().answers.set_bounds(max_bytes, MIN_CACHE_AGE_MS);
     Machine { state, index: m.index, ahead_ms: m.ahead_ms }
 }
 
@@ -40,7 +40,7 @@ proptest! {
         const MAX_BYTES: usize = 1100;
         let mut m = Machine::new();
         m.ahead_ms = 1_000_000;
-        m.state.write().answers.set_bounds(MAX_BYTES, SPARED_MS);
+        m.state.write().answers.set_bounds(MAX_BYTES, MIN_CACHE_AGE_MS);
         let mut all: Vec<RequestId> = Vec::new();
         let mut done: BTreeMap<RequestId, bool> = BTreeMap::new();
         for (what, which, ms) in steps {
@@ -106,10 +106,10 @@ fn answers_are_kept_by_the_clock_and_their_pages_go_with_them() {
 /// One writer fills the cache with future-dated requests. Other callers get `Busy`, but their first attempts
 /// are never rejected as expired.
 #[test]
-fn answers_that_fill_their_room_do_not_make_the_requests_of_others_too_old() {
+fn full_response_cache_does_not_expire_requests_of_other_callers() {
     let mut m = Machine::new();
     m.ahead_ms = 1_000_000;
-    m.state.write().answers.set_bounds(1100, SPARED_MS);
+    m.state.write().answers.set_bounds(1100, MIN_CACHE_AGE_MS);
     let note = |request| {
         let command = Command::Note { act: "x".into() };
         Envelope { request: Some(request), by: None, command }
@@ -127,7 +127,7 @@ fn answers_that_fill_their_room_do_not_make_the_requests_of_others_too_old() {
     let operator = RequestId::new(now_ms(&m), [98; 10]);
     assert_eq!(m.apply(vec![act(operator)]), [Ok(Response::Done)], "operators have a reserve");
     m.assert_same_after_reload();
-    m.ahead_ms += SPARED_MS - 1000;
+    m.ahead_ms += MIN_CACHE_AGE_MS - 1000;
     assert_eq!(code(m.apply(vec![note(other)]).remove(0)), Err(ErrorCode::Busy), "they are of late still");
     // Once the future-dated requests are old enough to evict, the cache has space again.
     m.ahead_ms += REQUEST_SKEW_MS + 2000;

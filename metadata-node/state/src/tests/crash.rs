@@ -95,7 +95,7 @@ fn apply(state: &State, entries: &[(LogId, bytes::Bytes)]) {
 }
 
 #[test]
-fn a_view_that_was_written_up_to_any_entry_catches_up_to_the_same() {
+fn replay_from_any_entry_reaches_the_same_state() {
     let entries = history();
     let whole = begun();
     apply(&whole, &entries);

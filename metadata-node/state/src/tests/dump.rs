@@ -16,7 +16,7 @@ fn entry(index: u64, n: u64) -> (LogId, Entry) {
 }
 
 #[test]
-fn entries_are_applied_during_a_dump_which_is_of_its_beginning() {
+fn dump_stays_consistent_while_entries_are_applied() {
     let mut m = Machine::new();
     m.commit((0..3000).map(|n| chunk(n, &[0, 1, 2])).collect(), Ack::All).unwrap();
     let (expected, before) = (m.pairs(), m.state.applied());

@@ -414,7 +414,7 @@ fn buckets(m: &Machine) -> usize {
 }
 
 #[test]
-fn a_bucket_goes_with_all_that_was_removed_from_it_or_not_at_all() {
+fn bucket_removal_purges_all_noncurrent_versions_or_changes_nothing() {
     let mut m = Machine::new();
     let drop = |purge| Command::RemoveBucket { name: b(), purge };
     m.run(named(&[1], "gone", Condition::None)).unwrap();

@@ -46,7 +46,7 @@ fn troubles(pairs: &BTreeMap<Vec<u8>, Vec<u8>>) -> Vec<String> {
 }
 
 #[test]
-fn of_two_who_show_one_token_one_gets_in() {
+fn join_token_admits_only_one_principal() {
     let mut m = Machine::new();
     m.run(Command::CreateToken(token(1, Role::Data, None, 1_000))).unwrap();
     assert_eq!(use_token(&mut m, 2, "data-9", 1), Err(ErrorCode::BadToken), "nobody made that one");
@@ -128,7 +128,7 @@ fn a_new_user_has_the_scopes_of_the_token_and_an_old_one_keeps_theirs() {
 }
 
 #[test]
-fn every_act_leaves_a_line_and_the_lines_hang_together() {
+fn every_action_is_audited_in_a_hash_chain() {
     let mut m = Machine::new();
     let by = Some(actor(Role::Admin, "ops"));
     let act = |request, command| Envelope {

@@ -285,7 +285,7 @@ fn receipts_are_judged_against_the_rows_of_the_moment() {
 }
 
 #[test]
-fn tickets_close_by_receipts_and_rot_only_by_the_disk_itself() {
+fn receipts_close_missed_write_tickets_but_not_bad_piece_tickets() {
     let mut m = Machine::new();
     m.commit(vec![chunk(1, &[0, 1])], Ack::Quorum).unwrap();
     // Committing the same chunk with all three receipts closes the ticket.
@@ -378,7 +378,7 @@ fn the_groups_that_are_nearest_to_a_loss_are_listed_first() {
 /// A restore or a disk failure sets dirty marks without a Raft index, so a mark set after the listing can
 /// look older than it.
 #[test]
-fn a_group_of_which_only_tickets_were_listed_is_not_vouched_for() {
+fn group_with_only_tickets_is_not_listed_as_dirty() {
     let mut m = Machine::new();
     m.commit(vec![chunk(1, &[0, 1])], Ack::Quorum).unwrap();
     let listed = m.state.list_missing(DiskId(3), Listing::default(), &UnavailableDisks::new()).unwrap();

@@ -105,7 +105,7 @@ fn moves_are_judged_against_the_row_of_the_moment() {
 }
 
 #[test]
-fn a_source_loses_its_word_by_a_new_life_and_by_a_second_move() {
+fn source_stops_counting_after_a_wipe_or_a_second_move() {
     let mut m = Machine::new();
     m.commit(vec![chunk(1, &[0, 1, 2])], Ack::All).unwrap();
     move_to(&mut m, 4);
@@ -127,7 +127,7 @@ fn a_source_loses_its_word_by_a_new_life_and_by_a_second_move() {
 }
 
 #[test]
-fn what_a_source_finds_rotten_counts_as_missing_and_costs_it_nothing() {
+fn bad_piece_on_a_source_counts_as_missing_but_is_not_backfilled() {
     let mut m = Machine::new();
     m.commit(vec![chunk(1, &[0, 1, 2]), chunk(2, &[0, 1, 2])], Ack::All).unwrap();
     move_to(&mut m, 4);
@@ -157,7 +157,7 @@ fn deletion_held_back_keeps_sources() {
 }
 
 #[test]
-fn what_happens_by_itself_leaves_a_line_and_the_oldest_lines_go() {
+fn automatic_actions_are_logged_and_old_events_are_pruned() {
     use wmall_proto::capacity::CapacityLevel;
     use wmall_proto::event::{EventKind, MAX_EVENTS};
     let mut m = Machine::new();
@@ -208,7 +208,7 @@ fn what_happens_by_itself_leaves_a_line_and_the_oldest_lines_go() {
 /// Hours of one plan per second must not push everything else out of the event log, and the aggregated events
 /// must add up to the slots moved.
 #[test]
-fn slots_that_move_one_after_the_other_are_told_of_once_a_minute_and_when_all_rest() {
+fn move_events_are_aggregated_per_minute_and_flushed_when_idle() {
     use wmall_proto::event::EventKind;
     let mut m = Machine::new();
     let mut ends = [1, 4].iter().cycle();

@@ -8,12 +8,18 @@ use super::*;
 
 impl Machine {
     /// Registers node `i` from `process`, with its disk in the first incarnation and at start count `starts`.
-    fn come_up(&mut self, i: u8, process: u8, starts: u64) -> RegisteredDisk {
-        self.come_up_as(i, process, starts, &[])
+    fn register_with_starts(&mut self, i: u8, process: u8, starts: u64) -> RegisteredDisk {
+        self.register_with_stale_disks(i, process, starts, &[])
     }
 
-    /// Like `come_up`, with `older` listing the disks that the leader found to be stale copies.
-    fn come_up_as(&mut self, i: u8, process: u8, starts: u64, older: &[DiskId]) -> RegisteredDisk {
+    /// Like `register_with_starts`, with `older` listing the disks that the leader found to be stale copies.
+    fn register_with_stale_disks(
+        &mut self,
+        i: u8,
+        process: u8,
+        starts: u64,
+        older: &[DiskId],
+    ) -> RegisteredDisk {
         let mut registration = Registration { process: [process; 16], ..registration(i, i) };
         registration.disks[0].starts = starts;
         match self.register_as(registration, older) {
@@ -30,45 +36,48 @@ impl Machine {
         events.iter().filter(|e| matches!(e.what, EventKind::DiskCopied { .. })).count()
     }
 
-    fn believes(&self, disk: u32) -> bool {
+    fn is_disk_clean(&self, disk: u32) -> bool {
         crate::clean_groups(&self.state.topology(), DiskId(disk)).len() == 1
     }
 }
 
 #[test]
-fn a_disk_that_was_put_back_or_copied_does_not_count_before_it_is_looked_through() {
+fn stale_or_duplicate_disk_does_not_count_until_reverified() {
     let mut m = Machine::new();
     m.commit(vec![chunk(1, &[0, 1, 2])], Ack::All).unwrap();
     let told = |starts| RegisteredDisk { id: DiskId(1), starts };
-    assert_eq!(m.come_up(1, 10, 5), told(5), "a start counts on");
-    assert_eq!(m.come_up(1, 10, 5), told(5), "the same process registers again");
-    assert!(m.believes(1) && m.copies_seen() == 0);
+    assert_eq!(m.register_with_starts(1, 10, 5), told(5), "a start counts on");
+    assert_eq!(m.register_with_starts(1, 10, 5), told(5), "the same process registers again");
+    assert!(m.is_disk_clean(1) && m.copies_seen() == 0);
     // The disk is replaced by an older copy of itself.
-    assert_eq!(m.come_up(1, 11, 3), told(6), "it goes on above all that any copy has had");
-    assert!(!m.believes(1) && m.copies_seen() == 1);
+    assert_eq!(m.register_with_starts(1, 11, 3), told(6), "it goes on above all that any copy has had");
+    assert!(!m.is_disk_clean(1) && m.copies_seen() == 1);
     let all = m.missing(1);
     assert!(!all.0.is_empty() && !all.1.is_empty());
     m.close(1, &all.0, all.1, all.2);
-    assert!(m.believes(1));
+    assert!(m.is_disk_clean(1));
     // The older copy continues from the count it was given. Then the original disk registers again.
-    assert_eq!(m.come_up(1, 12, 7), told(7));
-    assert!(m.believes(1) && m.copies_seen() == 1);
-    assert_eq!(m.come_up(1, 13, 6), told(8));
-    assert!(!m.believes(1) && m.copies_seen() == 2);
+    assert_eq!(m.register_with_starts(1, 12, 7), told(7));
+    assert!(m.is_disk_clean(1) && m.copies_seen() == 1);
+    assert_eq!(m.register_with_starts(1, 13, 6), told(8));
+    assert!(!m.is_disk_clean(1) && m.copies_seen() == 2);
     // A copy taken while the disk was in use has a plausible start count, but its journal ends too early.
-    assert_eq!(m.come_up_as(3, 30, 2, &[DiskId(3)]), RegisteredDisk { id: DiskId(3), starts: 2 });
-    assert!(!m.believes(3) && m.copies_seen() == 3);
+    assert_eq!(
+        m.register_with_stale_disks(3, 30, 2, &[DiskId(3)]),
+        RegisteredDisk { id: DiskId(3), starts: 2 }
+    );
+    assert!(!m.is_disk_clean(3) && m.copies_seen() == 3);
     // Two processes report the same start count, so the second has a duplicate.
-    assert_eq!(m.come_up(2, 20, 9), RegisteredDisk { id: DiskId(2), starts: 9 });
-    assert_eq!(m.come_up(2, 21, 9), RegisteredDisk { id: DiskId(2), starts: 10 });
-    assert!(!m.believes(2));
+    assert_eq!(m.register_with_starts(2, 20, 9), RegisteredDisk { id: DiskId(2), starts: 9 });
+    assert_eq!(m.register_with_starts(2, 21, 9), RegisteredDisk { id: DiskId(2), starts: 10 });
+    assert!(!m.is_disk_clean(2));
     m.assert_same_after_reload();
 }
 
 #[test]
 fn of_two_processes_that_register_at_once_the_later_one_asks_again() {
     let mut m = Machine::new();
-    m.come_up(1, 10, 5);
+    m.register_with_starts(1, 10, 5);
     let registration = Registration { process: [11; 16], ..registration(1, 1) };
     let late = Command::Register { registration, replaces: Some([1; 16]), older: vec![] };
     assert_eq!(code(m.run(late)), Err(ErrorCode::Busy));
@@ -80,7 +89,7 @@ fn of_two_processes_that_register_at_once_the_later_one_asks_again() {
 #[test]
 fn a_wiped_disk_counts_its_starts_anew() {
     let mut m = Machine::new();
-    m.come_up(1, 10, 50);
+    m.register_with_starts(1, 10, 50);
     m.register(1, 77).unwrap();
     assert_eq!(m.copies_seen(), 0, "another life is no copy");
     assert_eq!(m.state.registered(&registration(1, 77)).map(|d| d[0].starts), Some(1));
@@ -135,7 +144,7 @@ impl Machine {
 }
 
 #[test]
-fn a_second_process_is_named_for_a_day_whoever_leads() {
+fn duplicate_process_is_reported_for_a_day() {
     const DAY: u64 = 86_400_000;
     let mut m = Machine::new();
     let node = NodeName::new("data-1").unwrap();

@@ -228,7 +228,7 @@ fn samples_are_kept_for_thirty_days_and_a_clock_that_went_back_adds_none() {
 }
 
 #[test]
-fn challenges_are_about_what_counts_and_about_nothing_else() {
+fn challenges_target_only_pieces_that_the_disk_should_have() {
     let mut m = Machine::new();
     assert_eq!(m.state.sample(DiskId(1), [7; 32]).unwrap(), None, "there is nothing");
     m.commit(vec![chunk(1, &[0, 1, 2]), chunk(2, &[0, 1, 2]), chunk(3, &[1, 2])], Ack::Quorum).unwrap();

@@ -235,7 +235,7 @@ fn parts_that_wait_count_for_the_quota() {
 }
 
 #[test]
-fn parts_of_a_bucket_of_before_count_for_no_other() {
+fn staged_parts_are_not_charged_to_a_recreated_bucket() {
     let numbers: Vec<u64> = (0..FULL).collect();
     let create = || {
         let (name, pool, rules) = (b(), "3x".parse().unwrap(), BucketRules::default());
@@ -314,7 +314,7 @@ fn a_part_is_of_one_chunk_size_and_has_its_block() {
 
 /// If a chunk occurs several times in a commit, the occurrence with the best receipts counts, wherever it is.
 #[test]
-fn one_place_with_promises_is_enough_for_all() {
+fn receipts_for_one_occurrence_cover_all_occurrences_of_a_chunk() {
     let mut m = Machine::new();
     let all = |slots: [&[u8]; 3]| file(slots.map(|slots| chunk(1, slots)).to_vec(), Ack::All);
     assert_eq!(code(m.run(all([&[0], &[0, 1], &[]]))), Err(ErrorCode::TooFewReceipts));
@@ -338,7 +338,7 @@ fn references_go_past_four_billion() {
 /// A part staged before a restore must be sent again, since its chunks may have been deleted after the
 /// snapshot was taken.
 #[test]
-fn a_part_of_a_former_life_is_no_part_of_a_file() {
+fn part_staged_before_a_restore_must_be_resent() {
     const ROWS_FROM: u64 = 1 << 50;
     let mut m = Machine::new();
     let numbers: Vec<u64> = (0..FULL + 1).collect();

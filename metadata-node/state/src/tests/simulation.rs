@@ -475,10 +475,10 @@ impl Sim {
             // A failed disk returns and has to re-verify its pieces.
             23 if self.rng.one_in(3) => drop(self.m.run(Command::MarkUnverified(disk)).unwrap()),
             23 if self.rng.one_in(3) => self.join(),
-            23 if self.rng.one_in(4) => self.die_for_good(disk),
+            23 if self.rng.one_in(4) => self.fail_permanently(disk),
             23 if self.rng.one_in(3) => self.fill_up_or_free(disk),
             23 if self.rng.one_in(3) => self.quarantine_or_release(disk),
-            23 => self.hear_the_late(),
+            23 => self.apply_late_moves(),
             24 | 25 => self.purge(),
             26 => self.delete_condemned(),
             27 => self.fence(),

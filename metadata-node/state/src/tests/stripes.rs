@@ -118,7 +118,7 @@ fn digests_go_with_their_chunk_and_a_recount_finds_those_that_did_not() {
 }
 
 #[test]
-fn what_a_rebuild_could_not_know_is_learnt_from_the_disk_that_makes_the_piece() {
+fn digest_unknown_after_a_rebuild_is_learned_from_backfill() {
     let m = machine();
     let map = m.state.topology();
     let manifest = Manifest::new(u64::from(CHUNK), CHUNK, vec![id(1)]).unwrap();
@@ -155,7 +155,7 @@ fn a_doubted_shard_is_bad_only_if_another_one_was_committed() {
 }
 
 #[test]
-fn bad_pieces_of_a_disk_have_a_line_a_minute() {
+fn bad_piece_events_are_limited_to_one_per_minute() {
     use wmall_proto::event::EventKind;
     let mut m = Machine::new();
     let report = |m: &mut Machine, n| {

@@ -163,7 +163,7 @@ fn a_full_disk_refuses_and_recovers() {
 /// Running out of file descriptors while creating a segment writes nothing, so it yields `Busy`. The same
 /// error from a write or a sync fences the journal.
 #[test]
-fn a_process_without_files_is_busy_and_its_disk_is_well() {
+fn fd_exhaustion_returns_busy_without_fencing() {
     let disk = SimDisk::new();
     let (journal, _) = reopen(Arc::new(disk.clone())).unwrap();
     journal.append_and_wait(vec![record(0, 3000)]).unwrap();
@@ -210,7 +210,7 @@ fn rot_before_acknowledged_records_is_an_error_and_not_a_tail() {
 /// A restarted process replays what the killed process wrote but did not sync, so recovery must make that
 /// data durable.
 #[test]
-fn a_power_cut_after_a_restart_takes_nothing_that_the_restart_has_seen() {
+fn replayed_records_survive_a_later_power_cut() {
     let whole = SimDisk::new();
     history(Arc::new(whole.clone()));
     for at in 1..=whole.operations() + 8 {
@@ -300,7 +300,7 @@ fn rot_can_be_passed_over_record_by_record() {
 
 /// Until a sync marker is written, no later record proves that the last batch was durable.
 #[test]
-fn rot_in_the_last_batch_is_told_from_a_torn_tail_once_it_has_its_mark() {
+fn sync_marker_exposes_corruption_in_the_last_batch() {
     let disk = SimDisk::new();
     let (journal, _) = reopen(Arc::new(disk.clone())).unwrap();
     let at = journal.append_and_wait(vec![record(0, 100)]).unwrap()[0];
@@ -325,7 +325,7 @@ fn rot_in_the_last_batch_is_told_from_a_torn_tail_once_it_has_its_mark() {
 /// A sync marker is not synced itself. If a power cut loses it but keeps part of the following batch, that is
 /// a torn tail, not corruption.
 #[test]
-fn a_batch_behind_a_lost_mark_does_not_vouch_for_it() {
+fn lost_sync_marker_is_a_torn_tail_not_corruption() {
     let disk = SimDisk::new();
     let (journal, _) = reopen(Arc::new(disk.clone())).unwrap();
     let first = journal.append_and_wait(vec![record(0, 100)]).unwrap()[0];

@@ -77,12 +77,12 @@ async fn the_leaders_word_on_a_token_is_final() {
 
 #[test]
 fn a_joiner_that_gives_up_names_all() {
-    let mut said = Said::default();
+    let mut said = MemberErrors::default();
     for (member, reason) in ["gone", "late"].into_iter().enumerate() {
         let name = NodeName::new(format!("metadata-{}", member + 1)).unwrap();
-        said.hear(&name, RpcError::new(ErrorCode::Unreachable, reason));
+        said.record(&name, RpcError::new(ErrorCode::Unreachable, reason));
     }
-    let error = not_taken(&said);
+    let error = join_timeout_error(&said);
     assert_eq!(error.code, ErrorCode::Unreachable);
     assert_eq!(error.reason, "no metadata node took the token; metadata-1: gone; metadata-2: late");
 }

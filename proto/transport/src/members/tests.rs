@@ -5,7 +5,7 @@ use wmall_proto::{NodeName, Role};
 
 use super::*;
 use crate::identity::Identity;
-use crate::testing::{HOUR, STATUS, Says, TestCluster, serve};
+use crate::testing::{FixedResponder, HOUR, STATUS, TestCluster, serve};
 
 /// Much longer than any test takes.
 const LONG: Duration = Duration::from_secs(600);
@@ -15,12 +15,12 @@ fn no(code: ErrorCode, reason: &str) -> Result<Response, RpcError> {
 }
 
 /// Returns a handler that responds with `NotLeader` and a hint that names `leader`.
-fn follower(leader: &str) -> Arc<Says> {
-    Says::new(Err(RpcError::new(ErrorCode::NotLeader, "does not lead").hint(leader)))
+fn follower(leader: &str) -> Arc<FixedResponder> {
+    FixedResponder::new(Err(RpcError::new(ErrorCode::NotLeader, "does not lead").hint(leader)))
 }
 
 /// Starts one reachable member for each handler and returns a client for them.
-fn members(place: &TestCluster, says: &[&Arc<Says>]) -> Members {
+fn members(place: &TestCluster, says: &[&Arc<FixedResponder>]) -> Members {
     let mut addresses = Vec::new();
     for (at, says) in says.iter().enumerate() {
         let identity = place.identity(Role::Metadata, &format!("metadata-{}", at + 1));
@@ -36,14 +36,14 @@ fn asker(place: &TestCluster, addresses: &[MetadataAddress]) -> Members {
 /// Starts a member whose certificate is not valid yet, so every caller rejects it.
 fn ahead(place: &TestCluster, name: &str) -> MetadataAddress {
     let folder = place.issue(Role::Metadata, name, SystemTime::now() + 3 * HOUR);
-    serve(&Identity::load(&folder).unwrap(), Says::new(Ok(Response::Done)))
+    serve(&Identity::load(&folder).unwrap(), FixedResponder::new(Ok(Response::Done)))
 }
 
 /// Starts a member that rejects every caller's certificate.
 fn distrustful(place: &TestCluster, name: &str) -> MetadataAddress {
     let mut identity = place.identity(Role::Metadata, name);
     identity.ca = TestCluster::new().identity(Role::Metadata, name).ca;
-    serve(&identity, Says::new(Ok(Response::Done)))
+    serve(&identity, FixedResponder::new(Ok(Response::Done)))
 }
 
 /// Returns a member address at which a socket is bound but nothing responds.
@@ -54,7 +54,7 @@ fn silent(socket: &std::net::UdpSocket, name: &str) -> MetadataAddress {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn members_that_refuse_everybody_are_passed_over() {
     let place = TestCluster::new();
-    let well = Says::new(Ok(Response::Done));
+    let well = FixedResponder::new(Ok(Response::Done));
     let third = serve(&place.identity(Role::Metadata, "metadata-3"), well.clone());
     let addresses = [ahead(&place, "metadata-1"), distrustful(&place, "metadata-2"), third];
     // Try every call method, with the failing members first in the list.
@@ -91,7 +91,7 @@ async fn what_all_members_refuse_is_denied_and_names_them() {
 async fn a_refusal_beats_silence_and_both_are_named() {
     let place = TestCluster::new();
     let socket = std::net::UdpSocket::bind(crate::testing::loopback()).unwrap();
-    let denies = Says::new(no(ErrorCode::Denied, "this would take the scope b:read"));
+    let denies = FixedResponder::new(no(ErrorCode::Denied, "this would take the scope b:read"));
     let second = serve(&place.identity(Role::Metadata, "metadata-2"), denies);
     let members = asker(&place, &[silent(&socket, "metadata-1"), second]);
     let error = members.call(&STATUS).await.unwrap_err();
@@ -107,7 +107,8 @@ async fn a_refusal_beats_silence_and_both_are_named() {
 async fn a_verdict_is_final_at_once() {
     for code in [ErrorCode::NotFound, ErrorCode::AlreadyExists, ErrorCode::BadRequest, ErrorCode::Locked] {
         let place = TestCluster::new();
-        let (first, second) = (Says::new(no(code, "so it is")), Says::new(Ok(Response::Done)));
+        let (first, second) =
+            (FixedResponder::new(no(code, "so it is")), FixedResponder::new(Ok(Response::Done)));
         let members = members(&place, &[&first, &second]);
         let expected = no(code, "so it is");
         assert_eq!(members.call(&STATUS).await, expected);
@@ -123,7 +124,8 @@ async fn one_members_own_trouble_leads_on_to_the_next() {
     let own = [ErrorCode::Denied, ErrorCode::Internal, ErrorCode::ShuttingDown, ErrorCode::DiskFailed];
     for code in own {
         let place = TestCluster::new();
-        let (first, second) = (Says::new(no(code, "mine")), Says::new(Ok(Response::Done)));
+        let (first, second) =
+            (FixedResponder::new(no(code, "mine")), FixedResponder::new(Ok(Response::Done)));
         let members = members(&place, &[&first, &second]);
         assert_eq!(members.call(&STATUS).await, Ok(Response::Done));
         // The next call starts at the member that responded.
@@ -135,7 +137,7 @@ async fn one_members_own_trouble_leads_on_to_the_next() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn each_member_is_asked_once_and_the_leaders_word_counts() {
     let place = TestCluster::new();
-    let leader = Says::new(no(ErrorCode::Internal, "a defect"));
+    let leader = FixedResponder::new(no(ErrorCode::Internal, "a defect"));
     let others = [follower("metadata-2"), follower("metadata-2")];
     let members = members(&place, &[&others[0], &leader, &others[1]]);
     let error = members.call(&STATUS).await.unwrap_err();
@@ -147,7 +149,7 @@ async fn each_member_is_asked_once_and_the_leaders_word_counts() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_busy_leader_is_not_passed_over() {
     let place = TestCluster::new();
-    let full = || Says::new(no(ErrorCode::Busy, "full"));
+    let full = || FixedResponder::new(no(ErrorCode::Busy, "full"));
     let (leader, other, third) = (full(), follower("metadata-1"), follower("metadata-1"));
     let first_asked = members(&place, &[&leader, &other, &third]);
     assert_eq!(first_asked.call(&STATUS).await.unwrap_err().code, ErrorCode::Busy);
@@ -160,9 +162,10 @@ async fn a_busy_leader_is_not_passed_over() {
 
 /// A partitioned former leader accepts calls until its queue is full, and never completes them.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_busy_leader_of_before_is_passed_over() {
+async fn busy_former_leader_is_skipped() {
     let place = TestCluster::new();
-    let (former, leader) = (Says::new(no(ErrorCode::Busy, "full")), Says::new(Ok(Response::Done)));
+    let (former, leader) =
+        (FixedResponder::new(no(ErrorCode::Busy, "full")), FixedResponder::new(Ok(Response::Done)));
     let follower = follower("metadata-3");
     let members = members(&place, &[&former, &follower, &leader]);
     assert_eq!(members.call(&STATUS).await, Ok(Response::Done));
@@ -191,7 +194,7 @@ fn one_that_hangs_leaves_time_for_the_others() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_at_an_address_that_no_configuration_has_is_found_by_a_member_s_word() {
     let place = TestCluster::new();
-    let leads = Says::new(Ok(Response::Done));
+    let leads = FixedResponder::new(Ok(Response::Done));
     let leader = serve(&place.identity(Role::Metadata, "metadata-2"), leads.clone());
     let first = serve(&place.identity(Role::Metadata, "metadata-1"), follower(&leader.to_string()));
     let socket = std::net::UdpSocket::bind("127.0.0.1:0").unwrap();
@@ -205,7 +208,7 @@ async fn a_leader_at_an_address_that_no_configuration_has_is_found_by_a_member_s
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_map_s_members_are_asked_and_seeds_again_when_these_are_silent() {
     let place = TestCluster::new();
-    let says = [Says::new(Ok(Response::Done)), Says::new(Ok(Response::Done))];
+    let says = [FixedResponder::new(Ok(Response::Done)), FixedResponder::new(Ok(Response::Done))];
     let served =
         |at: usize| serve(&place.identity(Role::Metadata, &format!("metadata-{}", at + 1)), says[at].clone());
     let (seed, other) = (served(0), served(1));
@@ -224,7 +227,7 @@ async fn the_map_s_members_are_asked_and_seeds_again_when_these_are_silent() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_member_is_found_at_its_configured_address_when_the_map_s_is_dead() {
     let place = TestCluster::new();
-    let says = Says::new(Ok(Response::Done));
+    let says = FixedResponder::new(Ok(Response::Done));
     let right = serve(&place.identity(Role::Metadata, "metadata-1"), says.clone());
     let socket = std::net::UdpSocket::bind("127.0.0.1:0").unwrap();
     let members = asker(&place, &[right]);
@@ -233,10 +236,10 @@ async fn a_member_is_found_at_its_configured_address_when_the_map_s_is_dead() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_name_is_an_address_and_so_is_one_of_the_other_family() {
+async fn dials_host_names_and_both_address_families() {
     let place = TestCluster::new();
     let identity = place.identity(Role::Metadata, "metadata-1");
-    let says = Says::new(Ok(Response::Done));
+    let says = FixedResponder::new(Ok(Response::Done));
     // The server is dual-stack; the caller's socket is bound to IPv4.
     let endpoint = Endpoint::server("[::]:0".parse().unwrap(), &identity).unwrap();
     let port = endpoint.address().unwrap().port();

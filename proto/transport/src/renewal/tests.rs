@@ -7,15 +7,15 @@ use wmall_proto::rpc::Request;
 
 use super::*;
 use crate::serve::{Handler, Incoming};
-use crate::testing::{DAY, HOUR, LIFE, Says, TestCluster, loopback, serve};
+use crate::testing::{DAY, FixedResponder, HOUR, LIFE, TestCluster, loopback, serve};
 
 /// A renewal handler that issues certificates using an adjustable clock.
-struct Renews {
+struct RenewHandler {
     issuer: Issuer,
     clock: Mutex<SystemTime>,
 }
 
-impl Handler for Renews {
+impl Handler for RenewHandler {
     async fn handle(&self, call: Incoming) {
         let Incoming { peer, request, replier, .. } = call;
         let Request::Metadata(MetadataRequest::Renew { csr }) = request else { return };
@@ -27,14 +27,14 @@ impl Handler for Renews {
 
 /// A data node that renews its certificate through one metadata node.
 struct Setting {
-    member: Arc<Renews>,
+    member: Arc<RenewHandler>,
     renewal: Renewal,
 }
 
 impl Setting {
     fn new(place: &TestCluster, refusing: &[MetadataAddress]) -> Self {
         let folder = place.issue(Role::Data, "data-1", SystemTime::now() - 21 * DAY);
-        let member = Arc::new(Renews { issuer: place.issuer(), clock: Mutex::new(SystemTime::now()) });
+        let member = Arc::new(RenewHandler { issuer: place.issuer(), clock: Mutex::new(SystemTime::now()) });
         let issuing = serve(&place.identity(Role::Metadata, "metadata-9"), member.clone());
         let mut addresses = refusing.to_vec();
         addresses.push(issuing);
@@ -63,7 +63,7 @@ fn ms(time: SystemTime) -> u64 {
 async fn a_renewal_goes_past_every_error() {
     let place = TestCluster::new();
     let refuses = |name: &str, code: ErrorCode| {
-        let says = Says::new(Err(RpcError::new(code, "mine")));
+        let says = FixedResponder::new(Err(RpcError::new(code, "mine")));
         serve(&place.identity(Role::Metadata, name), says)
     };
     let refusing = [refuses("metadata-1", ErrorCode::Denied), refuses("metadata-2", ErrorCode::BadRequest)];
@@ -91,7 +91,7 @@ async fn a_certificate_of_an_issuer_that_is_ahead_waits() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_slow_clock_reaches_the_first_certificate_that_waits() {
+async fn pending_certificate_is_not_replaced_by_a_later_one() {
     let place = TestCluster::new();
     let setting = Setting::new(&place, &[]);
     let now = SystemTime::now();

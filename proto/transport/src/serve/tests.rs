@@ -7,7 +7,7 @@ use wmall_proto::{ErrorCode, MetadataAddress, Role};
 
 use crate::endpoint::Endpoint;
 use crate::target::Target;
-use crate::testing::{STATUS, Says, TestCluster, serve};
+use crate::testing::{FixedResponder, STATUS, TestCluster, serve};
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -17,7 +17,7 @@ fn target(member: MetadataAddress) -> Target {
 
 /// Starts a server that responds `Done` to every call.
 fn server(place: &TestCluster) -> Target {
-    target(serve(&place.identity(Role::Metadata, "metadata-1"), Says::new(Ok(Response::Done))))
+    target(serve(&place.identity(Role::Metadata, "metadata-1"), FixedResponder::new(Ok(Response::Done))))
 }
 
 #[tokio::test]
@@ -51,7 +51,7 @@ async fn one_holder_s_connections_leave_room_for_others() {
 }
 
 #[tokio::test]
-async fn a_header_that_is_claimed_takes_no_room_and_one_that_comes_is_read() {
+async fn declared_header_length_reserves_no_memory() {
     let place = TestCluster::new();
     let server = server(&place);
     let [byzantine, other] = ["liar", "other"].map(|name| {

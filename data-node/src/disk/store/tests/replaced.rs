@@ -13,7 +13,7 @@ fn corrupt(disk: &SimDisk, store: &DiskStore, content: &[u8]) -> Position {
 /// A bad staged piece is discarded, but a replacement written during verification has a receipt and must
 /// survive.
 #[tokio::test]
-async fn a_piece_that_was_put_again_outlives_what_was_found_of_the_former_one() {
+async fn rewritten_piece_survives_corruption_found_in_its_old_record() {
     let disk = SimDisk::new();
     let store = simulated(&disk, Arc::default()).unwrap();
     // Give the disk a feed position, so that it knows the piece is not committed.

@@ -60,7 +60,7 @@ fn spans(store: &DiskStore, kept: &[u8]) -> Vec<(u8, u64, u64, u64)> {
 }
 
 /// Asserts that every piece in `kept` is either intact, or is in `hit` and has been reported.
-fn hold_against(
+fn assert_intact_or_reported(
     store: &Arc<DiskStore>,
     kept: &[u8],
     hit: &BTreeSet<u8>,
@@ -105,7 +105,7 @@ async fn an_unreadable_sector_anywhere_costs_a_disk_what_it_hits_and_no_more() {
                 let store = large(&disk, view);
                 wait_idle(&store);
                 let mut told = BTreeSet::new();
-                hold_against(&store, &kept, &hit, &mut told, &context);
+                assert_intact_or_reported(&store, &kept, &hit, &mut told, &context);
                 // The disk still accepts puts, and compaction can delete the damaged segment.
                 try_put(&store, &vec![200; 3000], 20).await.unwrap_or_else(|e| panic!("{context}: {e}"));
                 if segment != *store.journal.segments().last().unwrap() {
@@ -120,7 +120,7 @@ async fn an_unreadable_sector_anywhere_costs_a_disk_what_it_hits_and_no_more() {
                     }
                     assert!(!store.journal.segments().contains(&segment), "{context}");
                 }
-                hold_against(&store, &kept, &hit, &mut told, &context);
+                assert_intact_or_reported(&store, &kept, &hit, &mut told, &context);
                 assert!(!store.usage().failed, "{context}");
             }
         }
@@ -193,7 +193,7 @@ async fn a_promise_of_a_piece_that_was_replaced_while_it_was_carried_outlives_it
     }
     wait_idle(&store);
     let compactor = store.compactor(Ballast::new("/nowhere".into(), 0, 0));
-    let (carried, _) = compactor.wanted_of(0).unwrap();
+    let (carried, _) = compactor.live_records(0).unwrap();
     try_put(&store, &content, 20).await.unwrap();
     compactor.carry(&carried).unwrap();
     compactor.finish(0).unwrap();
@@ -217,8 +217,8 @@ async fn a_piece_that_is_found_bad_before_its_commit_is_reported_with_the_commit
     wait_idle(&store);
     let located = store.locate(&key(&bad)).unwrap().unwrap();
     disk.flip("0000000000.seg", located.payload_offset() as usize + 10);
-    assert!(!store.drops_bad(&key(&good)).unwrap(), "on nobody's word but the disk's own");
-    assert!(store.drops_bad(&key(&bad)).unwrap());
+    assert!(!store.discard_if_bad(&key(&good)).unwrap(), "on nobody's word but the disk's own");
+    assert!(store.discard_if_bad(&key(&bad)).unwrap());
     wait_idle(&store);
     store.take_corrupt(10);
     let counted = |content: &[u8]| FeedItem::Committed { chunk: key(content), counted: vec![DiskId(1)] };
@@ -228,7 +228,7 @@ async fn a_piece_that_is_found_bad_before_its_commit_is_reported_with_the_commit
     // A committed piece is reported immediately, and kept until it is replaced.
     let located = store.locate(&key(&good)).unwrap().unwrap();
     disk.flip("0000000000.seg", located.payload_offset() as usize + 10);
-    assert!(!store.drops_bad(&key(&good)).unwrap());
+    assert!(!store.discard_if_bad(&key(&good)).unwrap());
     store.found_bad(key(&good), located.position);
     wait_idle(&store);
     assert_eq!(store.take_corrupt(10), [key(&good)]);

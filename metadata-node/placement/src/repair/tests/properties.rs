@@ -74,7 +74,7 @@ proptest! {
             }
             1 => c.disks.get_mut(&changed).unwrap().draining = true,
             2 => c.disks.get_mut(&changed).unwrap().candidate.weight /= 2,
-            _ => silence(&mut c, changed.0, DiskState::Down, 0),
+            _ => set_disk_state(&mut c, changed.0, DiskState::Down, 0),
         }
         let moved = rest(&mut c);
         let after = slots_by_disk(&c);
@@ -120,7 +120,7 @@ proptest! {
         let mut c = cluster(&zones, &rows);
         for (d, at) in dead {
             if d <= n {
-                silence(&mut c, d, DiskState::Down, at);
+                set_disk_state(&mut c, d, DiskState::Down, at);
             }
         }
         if let Some(d) = drain.filter(|d| *d <= n) {

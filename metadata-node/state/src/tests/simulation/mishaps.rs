@@ -16,7 +16,7 @@ impl Sim {
     /// Fails a disk permanently, but only if the state machine reports that all chunks stay readable without
     /// it. No data may be lost as a result. Pieces that the state machine does not count are ignored, since
     /// their disks may be about to drop them.
-    pub(crate) fn die_for_good(&mut self, disk: DiskId) {
+    pub(crate) fn fail_permanently(&mut self, disk: DiskId) {
         let left = self.disks.iter().filter(|(id, d)| **id != disk && !d.dead).count();
         let gone: UnavailableDisks =
             self.disks.iter().filter(|(id, d)| **id == disk || d.dead).map(|d| *d.0).collect();

@@ -28,7 +28,7 @@ impl Sim {
     }
 
     /// Applies the delayed moves of a previous leader.
-    pub(crate) fn hear_the_late(&mut self) {
+    pub(crate) fn apply_late_moves(&mut self) {
         let moves = std::mem::take(&mut self.late);
         if moves.is_empty() {
             return;

@@ -46,7 +46,7 @@ impl Sim {
 
     /// Returns whether a corrupted piece of the chunk may still count. A piece lost before its commit is
     /// reported only once its disk sees the commit in the feed.
-    fn is_unheard(&self, chunk: &ChunkId) -> bool {
+    fn has_unreported_corruption(&self, chunk: &ChunkId) -> bool {
         let behind = |disk: &DiskId| self.disks[disk].feed < self.m.index || !self.disks[disk].alive;
         self.rotted
             .iter()
@@ -59,7 +59,7 @@ impl Sim {
         let silent = self.silent();
         let mut sum = GradeCounts::default();
         for chunk in &self.committed {
-            let unheard = self.is_unheard(chunk);
+            let unheard = self.has_unreported_corruption(chunk);
             let Ok(QueryReply::Chunk(views)) = self.m.state.query(&Query::Chunk(*chunk), &silent) else {
                 panic!("seed {seed}: a committed chunk is not known")
             };
@@ -95,7 +95,7 @@ impl Sim {
     /// Brings all surviving disks back and runs repairs to completion. Then checks that every recoverable
     /// chunk is stored where it belongs and nowhere else.
     pub(crate) fn heal(&mut self, seed: u64) {
-        self.hear_the_late();
+        self.apply_late_moves();
         self.allow_deletion();
         let all: Vec<DiskId> = self.disks.keys().copied().collect();
         for &disk in &all {

@@ -32,7 +32,7 @@ fn donor(nonce: Nonces) -> Vec<u8> {
 
 /// Appends a record whose payload copies a donor segment at the same offsets, then simulates a power cut that
 /// loses the header but keeps the payload. Returns the records replayed by `open` and by `open_damaged`.
-fn torn_over(nonce: Nonces) -> (Result<Vec<u32>, OpenError>, Vec<u32>) {
+fn replay_forged_payload(nonce: Nonces) -> (Result<Vec<u32>, OpenError>, Vec<u32>) {
     let copy = donor(nonce);
     let disk = SimDisk::new();
     let (journal, _) = reopen(Arc::new(disk.clone())).unwrap();
@@ -62,18 +62,18 @@ fn torn_over(nonce: Nonces) -> (Result<Vec<u32>, OpenError>, Vec<u32>) {
 }
 
 #[test]
-fn a_payload_that_copies_records_of_another_journal_vouches_for_nothing_behind_a_torn_tail() {
-    let (strict, passed) = torn_over(|_| [0xee; 16]);
+fn foreign_records_in_a_torn_payload_are_ignored() {
+    let (strict, passed) = replay_forged_payload(|_| [0xee; 16]);
     assert_eq!((strict.unwrap(), passed), (vec![0], vec![0]));
     // Records copied from another segment of the same journal are ignored too.
-    let (strict, passed) = torn_over(|_| (options().nonce)(1));
+    let (strict, passed) = replay_forged_payload(|_| (options().nonce)(1));
     assert_eq!((strict.unwrap(), passed), (vec![0], vec![0]));
 }
 
 /// Shows why the nonce is needed: a payload built with the right nonce is mistaken for records.
 #[test]
 fn a_payload_that_knew_the_nonce_would_pass_for_records() {
-    let (strict, passed) = torn_over(options().nonce);
+    let (strict, passed) = replay_forged_payload(options().nonce);
     assert!(matches!(strict, Err(OpenError::Corrupt { .. })), "{strict:?}");
     assert!(passed.len() > 1, "{passed:?}");
 }

@@ -8,7 +8,7 @@ use crate::options::Options;
 use crate::sim::SECTOR;
 
 const LONG: u64 = 64 << 10;
-const PIECE: u64 = 4096;
+const IO_BLOCK: u64 = 4096;
 
 fn long() -> Options {
     Options { segment_bytes: LONG, max_bytes: 100 * LONG, ..options() }
@@ -35,15 +35,15 @@ fn written(disk: &SimDisk) -> Vec<Written> {
 
 /// Returns the records that overlap the 4 KiB block containing `sector`.
 fn hit(places: &[Written], segment: u64, sector: usize) -> BTreeSet<u32> {
-    let from = (sector * SECTOR) as u64 / PIECE * PIECE;
-    let touches = |at: u64, size: u64| at < from + PIECE && at + size > from;
+    let from = (sector * SECTOR) as u64 / IO_BLOCK * IO_BLOCK;
+    let touches = |at: u64, size: u64| at < from + IO_BLOCK && at + size > from;
     let of = |(n, at, size): &Written| (at.segment == segment && touches(at.offset, *size)).then_some(*n);
     places.iter().filter_map(of).collect()
 }
 
 /// Opens the journal with `open_damaged`. Returns it with the replayed records, the records reported as
 /// damaged, and whether any damage could not be attributed to a record.
-fn passed_over(disk: &SimDisk) -> (Journal, BTreeSet<u32>, BTreeSet<u32>, bool) {
+fn open_skipping_damage(disk: &SimDisk) -> (Journal, BTreeSet<u32>, BTreeSet<u32>, bool) {
     let (mut seen, mut named, mut unnamed) = (BTreeSet::new(), BTreeSet::new(), false);
     let replay = |found: Found<'_>| {
         seen.insert(number(found.meta));
@@ -69,7 +69,7 @@ fn an_unreadable_sector_anywhere_costs_the_records_that_it_hits_and_the_journal_
             let disk = whole.killed();
             disk.lose_sector(&format!("{segment:010}.seg"), sector);
             let hit = hit(&places, segment, sector);
-            let (journal, seen, named, unnamed) = passed_over(&disk);
+            let (journal, seen, named, unnamed) = open_skipping_damage(&disk);
             let lost: BTreeSet<u32> = all.difference(&seen).copied().collect();
             assert!(lost.is_subset(&hit), "{context}: {lost:?} of {hit:?}");
             assert!(unnamed || lost.is_subset(&named), "{context}: {lost:?} are lost without a word");
@@ -101,7 +101,7 @@ fn an_unreadable_sector_anywhere_costs_the_records_that_it_hits_and_the_journal_
                 journal.append_and_wait(vec![record(n, 5000)]).unwrap_or_else(|e| panic!("{context}: {e}"));
             }
             drop(journal);
-            let (_, again, ..) = passed_over(&disk);
+            let (_, again, ..) = open_skipping_damage(&disk);
             assert!((100..110).all(|n| again.contains(&n)), "{context}: {again:?}");
             assert!(seen.is_subset(&again), "{context}");
         }
@@ -153,7 +153,7 @@ fn a_segment_without_its_headers_is_lost_alone() {
         let name = format!("{segment:010}.seg");
         disk.lose_sector(&name, 0);
         disk.lose_sector(&name, LONG as usize / SECTOR - 1);
-        let (journal, seen, _, unnamed) = passed_over(&disk);
+        let (journal, seen, _, unnamed) = open_skipping_damage(&disk);
         let others: BTreeSet<u32> = places.iter().filter(|p| p.1.segment != segment).map(|p| p.0).collect();
         assert!(unnamed && seen == others, "segment {segment}: {seen:?}");
         let at = journal.append_and_wait(vec![record(100, 10)]).unwrap()[0];
@@ -170,7 +170,7 @@ fn a_segment_without_its_headers_is_lost_alone() {
 /// A segment that has lost both headers is reported only if it is within the replayed range, not on every
 /// start.
 #[test]
-fn a_segment_without_its_headers_that_is_known_already_is_not_told_of() {
+fn headerless_segment_before_the_replay_start_is_not_reported() {
     let disk = SimDisk::new();
     let last = written(&disk).last().unwrap().1.segment;
     for sector in [0, LONG as usize / SECTOR - 1] {
@@ -219,10 +219,10 @@ fn an_unreadable_list_of_retired_segments_is_made_anew() {
     disk.lose_sector("retired", 0);
     let refused = Journal::open(Arc::new(disk.clone()), long(), |_| Ok(()));
     assert!(matches!(refused, Err(OpenError::Retired(_))));
-    let (journal, seen, _, unnamed) = passed_over(&disk);
+    let (journal, seen, _, unnamed) = open_skipping_damage(&disk);
     assert!(unnamed && seen == all);
     drop(journal);
-    let (_, again, _, unnamed) = passed_over(&disk);
+    let (_, again, _, unnamed) = open_skipping_damage(&disk);
     assert!(!unnamed && again == all);
 }
 

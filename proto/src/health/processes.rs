@@ -41,7 +41,7 @@ pub(super) fn version_skew(status: &ClusterStatus) -> Option<String> {
     })
 }
 
-pub(super) fn certificates_end(status: &ClusterStatus) -> Option<String> {
+pub(super) fn certificates_expiring(status: &ClusterStatus) -> Option<String> {
     let late = |facts: &ProcessFacts| facts.certificate_ms < facts.certificate_life_ms / 4;
     let late = heard(status).filter(|(_, _, facts)| late(facts));
     let named: Vec<String> =
@@ -68,7 +68,7 @@ pub(super) fn settings_changed(status: &ClusterStatus) -> Option<String> {
         .then(|| format!("settings that differ from the configuration file: {}", named.join(", ")))
 }
 
-pub(super) fn nodes_flap(status: &ClusterStatus) -> Option<String> {
+pub(super) fn nodes_flapping(status: &ClusterStatus) -> Option<String> {
     let flaps = |node: &&NodeStatus| node.returns >= FLAPPING_RETURNS;
     let of = |node: &NodeStatus| format!("{} ({} times)", node.name, node.returns);
     let named: Vec<String> = status.nodes.iter().filter(flaps).map(of).collect();

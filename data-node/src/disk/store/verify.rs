@@ -23,7 +23,7 @@ pub(crate) const MAX_RELOCATION_RETRIES: usize = 3;
 /// Maximum number of threads per disk that verify pieces for puts. A hung disk blocks no more than this many.
 pub(super) const TURNS: usize = 16;
 /// How long a put waits for a verification permit.
-const TURN: Duration = Duration::from_secs(5);
+const PERMIT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Result of verifying a piece.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -65,7 +65,7 @@ impl DiskStore {
             let reason = format!("disk {} is busy with {TURNS} concurrent piece verifications", self.name);
             RpcError::new(ErrorCode::Busy, reason).hint("try again; if this persists, the disk may be hung")
         };
-        let turn = tokio::time::timeout(TURN, self.turns.clone().acquire_owned()).await;
+        let turn = tokio::time::timeout(PERMIT_TIMEOUT, self.turns.clone().acquire_owned()).await;
         let turn = turn.map_err(|_| busy())?.map_err(RpcError::internal)?;
         let store = self.clone();
         let looking = move || {
@@ -115,7 +115,7 @@ impl DiskStore {
 
     /// Verifies a piece that is suspected to be bad, and discards it if it is bad and not committed. Returns
     /// false if nothing was discarded; the caller should then report the piece. Blocking.
-    pub(crate) fn drops_bad(&self, key: &PoolChunk) -> Result<bool, RpcError> {
+    pub(crate) fn discard_if_bad(&self, key: &PoolChunk) -> Result<bool, RpcError> {
         let Some(located) = self.locate(key)? else { return Ok(false) };
         if must_stay(&located, &self.reader, &self.stats).map_err(RpcError::internal)? {
             return Ok(false);

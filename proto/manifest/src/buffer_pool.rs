@@ -1,7 +1,7 @@
 //! Buffer pool for parity shards. Having the kernel allocate and zero new buffers each time would cost a
 //! fifth as much as the encoding itself.
 //!
-//! The pool holds at most [`KEPT_BYTES`] per process. A reused buffer still contains its old data, so the
+//! The pool holds at most [`MAX_IDLE_BYTES`] per process. A reused buffer still contains its old data, so the
 //! caller must overwrite all of it.
 
 use std::sync::{Mutex, PoisonError};
@@ -9,9 +9,9 @@ use std::sync::{Mutex, PoisonError};
 use bytes::Bytes;
 
 /// Maximum total size of idle buffers, in bytes. The oldest are freed first.
-const KEPT_BYTES: usize = 16 << 20;
+const MAX_IDLE_BYTES: usize = 16 << 20;
 /// Minimum size in bytes of a pooled buffer. Smaller ones are cheap to allocate and would be numerous.
-const LEAST: usize = 64 << 10;
+const MIN_POOLED_BYTES: usize = 64 << 10;
 
 static KEPT: Mutex<Vec<Vec<u8>>> = Mutex::new(Vec::new());
 
@@ -44,12 +44,12 @@ impl AsRef<[u8]> for Lent {
 
 impl Drop for Lent {
     fn drop(&mut self) {
-        if !(LEAST..=KEPT_BYTES).contains(&self.0.capacity()) {
+        if !(MIN_POOLED_BYTES..=MAX_IDLE_BYTES).contains(&self.0.capacity()) {
             return;
         }
         let mut kept = KEPT.lock().unwrap_or_else(PoisonError::into_inner);
         kept.push(std::mem::take(&mut self.0));
-        while kept.iter().map(Vec::capacity).sum::<usize>() > KEPT_BYTES {
+        while kept.iter().map(Vec::capacity).sum::<usize>() > MAX_IDLE_BYTES {
             kept.remove(0);
         }
     }
@@ -60,12 +60,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_nobody_uses_is_kept_up_to_a_bound() {
+    fn idle_buffers_are_pooled_up_to_the_limit() {
         let lent: Vec<Bytes> = (0..40).map(|_| lend(vec![7; 1 << 20])).collect();
         let copy = lent[0].clone();
         drop(lent);
         let bytes = || KEPT.lock().unwrap().iter().map(Vec::capacity).sum::<usize>();
-        assert!(bytes() <= KEPT_BYTES && bytes() > KEPT_BYTES / 2, "{}", bytes());
+        assert!(bytes() <= MAX_IDLE_BYTES && bytes() > MAX_IDLE_BYTES / 2, "{}", bytes());
         assert_eq!(copy[..3], [7, 7, 7], "somebody has this one still");
         assert_eq!((buffer(900_000).len(), buffer(3).len()), (900_000, 3));
     }

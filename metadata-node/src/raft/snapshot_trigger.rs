@@ -10,17 +10,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::log_store::LogStore;
+use super::size_policy::{SNAPSHOT_BYTES, TAIL_BYTES, Wanted};
 use super::snapshot::SnapshotFolder;
-use super::wanted::{SNAPSHOT_BYTES, TAIL_BYTES, Wanted};
 use crate::types::Raft;
 
 /// Interval between checks of the log's size.
-const LOOK: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Triggers snapshots and purges based on the log's size, until aborted.
 pub(crate) async fn snapshots_by_bytes(raft: Raft, log: LogStore, snapshots: Arc<SnapshotFolder>) {
     loop {
-        tokio::time::sleep(LOOK).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
         let (covered, applied) = {
             let metrics = raft.metrics();
             let metrics = metrics.borrow();

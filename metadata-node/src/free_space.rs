@@ -17,7 +17,7 @@ use crate::config::{BackupConfig, VolumeConfig};
 use crate::leader::Volumes;
 
 /// Interval between free-space checks.
-const LOOK: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Sets up the ballast file in the data directory, or releases it if the volume is full. Call this before
 /// opening anything else in the directory.
@@ -45,7 +45,7 @@ pub(crate) async fn watch_data(
         };
         let data = tokio::task::spawn_blocking(looking).await.unwrap_or_default();
         volumes.measure(|own| own.data = data);
-        tokio::time::sleep(LOOK).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
@@ -56,7 +56,7 @@ pub(crate) async fn watch_backups(config: BackupConfig, volumes: Arc<Volumes>) {
         let looking = move || room(&config.dir, &config.dir, config.reserve_bytes);
         let backup = tokio::task::spawn_blocking(looking).await.unwrap_or_default();
         volumes.measure(|own| own.backup = backup);
-        tokio::time::sleep(LOOK).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 

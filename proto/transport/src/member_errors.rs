@@ -10,7 +10,7 @@ use wmall_proto::{ErrorCode, NodeName, RpcError};
 
 /// A member and the latest error from it.
 #[derive(Debug)]
-struct Word {
+struct MemberError {
     node: NodeName,
     error: RpcError,
 }
@@ -32,22 +32,22 @@ enum Weight {
 
 /// The latest error from each member that was tried, in the order of first attempt.
 #[derive(Debug, Default)]
-pub(crate) struct Said {
-    words: Vec<Word>,
+pub(crate) struct MemberErrors {
+    words: Vec<MemberError>,
     /// Whether any attempt may have executed the request. Never reset, because a later error only describes a
     /// later attempt.
     uncertain: bool,
 }
 
-impl Said {
+impl MemberErrors {
     /// Records a member's error. `Timeout` and `Unreachable` do not replace an error that the member actually
     /// returned.
-    pub(crate) fn hear(&mut self, node: &NodeName, error: RpcError) {
+    pub(crate) fn record(&mut self, node: &NodeName, error: RpcError) {
         self.uncertain |= !did_nothing(error.code);
         let Some(word) = self.words.iter_mut().find(|w| w.node == *node) else {
-            return self.words.push(Word { node: node.clone(), error });
+            return self.words.push(MemberError { node: node.clone(), error });
         };
-        if !is_silence(error.code) || is_silence(word.error.code) {
+        if !is_no_response(error.code) || is_no_response(word.error.code) {
             word.error = error;
         }
     }
@@ -55,7 +55,7 @@ impl Said {
     /// Merges in the errors of a later round.
     pub(crate) fn take(&mut self, later: Self) {
         self.uncertain |= later.uncertain;
-        later.words.into_iter().for_each(|word| self.hear(&word.node, word.error));
+        later.words.into_iter().for_each(|word| self.record(&word.node, word.error));
     }
 
     /// Returns whether a member may have executed the request, or may still do so.
@@ -74,7 +74,7 @@ impl Said {
     }
 
     /// Returns whether a leader hint from any member names `node`.
-    pub(crate) fn is_named(&self, node: &NodeName) -> bool {
+    pub(crate) fn is_named_as_leader(&self, node: &NodeName) -> bool {
         self.words
             .iter()
             .any(|w| w.error.code == ErrorCode::NotLeader && w.error.leader_name() == Some(node.as_str()))
@@ -102,7 +102,7 @@ impl Said {
 
     /// Returns the merged error for a caller whose deadline has passed. A transient error is restated as the
     /// cluster's condition: no quorum, or unreachable.
-    pub(crate) fn given_up(&self) -> RpcError {
+    pub(crate) fn deadline_error(&self) -> RpcError {
         let error = self.error();
         let because = |state: &str| match self.words.is_empty() {
             true => state.to_string(),
@@ -113,7 +113,7 @@ impl Said {
                 RpcError::new(ErrorCode::NoQuorum, because("the metadata nodes have no leader"))
                     .hint("check that a majority of the metadata nodes is up")
             }
-            code if is_silence(code) => {
+            code if is_no_response(code) => {
                 RpcError::new(ErrorCode::Unreachable, because("no metadata node is responding"))
                     .hint("check the addresses in the configuration, and that the metadata nodes are up")
             }
@@ -124,7 +124,7 @@ impl Said {
     /// Formats all members' reasons on one line, grouping members with the same reason.
     pub(crate) fn told(&self) -> String {
         let mut told: Vec<(String, &str)> = Vec::new();
-        for Word { node, error, .. } in &self.words {
+        for MemberError { node, error, .. } in &self.words {
             if let Some((names, _)) = told.iter_mut().find(|(_, reason)| *reason == error.reason) {
                 *names = format!("{names}, {node}");
             } else {
@@ -139,12 +139,12 @@ impl Said {
         told.into_iter().map(line).collect::<Vec<_>>().join("; ")
     }
 
-    fn weight(&self, word: &Word) -> Weight {
+    fn weight(&self, word: &MemberError) -> Weight {
         match word.error.code {
-            code if is_silence(code) => Weight::Silence,
+            code if is_no_response(code) => Weight::Silence,
             ErrorCode::Busy => Weight::Full,
             code if code.is_transient() => Weight::Passing,
-            _ if self.is_named(&word.node) => Weight::Leaders,
+            _ if self.is_named_as_leader(&word.node) => Weight::Leaders,
             _ => Weight::Refusal,
         }
     }
@@ -155,7 +155,7 @@ fn did_nothing(code: ErrorCode) -> bool {
     matches!(code, ErrorCode::NotLeader | ErrorCode::Busy | ErrorCode::Denied)
 }
 
-fn is_silence(code: ErrorCode) -> bool {
+fn is_no_response(code: ErrorCode) -> bool {
     matches!(code, ErrorCode::Unreachable | ErrorCode::Timeout)
 }
 
@@ -164,10 +164,10 @@ mod tests {
     use super::*;
 
     /// Records the given errors for metadata-1, metadata-2 and so on.
-    fn said(words: &[(ErrorCode, &str, &str)]) -> Said {
-        let mut said = Said::default();
+    fn said(words: &[(ErrorCode, &str, &str)]) -> MemberErrors {
+        let mut said = MemberErrors::default();
         for (member, (code, reason, hint)) in words.iter().enumerate() {
-            said.hear(&name(member), RpcError::new(*code, *reason).hint(*hint));
+            said.record(&name(member), RpcError::new(*code, *reason).hint(*hint));
         }
         said
     }
@@ -187,7 +187,7 @@ mod tests {
     const ASTRAY: (ErrorCode, &str, &str) = (ErrorCode::NotLeader, "does not lead", "");
 
     #[test]
-    fn the_word_that_counts_most_wins_and_all_are_named() {
+    fn highest_priority_error_wins_and_all_members_are_listed() {
         use ErrorCode as E;
         // All members reject the request.
         let all = "metadata-1, metadata-2, metadata-3: not valid yet";
@@ -211,9 +211,12 @@ mod tests {
     }
 
     #[test]
-    fn one_word_stays_as_it_is_and_none_is_silence() {
+    fn single_error_is_unchanged_and_none_means_unreachable() {
         assert_eq!(said(&[DENIED]).error(), error(ErrorCode::Denied, "not valid yet", "the clocks"));
-        assert_eq!(Said::default().error(), error(ErrorCode::Unreachable, "no metadata node answers", ""));
+        assert_eq!(
+            MemberErrors::default().error(),
+            error(ErrorCode::Unreachable, "no metadata node answers", "")
+        );
     }
 
     #[test]
@@ -224,22 +227,31 @@ mod tests {
     }
 
     #[test]
-    fn giving_up_tells_of_the_cluster() {
+    fn deadline_error_describes_the_cluster() {
         let majority = "check that a majority of the metadata nodes is up";
         let expected =
             "no metadata node leads; metadata-1: no answer within 1.5 s; metadata-2: does not lead";
-        assert_eq!(said(&[SILENT, ASTRAY]).given_up(), error(ErrorCode::NoQuorum, expected, majority));
+        assert_eq!(said(&[SILENT, ASTRAY]).deadline_error(), error(ErrorCode::NoQuorum, expected, majority));
         let addresses = "check the addresses in the configuration, and that the metadata nodes are up";
         let expected = "no metadata node answers; metadata-1, metadata-2: no answer within 1.5 s";
-        assert_eq!(said(&[SILENT, SILENT]).given_up(), error(ErrorCode::Unreachable, expected, addresses));
+        assert_eq!(
+            said(&[SILENT, SILENT]).deadline_error(),
+            error(ErrorCode::Unreachable, expected, addresses)
+        );
         let expected = "no metadata node answers";
-        assert_eq!(Said::default().given_up(), error(ErrorCode::Unreachable, expected, addresses));
+        assert_eq!(
+            MemberErrors::default().deadline_error(),
+            error(ErrorCode::Unreachable, expected, addresses)
+        );
         let expected = "metadata-1: not valid yet; metadata-2: no answer within 1.5 s";
-        assert_eq!(said(&[DENIED, SILENT]).given_up(), error(ErrorCode::Denied, expected, "the clocks"));
+        assert_eq!(
+            said(&[DENIED, SILENT]).deadline_error(),
+            error(ErrorCode::Denied, expected, "the clocks")
+        );
     }
 
     #[test]
-    fn final_is_what_all_have_said() {
+    fn error_is_final_only_when_all_members_reject() {
         assert!(said(&[DENIED; 3]).is_final(3));
         assert!(!said(&[DENIED; 2]).is_final(3));
         for other in [SILENT, LATE, FOLLOWS, ASTRAY] {
@@ -251,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn a_later_round_is_believed_but_where_it_is_silent() {
+    fn later_errors_replace_earlier_ones_except_timeouts() {
         let mut words = said(&[DENIED, ASTRAY, SILENT]);
         words.take(said(&[SILENT, DENIED, LATE]));
         let expected = "metadata-1, metadata-2: not valid yet; metadata-3: did not answer in time";
@@ -266,9 +278,11 @@ mod tests {
         assert!(!said(&[FOLLOWS, DENIED, ASTRAY]).is_uncertain());
         assert!(said(&[FOLLOWS, LATE]).is_uncertain());
         for words in [[LATE, FOLLOWS], [FOLLOWS, LATE]] {
-            let mut of_one = Said::default();
-            let hear = |said: &mut Said, (code, reason, hint)| said.hear(&name(0), error(code, reason, hint));
-            words.into_iter().for_each(|word| hear(&mut of_one, word));
+            let mut of_one = MemberErrors::default();
+            let record = |said: &mut MemberErrors, (code, reason, hint)| {
+                said.record(&name(0), error(code, reason, hint))
+            };
+            words.into_iter().for_each(|word| record(&mut of_one, word));
             assert!(of_one.is_uncertain(), "{words:?}");
             let mut both = said(&[FOLLOWS]);
             both.take(of_one);
