@@ -1,32 +1,39 @@
 #!/usr/bin/env bash
-# The journeys that need one machine.
+# Follows the documents that need only a devnet.
 # shellcheck source-path=SCRIPTDIR
 source "$(dirname "$0")/reader.sh"
 
+typed 'README: Install and run' 1
 head -c 3000000 /dev/urandom >block-1.blk
 typed 'README: Try it by hand'
 cmp block-1.blk back.blk
 
-fill FILE block-1.blk
-typed 'README: For a validator' 1,4
-fill ACCOUNT "$(said account)"
-typed 'README: For a validator' '5,$'
+typed 'client: Before you start'
+cp block-1.blk report.pdf
+typed 'client: Store files'
+cmp report.pdf downloads/report.pdf
+typed 'client: Accounts and transfers' 1,2
+fill ACCOUNT "$(field account chain key show alice.key)"
+typed 'client: Accounts and transfers' '3,$'
+typed 'client: Records and proofs'
+
+typed 'operate: Users and buckets' 1,2
+fill '=TOKEN' "=$(last_line)"
+typed 'operate: Users and buckets' 3,4
+wmall --config ~/.config/wmall/client.toml put report.pdf ledger/first
 
 browse() { curl -fsgL --noproxy '*' -m 20 -b cookies -c cookies -o page "$1"; }
 shows() { browse "$1" && grep -q "$2" page; }
 lacks() { browse "$1" && ! grep -q "$2" page; }
-typed 'README: For an ops team' 1,7
+typed 'operate: Monitor'
+typed 'operate: Rehearse an alert' 1,2
 running[prometheus]=$!
 link=$(grep -o 'http://[^ ]*' "$top/said" | sed -n 1p)
 dashboard=${link%login*} alerts=http://$net.0.1:9090/api/v1/alerts
 browse "$link"
-typed 'README: For an ops team' 8
+typed 'operate: Rehearse an alert' 3
 eventually shows "$dashboard" NODES_DOWN
 eventually shows "$alerts" NODES_DOWN
-typed 'README: For an ops team' 9
+typed 'operate: Rehearse an alert' 4
 eventually lacks "$dashboard" 'NODES_DOWN\|CHUNKS_'
 eventually lacks "$alerts" NODES_DOWN
-
-# The guide begins as the README does.
-rm -r proof
-typed 'validator: For a validator' '7,$'

@@ -1,13 +1,14 @@
 # shellcheck shell=bash
-# A reader of the documents, for the scripts beside this one. tests/tests/readme.rs runs each in an empty folder,
-# with the file `commands`. A machine is a folder there, and an address on loopback.
+# Helpers with which the journeys in this directory follow the documentation. tests/tests/readme.rs runs each
+# journey in an empty directory that holds the table `commands`. A machine is a directory and a loopback address.
 set -euo pipefail
 exec 2>&1 </dev/null
 top=$PWD
 export HOME=$top
-# Another checkout on this machine has another network, as a rule.
+unset WMALL_CONFIG
+# A random subnet, so that concurrent runs rarely share addresses.
 net=127.$((RANDOM % 250 + 1))
-declare -A filled=([/tmp/net]=$top/net) running=()
+declare -A filled=([/tmp/net]=$top/net) running=() configs=()
 
 finish() {
   local code=$?
@@ -19,24 +20,34 @@ finish() {
 trap finish EXIT
 trap 'exit 1' TERM
 
-# fill WORDS VALUE: the reader writes the value where a document has these words.
+# fill PLACEHOLDER VALUE: substitutes the value in all commands that are typed from now on.
 fill() { filled[$1]=$2; }
 
-# typed 'DOCUMENT: HEADING' [LINES]: runs the commands below a heading; or some of them, as `sed` counts lines.
+# typed 'DOCUMENT: HEADING' [RANGE]: runs the commands below a heading, or those in a `sed` range such as 2,4.
 typed() {
   local all command written words
   mapfile -t all < <(awk -F '\t' -v place="$1" '$1 == place { print $2 }' "$top/commands" | sed -n "${2:-}p")
   [ ${#all[@]} -gt 0 ] || { echo "no commands at $*"; exit 1; }
-  for command in "${all[@]}"; do
-    echo "$command" >>"$top/typed"
-    written=$command
+  for written in "${all[@]}"; do
+    echo "$written" >>"$top/typed"
+    # The table has vertical tabs for the line breaks of a here-document.
+    command=${written//$'\v'/$'\n'}
     for words in "${!filled[@]}"; do
-      # A random value may have such words by chance.
+      # Tests the original text, because a substituted random value may contain a placeholder by chance.
       [[ $written != *"$words"* ]] || command=${command//"$words"/${filled[$words]}}
     done
     echo "[$SECONDS s] $command"
     eval "$command" || exit
   done
+}
+
+# on HOST: changes to that machine, which has its own directory and its own WMALL_CONFIG.
+on() {
+  configs[$PWD]=${WMALL_CONFIG:-}
+  mkdir -p "$top/$1"
+  cd "$top/$1" || exit
+  export WMALL_CONFIG=${configs[$PWD]:-}
+  [ -n "$WMALL_CONFIG" ] || unset WMALL_CONFIG
 }
 
 # Repeats a command until it succeeds.
@@ -48,21 +59,35 @@ eventually() {
   done
 }
 
-# says PATTERN ARGUMENTS: whether `wmall` prints this, whatever its exit code is.
-says() {
-  "$WMALL_BIN" "${@:2}" 2>&1 | tee "$top/said" || true
-  grep -qE "$1" "$top/said"
+# json ARGUMENTS: prints the JSON output of `wmall` without white space, whatever its exit code is.
+json() { "$WMALL_BIN" "$@" -o json | tr -d ' \n' || true; }
+
+# reports PATTERN ARGUMENTS: succeeds if that output matches the pattern.
+reports() {
+  local output
+  output=$(json "${@:2}")
+  echo "$output"
+  [[ $output =~ $1 ]]
 }
 
-# Stops the process of this folder.
+# field NAME ARGUMENTS: prints the first value of a field in that output.
+field() { json "${@:2}" | grep -oE "\"$1\":\[?\"?[^]\",}]+" | sed -nE '1s/^[^:]*:\[?"?//p'; }
+
+# The last line that a typed `wmall` command printed: a token or a CID.
+last_line() { tail -n 1 "$top/said"; }
+
+# Stops the node that runs in the current directory.
 stop() {
   kill "${running[$PWD]}"
   wait "${running[$PWD]}"
   unset 'running[$PWD]'
 }
 
-# The program is built already. Nodes run in the background, and other commands without an end are ended.
+# Stand-ins for the programs that the documents use. `wmall` is already built. Nodes run in the background, and
+# other commands that never exit are interrupted.
 cargo() { :; }
+scp() { cp "${@/#hub.example:/$top/hub.example/}"; }
+systemctl() { [ "$1" = reload ] && kill -HUP "${running[$PWD]}"; }
 briefly() { timeout -s INT 3 "$@" >/dev/null || [ $? -eq 124 ]; }
 prometheus() { exec /usr/bin/prometheus --web.listen-address="$net.0.1:9090" "$@" &>node.log; }
 wmall() {
@@ -78,7 +103,3 @@ wmall() {
     *) "$WMALL_BIN" "$@" | tee "$top/said" ;;
   esac
 }
-
-# The word behind this one in the last output, and that output's last line.
-said() { awk -v name="$1" '$1 == name { print $2 }' "$top/said"; }
-last_line() { tail -n 1 "$top/said"; }

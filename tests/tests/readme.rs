@@ -1,5 +1,5 @@
-//! Each command in a code block of the README and the documentation works as a reader types it. The scripts
-//! of `tests/journeys/` do what the text between the blocks says, and take the commands out of the documents.
+//! Checks that every command in an `sh` block of the README and the documentation works as written. The
+//! scripts in `tests/journeys/` take the commands from the documents and run them in a reader's order.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -12,25 +12,39 @@ fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
 }
 
-/// The commands of a document, without their comments, each with the heading above it.
+/// Stands for a line break inside a command, so that each command is one line of the table `commands`.
+const LINE_BREAK: char = '\x0b';
+
+/// Returns the commands in a document's `sh` blocks, without comments, each with the heading above it.
+///
+/// A command that ends in `<<EOF` includes its here-document.
 fn commands_of(text: &str) -> Vec<(String, String)> {
-    let (mut heading, mut is_shell, mut all) = (String::new(), false, Vec::new());
-    for line in text.replace("\\\n", "").lines().map(str::trim) {
+    let text = text.replace("\\\n", "");
+    let mut lines = text.lines().map(str::trim);
+    let (mut heading, mut block, mut all) = (String::new(), None, Vec::new());
+    while let Some(line) = lines.next() {
         if let Some(language) = line.strip_prefix("```") {
-            is_shell = language == "sh";
-        } else if is_shell && !line.is_empty() {
+            block = block.is_none().then_some(language);
+        } else if block == Some("sh") && !line.is_empty() && !line.starts_with('#') {
             let words: Vec<&str> = line.split_whitespace().take_while(|word| *word != "#").collect();
-            all.push((heading.clone(), words.join(" ")));
-        } else if line.starts_with('#') {
+            let mut command = words.join(" ");
+            if command.ends_with("<<EOF") {
+                for line in lines.by_ref().take_while(|line| *line != "EOF").chain(["EOF"]) {
+                    command.push(LINE_BREAK);
+                    command.push_str(line);
+                }
+            }
+            all.push((heading.clone(), command));
+        } else if block.is_none() && line.starts_with('#') {
             heading = line.trim_start_matches(['#', ' ']).into();
         }
     }
     all
 }
 
-/// The commands of all documents, each with `DOCUMENT: HEADING`.
+/// Returns the commands of all documents, each with its `DOCUMENT: HEADING`.
 fn commands() -> Vec<(String, String)> {
-    let below = |folder| fs::read_dir(root().join(folder)).unwrap().map(|entry| entry.unwrap().path());
+    let below = |name| fs::read_dir(root().join(name)).unwrap().map(|entry| entry.unwrap().path());
     let files = below("docs").chain(below("docs/guides")).chain([root().join("README.md")]);
     let of = |path: PathBuf| {
         let name = path.file_stem().unwrap().display().to_string();
@@ -40,21 +54,28 @@ fn commands() -> Vec<(String, String)> {
     files.filter(|path| path.extension().is_some_and(|e| e == "md")).flat_map(of).collect()
 }
 
-/// Runs a script in an empty folder. Returns the commands that it has typed, a line each.
+/// Runs a journey in an empty directory. Returns the commands that it typed, one per line.
 fn follow(journey: &str, commands: &[(String, String)]) -> String {
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     let table: String = commands.iter().map(|(place, command)| format!("{place}\t{command}\n")).collect();
-    fs::write(folder.path().join("commands"), table).unwrap();
+    fs::write(directory.path().join("commands"), table).unwrap();
     let mut shell = Command::new("timeout");
     shell.args(["600", "bash"]).arg(root().join(format!("tests/journeys/{journey}.sh")));
-    let output = shell.current_dir(folder.path()).env("WMALL_BIN", binary()).output().unwrap();
+    let output = shell.current_dir(directory.path()).env("WMALL_BIN", binary()).output().unwrap();
     assert!(output.status.success(), "{journey}: {}", String::from_utf8_lossy(&output.stdout));
-    fs::read_to_string(folder.path().join("typed")).unwrap()
+    fs::read_to_string(directory.path().join("typed")).unwrap()
+}
+
+#[test]
+fn a_here_document_belongs_to_its_command() {
+    let text = "# A\n```toml\n# B\n```\n```sh\ncat > f <<EOF\n# C\nx = 1\nEOF\nls  # D\n```\n";
+    let expected = ["cat > f <<EOF\x0b# C\x0bx = 1\x0bEOF", "ls"];
+    assert_eq!(commands_of(text), expected.map(|command| ("A".to_string(), command.to_string())));
 }
 
 #[test]
 #[ignore = "test-all: needs the programs that the guides use"]
-fn each_command_of_the_documents_works_behind_the_one_before() {
+fn documented_commands_work_in_order() {
     let commands = commands();
     let typed = std::thread::scope(|scope| {
         let operator = scope.spawn(|| follow("node-operator", &commands));
