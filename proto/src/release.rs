@@ -32,6 +32,8 @@ pub const VIEWERS: u32 = 2;
 /// [`NameCommand::Import`]: crate::rpc::NameCommand::Import
 /// [`NameCommand::Purge`]: crate::rpc::NameCommand::Purge
 pub const IMPORTS: u32 = 3;
+/// The first level at which the length of an error message has no effect on the replicated state.
+pub const FIXED_ERROR_COST: u32 = 3;
 /// Oldest feature level that this release supports.
 const OLDEST: u32 = 1;
 const NEWEST: u32 = LEVELS[LEVELS.len() - 1].0;

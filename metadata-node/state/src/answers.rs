@@ -12,6 +12,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use wmall_proto::clock::{ANSWERS_KEPT_MS, REQUEST_SKEW_MS};
+use wmall_proto::release::FIXED_ERROR_COST;
 use wmall_proto::{ErrorCode, RequestId, RpcError};
 
 use crate::clock::Clock;
@@ -26,6 +27,9 @@ const OPERATOR_RESERVE_DIVISOR: usize = 8;
 const MIN_CACHE_AGE_MS: u64 = 15_000;
 /// Estimated memory overhead per cached response, in bytes: key, map nodes and allocation.
 const OVERHEAD: usize = 96;
+/// What a cached error counts against the budget, whatever its length. Members decide by the budget, so it must
+/// not depend on the wording of a message, which differs between releases.
+const ERROR_BYTES: usize = 1024;
 
 /// Stored form of the encoded responses of one Raft entry.
 pub(crate) type AnswerPage = Vec<(RequestId, Vec<u8>)>;
@@ -36,11 +40,22 @@ struct Kept {
     answer: Arc<[u8]>,
 }
 
+impl Kept {
+    /// Returns what the response counts against the budget at a feature level.
+    fn cost(&self, level: u32) -> usize {
+        // The first byte is the variant of the encoded `Result`.
+        let is_error = self.answer.first() == Some(&1);
+        OVERHEAD + if is_error && level >= FIXED_ERROR_COST { ERROR_BYTES } else { self.answer.len() }
+    }
+}
+
 /// The response cache.
 pub(crate) struct Answers {
     by_request: BTreeMap<RequestId, Kept>,
     /// Number of responses still cached, by Raft index.
     pages: BTreeMap<u64, usize>,
+    /// The total cost below feature level [`FIXED_ERROR_COST`], and from that level on.
+    legacy_bytes: usize,
     bytes: usize,
     max_bytes: usize,
     spared_ms: u64,
@@ -51,6 +66,7 @@ impl Default for Answers {
         Self {
             by_request: BTreeMap::new(),
             pages: BTreeMap::new(),
+            legacy_bytes: 0,
             bytes: 0,
             max_bytes: MAX_BYTES,
             spared_ms: MIN_CACHE_AGE_MS,
@@ -66,7 +82,8 @@ impl Answers {
     /// Caches a response produced by the entry at `index`.
     pub(crate) fn insert(&mut self, index: u64, request: RequestId, answer: &[u8]) {
         let kept = Kept { index, answer: answer.into() };
-        self.bytes += answer.len() + OVERHEAD;
+        self.legacy_bytes += kept.cost(0);
+        self.bytes += kept.cost(FIXED_ERROR_COST);
         *self.pages.entry(index).or_insert(0) += 1;
         if let Some(before) = self.by_request.insert(request, kept) {
             self.account_eviction(&before);
@@ -85,23 +102,28 @@ impl Answers {
         gone
     }
 
+    fn used(&self, level: u32) -> usize {
+        if level >= FIXED_ERROR_COST { self.bytes } else { self.legacy_bytes }
+    }
+
     /// Returns a `Busy` error if the cache is over its memory budget.
-    pub(crate) fn check_room(&self, of_operator: bool) -> Result<(), RpcError> {
+    pub(crate) fn check_room(&self, of_operator: bool, level: u32) -> Result<(), RpcError> {
         let reserve = if of_operator { self.max_bytes / OPERATOR_RESERVE_DIVISOR } else { 0 };
-        if self.bytes <= self.max_bytes + reserve {
+        if self.used(level) <= self.max_bytes + reserve {
             return Ok(());
         }
-        let reason = format!("the cache of responses to recent requests is full ({} bytes)", self.bytes);
+        let reason =
+            format!("the cache of responses to recent requests is full ({} bytes)", self.used(level));
         Err(RpcError::new(ErrorCode::Busy, reason).hint("try again in a few seconds"))
     }
 
     /// If the cache is over budget, returns the creation time before which responses should be evicted. Never
     /// evicts within the last `spared_ms`.
-    pub(crate) fn eviction_cutoff(&self, now_ms: u64) -> Option<u64> {
+    pub(crate) fn eviction_cutoff(&self, now_ms: u64, level: u32) -> Option<u64> {
         let spared_from_ms = now_ms.saturating_sub(self.spared_ms);
-        let mut over = self.bytes.checked_sub(self.max_bytes).filter(|over| *over > 0)?;
+        let mut over = self.used(level).checked_sub(self.max_bytes).filter(|over| *over > 0)?;
         for (request, kept) in &self.by_request {
-            over = over.saturating_sub(kept.answer.len() + OVERHEAD);
+            over = over.saturating_sub(kept.cost(level));
             if over == 0 {
                 return Some(spared_from_ms.min(request.born_ms() + 1));
             }
@@ -110,7 +132,8 @@ impl Answers {
     }
 
     fn account_eviction(&mut self, kept: &Kept) -> Option<u64> {
-        self.bytes -= kept.answer.len() + OVERHEAD;
+        self.legacy_bytes -= kept.cost(0);
+        self.bytes -= kept.cost(FIXED_ERROR_COST);
         let left = self.pages.get_mut(&kept.index)?;
         *left -= 1;
         if *left > 0 {

@@ -94,7 +94,8 @@ impl<'a> Context<'a> {
                 }
                 let from_ms = self.derived.counters.answers_from_ms;
                 let of_operator = item.by.as_ref().is_some_and(|by| by.role == Role::Admin);
-                let has_room = || self.derived.answers.check_room(of_operator);
+                let level = self.derived.counters.feature_level;
+                let has_room = || self.derived.answers.check_room(of_operator, level);
                 if let Err(refused) = check_request_age(request, from_ms, clock).and_then(|()| has_room()) {
                     answers.push(codec::encode(&Err::<Response, RpcError>(refused)));
                     continue;
@@ -144,7 +145,9 @@ impl<'a> Context<'a> {
 
     /// Evicts the oldest responses until the cache fits its budget, sparing those to recent requests.
     fn evict_over_budget(&mut self) {
-        if let Some(until_ms) = self.derived.answers.eviction_cutoff(self.now_ms) {
+        if let Some(until_ms) =
+            self.derived.answers.eviction_cutoff(self.now_ms, self.derived.counters.feature_level)
+        {
             self.forget_answers(until_ms);
         }
     }

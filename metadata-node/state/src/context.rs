@@ -45,13 +45,12 @@ pub(crate) struct Context<'a> {
     pub(crate) step: u64,
     pub(crate) now_ms: u64,
     pub(crate) feed: Vec<FeedItem>,
-    pub(crate) topology_changed: bool,
 }
 
 impl<'a> Context<'a> {
     pub(crate) fn new(store: &'a dyn Store, derived: &'a mut Derived, index: u64) -> Self {
         let (txn, feed) = (Txn::new(store), Vec::new());
-        Self { txn, derived, index, step: 0, now_ms: 0, feed, topology_changed: false }
+        Self { txn, derived, index, step: 0, now_ms: 0, feed }
     }
 
     /// Returns a placement group's replica set for modification, and bumps the cluster map version.
@@ -62,7 +61,6 @@ impl<'a> Context<'a> {
 
     /// Returns the cluster map for modification of `part`, and bumps its version.
     pub(crate) fn change_topology(&mut self, part: ChangedPart) -> &mut Topology {
-        self.topology_changed = true;
         self.derived.encoded = Arc::default();
         let topology = Arc::make_mut(&mut self.derived.topology);
         // The version is usually the Raft index. After a restore it runs ahead of the index, so that no node

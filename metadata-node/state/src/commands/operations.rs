@@ -154,7 +154,7 @@ impl Context<'_> {
             self.finish_job(job, JobState::Cancelled);
         }
         for disk in disks {
-            self.change_disk(*disk, take_again);
+            self.change_disk(*disk, clear_drain_flags);
         }
         Ok(Response::Done)
     }
@@ -191,7 +191,7 @@ impl Context<'_> {
             }
             JobChange::Cancel => {
                 for disk in &job.disks {
-                    self.change_disk(*disk, take_again);
+                    self.change_disk(*disk, clear_drain_flags);
                 }
                 self.finish_job(job, JobState::Cancelled);
             }

@@ -145,3 +145,22 @@ fn a_request_of_the_future_has_to_wait() {
     m.ahead_ms += 200;
     assert_eq!(m.apply(vec![act(request)]), [Ok(Response::Done)], "the refusal was not kept");
 }
+
+/// Members of two releases word their errors differently, and must still evict and reject alike.
+#[test]
+fn cache_decisions_do_not_depend_on_the_wording_of_errors() {
+    let decisions = |words: usize, level| {
+        let mut cache = crate::answers::Answers::default();
+        cache.set_bounds(5000, 0);
+        let error = RpcError::new(ErrorCode::NotFound, "word ".repeat(words));
+        let encoded = wmall_proto::codec::encode(&Err::<Response, _>(error));
+        let decide = |n| {
+            cache.insert(n, RequestId::new(n, [0; 10]), &encoded);
+            (cache.check_room(false, level).is_ok(), cache.eviction_cutoff(1000, level))
+        };
+        (1..50).map(decide).collect::<Vec<_>>()
+    };
+    let level = wmall_proto::release::FIXED_ERROR_COST;
+    assert_eq!(decisions(3, level), decisions(30, level));
+    assert_ne!(decisions(3, level - 1), decisions(30, level - 1), "older members count the actual length");
+}
