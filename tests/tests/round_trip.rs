@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use wmall_client::{Client, ClientConfig, Source};
 use wmall_tests::{Cluster, bytes, wmall, wmall_fails};
 
 #[path = "../../client/examples/put_get.rs"]
@@ -103,6 +104,31 @@ fn ranges_are_inclusive_and_end_with_the_file() {
         cluster.fails(&["get", &cid, "--range", range, "-O", "-"]).expect(1, "range_out_of_bounds");
     }
     assert_eq!(cluster.fails(&["get", &cid, "--range", "9-5", "-O", "-"]).exit, 2);
+}
+
+#[test]
+fn a_download_loses_no_bytes_when_its_reads_are_cancelled() {
+    let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3"]);
+    let content = bytes(10, 400_000);
+    let id = cluster.put(&cluster.write("in", &content), &["--chunk-size", "64K"]).parse().unwrap();
+    let config = ClientConfig::load(Path::new(&cluster.config())).unwrap();
+    // On one thread, no fetch can finish before the first poll.
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    let read = runtime.block_on(async {
+        let client = Client::connect(&config).await.unwrap();
+        let (mut download, mut read) = (client.get(&Source::File(id), None).await.unwrap(), Vec::new());
+        loop {
+            tokio::select! {
+                biased;
+                part = download.next() => match part.unwrap() {
+                    Some(part) => read.extend_from_slice(&part),
+                    None => return read,
+                },
+                () = tokio::task::yield_now() => {}
+            }
+        }
+    });
+    assert!(read == content, "{} of {} bytes", read.len(), content.len());
 }
 
 #[test]

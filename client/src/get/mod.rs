@@ -57,6 +57,8 @@ pub struct Download {
     waiting: VecDeque<ChunkSlice>,
     running: VecDeque<(Range<usize>, Fetching)>,
     ready: VecDeque<Bytes>,
+    /// The error of a chunk that could not be read. No later bytes may be returned.
+    failure: Option<RpcError>,
     length: u64,
 }
 
@@ -112,6 +114,7 @@ impl Client {
             waiting,
             running: VecDeque::new(),
             ready: VecDeque::new(),
+            failure: None,
             length,
         })
     }
@@ -223,8 +226,8 @@ impl Download {
 
     /// Returns the next verified bytes, or `None` at the end.
     ///
-    /// Discard the download after an error, or after dropping this future before it completes. A further call
-    /// would skip the chunk that was being fetched.
+    /// This method is cancel safe: dropping the future loses no bytes. After an error, every further call
+    /// returns the same error.
     ///
     /// # Errors
     ///
@@ -234,9 +237,14 @@ impl Download {
             if let Some(part) = self.ready.pop_front() {
                 return Ok(Some(part));
             }
+            self.failure.clone().map_or(Ok(()), Err)?;
             self.start_more();
-            let Some((within, task)) = self.running.pop_front() else { return Ok(None) };
-            let parts = task.await.map_err(RpcError::internal)??;
+            // The fetch leaves the queue only when it is complete, in case this future is dropped.
+            let Some((within, task)) = self.running.front_mut() else { return Ok(None) };
+            let (within, fetched) = (within.clone(), task.await.map_err(RpcError::internal));
+            self.running.pop_front();
+            let parts =
+                fetched.and_then(|parts| parts).inspect_err(|error| self.failure = Some(error.clone()))?;
             self.start_more();
             self.ready = clip(parts, within);
         }
