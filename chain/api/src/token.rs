@@ -48,14 +48,16 @@ impl Token {
         }
         let token = Self(random_bytes().map_err(at(path))?);
         let right = if is_operator { " operator" } else { "" };
-        // Usually this only appends. A file that an editor saved in another encoding is rewritten.
-        let lines = known.lines().map(String::from).chain([format!("{name} {}{right}", token.hash())]);
-        let text: String = lines.map(|line| line + "\n").collect();
+        let start = if known.is_empty() || known.ends_with('\n') { "" } else { "\n" };
+        let line = format!("{start}{name} {}{right}\n", token.hash());
+        // Only appending, in the file's own encoding, leaves the other tokens intact after a crash.
         let mut add = || {
-            match text.as_bytes().strip_prefix(std::fs::read(path)?.as_slice()) {
-                Some(rest) => file.write_all(rest)?,
-                None => std::fs::write(path, &text)?,
-            }
+            let bytes: Vec<u8> = match std::fs::read(path)?.as_slice() {
+                [0xff, 0xfe, ..] => line.encode_utf16().flat_map(u16::to_le_bytes).collect(),
+                [0xfe, 0xff, ..] => line.encode_utf16().flat_map(u16::to_be_bytes).collect(),
+                _ => line.as_bytes().into(),
+            };
+            file.write_all(&bytes)?;
             file.sync_all()
         };
         add().map_err(at(path))?;
@@ -101,6 +103,18 @@ mod tests {
         assert_eq!(one.to_string().parse(), Ok(one));
         for name in ["", "two words", "pager"] {
             assert!(Token::add_to(&path, name, false).is_err(), "{name:?}");
+        }
+    }
+
+    #[test]
+    fn a_token_is_appended_in_any_encoding() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("tokens");
+        for before in [&b"a 1"[..], b"\xef\xbb\xbfa 1\r\n", b"\xff\xfea\0 \x001\0", b"\xfe\xff\0a\0 \x001"] {
+            std::fs::write(&path, before).unwrap();
+            let line = format!("b {}", Token::add_to(&path, "b", false).unwrap().hash());
+            assert_eq!(read(&path).unwrap().lines().collect::<Vec<_>>(), ["a 1", &line]);
+            assert!(std::fs::read(&path).unwrap().starts_with(before));
         }
     }
 }
