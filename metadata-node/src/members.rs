@@ -121,7 +121,8 @@ impl Members {
             return Err(RpcError::new(ErrorCode::AlreadyExists, reason)
                 .hint(format!("remove that member first: `wmall meta member rm {other}`")));
         }
-        if present.len() > MAX_MEMBERS {
+        // An interrupted attempt may already have added this node as a learner.
+        if present.iter().filter(|(other, _)| *other != id).count() > MAX_MEMBERS {
             let reason =
                 format!("the cluster already has {} members; the limit is {MAX_MEMBERS}", present.len());
             return Err(RpcError::new(ErrorCode::OutOfBounds, reason));

@@ -29,7 +29,7 @@ use crate::raft::{LogStore, NotAMember, SnapshotFolder};
 use crate::run_error::RunError;
 use crate::types::{Member, Raft};
 use crate::view::{self, ViewError};
-use crate::{bootstrap, catch_up, gauge};
+use crate::{bootstrap, catch_up, free_space};
 
 /// Runs a metadata node until shutdown is requested or an essential component fails.
 ///

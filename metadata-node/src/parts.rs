@@ -37,7 +37,7 @@ use crate::rpc::{Service, SignatureCache};
 use crate::run_error::RunError;
 use crate::status::StatusSource;
 use crate::types::{Raft, target};
-use crate::{gauge, own_address};
+use crate::{free_space, own_address};
 
 /// Raft heartbeat interval and election timeouts, in milliseconds. They are generous because ten processes
 /// may share two cores and an fsync can be slow.
