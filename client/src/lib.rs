@@ -41,6 +41,7 @@ mod get;
 mod identity;
 mod latency;
 mod map;
+mod namespace;
 mod put;
 mod running;
 mod store;

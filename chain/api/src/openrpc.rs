@@ -36,6 +36,34 @@ impl Document {
     }
 }
 
+fn add_account_methods(all: &mut Document, id: Value) {
+    let after = vec![id.clone(), all.parameter::<Option<u32>>("after")];
+    all.method::<AccountView>(
+        "account",
+        "Returns an account's nonces and up to 1,000 balances. Pass the result's `next` as `after` for the \
+         next page.",
+        after,
+    );
+    all.method::<ProofView>(
+        "accountProof",
+        "Returns a proof of all balances of an account that holds at most 10,000 assets.",
+        vec![id.clone()],
+    );
+    let page = vec![id.clone(), all.parameter::<Option<Hex>>("from")];
+    all.method::<ProofView>(
+        "accountPage",
+        "Returns a proof of up to 4,096 state entries of an account, starting at the state key `from`.",
+        page,
+    );
+    let entry = vec![id, all.parameter::<Option<u32>>("asset")];
+    all.method::<ProofView>(
+        "entryProof",
+        "Returns a proof of an account's balance of one asset, or of its keys and nonces if the asset is \
+         omitted.",
+        entry,
+    );
+}
+
 /// Returns the OpenRPC document.
 ///
 /// OpenRPC cannot describe subscriptions. `chain_subscribeBlocks` takes the first height, and
@@ -94,31 +122,7 @@ pub fn openrpc() -> Value {
         "Returns up to 100 consecutive blocks, starting at a height.",
         range,
     );
-    let after = vec![id.clone(), all.parameter::<Option<u32>>("after")];
-    all.method::<AccountView>(
-        "account",
-        "Returns an account's nonces and up to 1,000 balances. Pass the result's `next` as `after` for the \
-         next page.",
-        after,
-    );
-    all.method::<ProofView>(
-        "accountProof",
-        "Returns a proof of all balances of an account that holds at most 10,000 assets.",
-        vec![id.clone()],
-    );
-    let page = vec![id.clone(), all.parameter::<Option<Hex>>("from")];
-    all.method::<ProofView>(
-        "accountPage",
-        "Returns a proof of up to 4,096 state entries of an account, starting at the state key `from`.",
-        page,
-    );
-    let entry = vec![id, all.parameter::<Option<u32>>("asset")];
-    all.method::<ProofView>(
-        "entryProof",
-        "Returns a proof of an account's balance of one asset, or of its keys and nonces if the asset is \
-         omitted.",
-        entry,
-    );
+    add_account_methods(&mut all, id);
     let ends = all.parameter::<Option<u64>>("ends");
     let checkpoint = "Returns the last checkpoint of epoch `ends`, or the latest stable checkpoint if the epoch is \
          omitted.";
