@@ -174,10 +174,17 @@ fn rules_fire_and_clear_and_are_explained() {
     }
     let read = |path: &str| std::fs::read_to_string(rules().join(path)).unwrap();
     let (rules, tests, docs) =
-        (read("wmall.rules.yml"), read("wmall.test.yml"), read("../../docs/alerts.md"));
+        (read("wmall.rules.yml"), read("wmall.test.yml"), read("../../docs/runbook.md"));
     for alert in rules.lines().filter_map(|line| line.trim().strip_prefix("- alert: ")) {
         assert!(tests.contains(&format!("name: {alert}\n")), "{alert} has no test");
-        assert!(docs.contains(&format!("\n## {alert}\n")), "docs/alerts.md says nothing of {alert}");
+        assert!(docs.contains(alert), "docs/runbook.md says nothing of {alert}");
+    }
+    let headings = docs.lines().filter(|line| line.starts_with('#'));
+    let anchors: Vec<String> =
+        headings.map(|line| line.trim_start_matches(['#', ' ']).to_lowercase().replace(' ', "-")).collect();
+    for link in rules.lines().filter_map(|line| line.trim().strip_prefix("runbook: ")) {
+        let anchor = link.strip_prefix("docs/runbook.md#");
+        assert!(anchors.iter().any(|known| anchor == Some(known)), "{link} leads to no section");
     }
 }
 

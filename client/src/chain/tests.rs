@@ -64,7 +64,7 @@ fn a_validator_may_stop_if_a_quorum_votes_without_it() {
 fn the_documentation_has_this_table() {
     let row = |promise: &ChainPromise| {
         let severity = format!("{:?}", promise.severity).to_lowercase();
-        format!("| `{}` | {severity} | {} | {} |\n", promise.code, promise.promise, promise.advice)
+        format!("| `{}` | {severity} | {} |\n", promise.code, promise.promise)
     };
     let table: String = CHAIN_CHECKS.iter().map(row).collect();
     let told = include_str!("../../../docs/health.md");
@@ -74,7 +74,8 @@ fn the_documentation_has_this_table() {
 #[test]
 fn the_runbook_has_a_section_for_each_finding() {
     let runbook = include_str!("../../../docs/runbook.md");
-    let sections: Vec<&str> = runbook.lines().filter_map(|line| line.strip_prefix("## ")).collect();
+    let findings = runbook.split("\n## ").find(|part| part.starts_with("Findings\n")).unwrap();
+    let sections: Vec<&str> = findings.lines().filter_map(|line| line.strip_prefix("### ")).collect();
     assert_eq!(sections, finding_codes());
 }
 

@@ -381,11 +381,9 @@ fn markdown() -> String {
         Severity::Error => "error",
     };
     let row = |row: &Promise| {
-        let (code, promise, known, advice) = (row.code, row.promise, row.known_by, row.advice);
-        format!("| `{code}` | {} | {promise} | {known} | {advice} |\n", severity(row))
+        format!("| `{}` | {} | {} | {} |\n", row.code, severity(row), row.promise, row.known_by)
     };
-    let head =
-        "| code | severity | promise | how it is known to be broken | what to do |\n|---|---|---|---|---|\n";
+    let head = "| code | severity | check | how a failure is detected |\n|---|---|---|---|\n";
     head.to_string() + &TABLE.iter().map(row).collect::<String>()
 }
 
