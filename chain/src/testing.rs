@@ -29,14 +29,14 @@ const PATIENCE: Duration = Duration::from_millis(50);
 
 fn reads<T: Encode + Decode<()>>(bytes: &[u8]) {
     if let Ok(value) = decode::<T>(bytes) {
-        assert_eq!(encode(&value), bytes, "a value has one form");
+        assert_eq!(encode(&value), bytes, "a value must have exactly one encoding");
     }
 }
 
 /// Any bytes as an introduction, a question, an answer, a batch's payload and a block of another validator.
 pub fn read_any_frame(bytes: &[u8]) {
     if let Ok(transactions) = read_batch(bytes) {
-        assert_eq!(join_batch(&transactions), bytes, "a batch has one form");
+        assert_eq!(join_batch(&transactions), bytes, "a batch must have exactly one encoding");
     }
     reads::<Hello>(bytes);
     reads::<Request>(bytes);

@@ -235,7 +235,9 @@ impl Buckets {
             from.rewind().await?;
             object = name.object_with(u64::from_le_bytes(wmall_runtime::random::bytes()))?;
         }
-        Err(ArchiveError::NotProven(format!("other files take the name {name}")))
+        Err(ArchiveError::NotProven(format!(
+            "cannot store {name}: other files have taken every name that was tried"
+        )))
     }
 
     /// Checks that a file's name points to it, that enough disks have signed for it, and that a sample of its
@@ -244,7 +246,7 @@ impl Buckets {
         let source = Source::Object(self.bucket_of(name.kind).clone(), object.clone());
         let (manifest, _) = within(self.store.manifest(&source)).await?;
         if manifest.id() != name.file {
-            return Err(ArchiveError::NotProven(format!("{name} is gone")));
+            return Err(ArchiveError::NotProven(format!("{name} is no longer in the store")));
         }
         within(self.store.check(name.file, Ack::Quorum, SAMPLE)).await?;
         Ok(manifest)
@@ -278,7 +280,7 @@ impl Buckets {
         height: Sequence,
         chain: &ChainId,
     ) -> Result<StoredBlock, ArchiveError> {
-        let missing = || ArchiveError::NotProven(format!("{name} does not have block {height}"));
+        let missing = || ArchiveError::NotProven(format!("{name} does not contain block {height}"));
         let source = Source::File(name.file);
         let size = within(self.store.manifest(&source)).await?.0.size();
         let mut wanted = TABLE;
@@ -351,7 +353,9 @@ impl Buckets {
     ) -> Result<Download, ArchiveError> {
         let download = within(self.store.get(&Source::File(name.file), range)).await?;
         match download.length() {
-            length if length > max => Err(ArchiveError::NotProven(format!("{name} has {length} bytes"))),
+            length if length > max => {
+                Err(ArchiveError::NotProven(format!("{name} is too large: {length} bytes")))
+            }
             _ => Ok(download),
         }
     }

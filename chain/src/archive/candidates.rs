@@ -53,7 +53,7 @@ impl NameSet {
         if !error.is_for_good() {
             return Err(error);
         }
-        tracing::warn!(%name, %error, "a segment of the archive is passed over");
+        tracing::warn!(%name, %error, "skipping an invalid segment in the archive");
         self.add(*name);
         Ok(())
     }
@@ -76,7 +76,7 @@ impl ReportedNames {
     pub(crate) fn report(&self, name: ObjectName) {
         let mut names = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if names.len() < MAX_NAMES && !names.contains(&name) {
-            tracing::warn!(%name, "junk in the archive");
+            tracing::warn!(%name, "ignoring an invalid file in the archive");
             names.insert(name);
         }
     }

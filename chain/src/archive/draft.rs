@@ -60,7 +60,8 @@ impl Draft {
                 start = known;
             } else {
                 tracing::warn!(
-                    "the place of the last sealed segment is not known; it is searched from block 1"
+                    "the recorded end of the last sealed segment does not match the block log; recomputing \
+                     segment boundaries from block 1"
                 );
             }
         }

@@ -15,13 +15,16 @@ pub(crate) enum ArchiveError {
     #[error("{0}")]
     Store(#[from] ClientError),
     /// The store does not answer.
-    #[error("the store has not answered within {} s", .0.as_secs())]
+    #[error("the store did not respond within {} s", .0.as_secs())]
     Late(Duration),
     /// The bucket lets archived files be removed.
-    #[error("bucket {0} keeps nothing for a year: `wmall bucket set {0} --retain forever`")]
+    #[error(
+        "bucket {0} has a retention period of less than one year; run `wmall bucket set {0} --retain \
+         forever`"
+    )]
     Retention(BucketName),
     /// The validator's own files.
-    #[error("its folder: {0}")]
+    #[error("I/O error in the data directory: {0}")]
     Io(#[from] std::io::Error),
     /// The block log.
     #[error(transparent)]
@@ -45,7 +48,7 @@ pub(crate) enum ArchiveError {
     #[error(transparent)]
     Name(#[from] NameError),
     /// The thread that reads and writes files has ended.
-    #[error("a step was broken off")]
+    #[error("a background archive task was interrupted")]
     Ended,
 }
 

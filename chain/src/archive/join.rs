@@ -85,8 +85,8 @@ impl Archiver {
             draft.fill(offered, &ledger.blocks, (&rule, interval))
         });
         let has_grown = filling.await?;
-        has_grown
-            .then_some(())
-            .ok_or_else(|| ArchiveError::NotProven("its blocks are not the chain's".into()))
+        has_grown.then_some(()).ok_or_else(|| {
+            ArchiveError::NotProven("the file does not contain the chain's next blocks".into())
+        })
     }
 }

@@ -259,7 +259,7 @@ impl Archiver {
         self.buckets.check_rules().await?;
         // The next round goes on with them. Blocks go into the archive all the same.
         if let Ok(Err(error)) = tokio::time::timeout(TIDYING, self.remove_outdated()).await {
-            tracing::warn!(%error, "tails that have no use any more can't be removed");
+            tracing::warn!(%error, "cannot remove outdated tail segments");
             self.outdated = None;
         }
         let stable = Sequence(self.context.ledger.heights().stable);
@@ -373,7 +373,7 @@ impl Archiver {
             // One that is gone or not durable is no reason to wait with an own one.
             return Ok(self.accept(&theirs).await.is_ok());
         }
-        tracing::warn!(name = %theirs.name, "a file in the archive is not what its name says");
+        tracing::warn!(name = %theirs.name, "ignoring a tail segment in the archive whose content does not match the local blocks");
         self.invalid.add(theirs.name);
         Ok(false)
     }
@@ -395,7 +395,7 @@ impl Archiver {
         }
         if name.kind == Kind::Segment {
             self.catalog.add(&name, &manifest)?;
-            tracing::info!(%name, "a segment is archived, and its bytes are those that this validator made");
+            tracing::info!(%name, "segment archived and verified against the local blocks");
         }
         Ok(())
     }

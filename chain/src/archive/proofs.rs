@@ -21,7 +21,7 @@ pub(crate) async fn follow(
     while client.newest() < epoch {
         let before = client.newest();
         let at = Sequence(before.0);
-        let why = format!("the end of epoch {before} is not in the archive");
+        let why = format!("the archive has no valid record of the end of epoch {before}");
         let mut failed = ArchiveError::NotProven(why);
         let mut candidates = buckets.at(Kind::Epoch, at)?;
         while let Some(placed) = candidates.next().await? {
@@ -51,7 +51,9 @@ async fn follow_end(
     let end = decode::<CertifiedCheckpoint>(&bytes).ok().filter(|end| {
         end.is_last_of_its_epoch() && client.follow(end, &Zip215).is_ok() && client.newest() > before
     });
-    end.ok_or_else(|| ArchiveError::NotProven(format!("it does not end epoch {before}")))
+    end.ok_or_else(|| {
+        ArchiveError::NotProven(format!("the file is not a valid record of the end of epoch {before}"))
+    })
 }
 
 pub(crate) async fn read_proof(name: &ArchiveName, buckets: &Buckets) -> Result<SegmentProof, ArchiveError> {

@@ -86,13 +86,15 @@ impl ArchiveReader {
                 let read = buckets.block(&placed.name, height, &self.chain).await;
                 let why = match read {
                     Ok(block) if blocks.is_hash_of(height, &block.header.hash())? => return Ok(block),
-                    Ok(_) => ArchiveError::NotProven(format!("its block {height} is another one")),
+                    Ok(_) => ArchiveError::NotProven(format!(
+                        "block {height} in the file does not match the local history"
+                    )),
                     Err(error) => error,
                 };
                 self.invalid().pass_over(&placed.name, why)?;
             }
         }
-        Err(ArchiveError::NotProven(format!("block {height} is in no file of the archive")))
+        Err(ArchiveError::NotProven(format!("no file in the archive contains block {height}")))
     }
 }
 

@@ -99,7 +99,7 @@ impl Sealed<'_> {
     async fn store(&self, name: &ArchiveName, path: &Path) -> Result<(), ArchiveError> {
         let placed = self.buckets.put(name, path).await?;
         self.catalog.add(name, &self.buckets.check(&placed).await?)?;
-        tracing::info!(%name, "a missing segment is back in the archive");
+        tracing::info!(%name, "restored a missing segment to the archive");
         Ok(())
     }
 }

@@ -189,7 +189,7 @@ impl Sealed<'_> {
     /// Reads a segment through, and checks that it holds the local history's blocks.
     async fn verify(&self, name: &ArchiveName) -> Result<(), ArchiveError> {
         let (chain, blocks) = (self.context.ledger.chain, &self.context.ledger.blocks);
-        let wrong = || ArchiveError::NotProven(format!("{name} does not hold the chain's blocks"));
+        let wrong = || ArchiveError::NotProven(format!("{name} does not contain the chain's blocks"));
         if self.buckets.start_of(name, &chain).await?.first != name.first {
             return Err(wrong());
         }

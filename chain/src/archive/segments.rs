@@ -40,5 +40,5 @@ pub(crate) fn last_header(from: impl Read, chain: &ChainId) -> Result<Header, Ar
     while let Some(block) = reader.next_block()? {
         last = Some(block.header);
     }
-    last.ok_or_else(|| ArchiveError::NotProven("it has no blocks".into()))
+    last.ok_or_else(|| ArchiveError::NotProven("the segment contains no blocks".into()))
 }

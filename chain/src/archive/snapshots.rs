@@ -50,7 +50,7 @@ pub(crate) async fn archive_snapshots(context: ArchiveContext, store: ClientConf
                     context.status.set_gap(ArchivePart::Snapshot, None);
                 }
                 Err(error) => {
-                    tracing::warn!(%error, height = %sequence, "a snapshot is not archived; it is tried again");
+                    tracing::warn!(%error, height = %sequence, "cannot archive a snapshot; retrying");
                     tokio::time::sleep(PAUSE).await;
                 }
             }
@@ -116,7 +116,7 @@ async fn keep(
     if there < all.len() {
         // The index comes last, so that its readers find all the rest.
         buckets.put_bytes((Kind::Snapshot, sequence), bytes, false).await?;
-        tracing::info!(height = %sequence, "a snapshot of the state is archived");
+        tracing::info!(height = %sequence, "archived a state snapshot");
     }
     // By the validator's own: names in the archive may be made up.
     let Some(oldest) = snapshots.oldest() else { return Ok(()) };

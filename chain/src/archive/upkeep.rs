@@ -92,7 +92,7 @@ impl Upkeep<'_> {
         if weak.is_none() && context.ledger.fork().is_none() {
             let pruned = self.sealed.prune(&protection).await;
             self.prune_error =
-                pruned.as_ref().err().map(|error| format!("a segment cannot be verified: {error}"));
+                pruned.as_ref().err().map(|error| format!("cannot verify a segment before pruning: {error}"));
             if pruned.is_ok_and(|is_present| !is_present) {
                 self.next_scan = self.next_scan.min(Instant::now() + self.backoff);
             }

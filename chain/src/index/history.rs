@@ -38,7 +38,8 @@ pub(crate) async fn keep_index(index: Arc<Index>, reader: BlockReader) {
         let (index, ledger) = (index.clone(), reader.ledger.clone());
         let advance = move || index.advance(&ledger.blocks, executed, &leaving);
         if let Ok(Err(error)) = tokio::task::spawn_blocking(advance).await {
-            tracing::error!(%error, "new transactions are not found by account and topic; it is tried again");
+            tracing::error!(%error, "cannot update the transaction index, so account and topic histories lack new \
+                 transactions; retrying");
             tokio::time::sleep(PAUSE).await;
         }
     }
@@ -60,7 +61,7 @@ impl Index {
         // Those of one block stand together.
         for places in places.chunk_by(|one, other| one.height == other.height) {
             let height = places.first().map_or(0, |place| place.height);
-            let missing = || StateError(format!("block {height} is not here"));
+            let missing = || StateError(format!("block {height} is not available on this validator"));
             let block = reader.read_block(Sequence(height)).await?.ok_or_else(missing)?;
             let all = transactions(&block)?;
             for place in places {

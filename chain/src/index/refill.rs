@@ -70,7 +70,9 @@ async fn refill_segment(
     let verify = move |block: StoredBlock| {
         let height = block.header.sequence;
         let is_final = ledger.blocks.is_hash_of(height, &block.header.hash())?;
-        is_final.then_some(block).ok_or_else(|| StateError(format!("the archive has another block {height}")))
+        is_final.then_some(block).ok_or_else(|| {
+            StateError(format!("block {height} in the archive does not match the local history"))
+        })
     };
     let blocks = std::iter::from_fn(move || reader.next_block().map_err(|e| failed(&e)).transpose());
     let blocks = blocks.skip_while(move |block| block.as_ref().is_ok_and(|b| b.header.sequence.0 < first));

@@ -55,7 +55,7 @@ pub(crate) struct Index {
 }
 
 fn failed(error: &dyn std::fmt::Display) -> StateError {
-    StateError(format!("the index can't be used: {error}"))
+    StateError(format!("transaction index error: {error}"))
 }
 
 fn transaction_key(id: &TransactionId) -> Vec<u8> {
@@ -203,7 +203,7 @@ impl Index {
         let end = (executed + 1).min(next.saturating_add(AT_ONCE)).max(next);
         for height in next..end {
             let block = blocks.read(Sequence(height))?;
-            let block = block.ok_or_else(|| failed(&format!("block {height} is not here")))?;
+            let block = block.ok_or_else(|| failed(&format!("block {height} is not in the block log")))?;
             changes.extend(entries(&block)?.into_iter().map(|(key, value)| (key, Some(value))));
         }
         changes.insert(BLOCKS.to_vec(), Some(encode(&(first, end))));
@@ -269,7 +269,7 @@ impl Index {
         // Read after the scan, since blocks may have left meanwhile.
         let first = self.first();
         if from.height < first && first > 1 {
-            return Err(StateError(format!("the index begins with block {first}")));
+            return Err(StateError(format!("this validator's transaction index starts at block {first}")));
         }
         let is_full = found.len() == max;
         let places = found.iter().filter_map(|(key, _)| place_of(key));

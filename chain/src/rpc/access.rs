@@ -45,7 +45,8 @@ impl Access {
         let shown = std::str::from_utf8(authorization?).ok()?.strip_prefix("Bearer ")?;
         let hash = shown.trim().parse::<Token>().ok()?.hash();
         let known = tokio::fs::read(&self.tokens).await;
-        let known = known.inspect_err(|error| tracing::error!(%error, "the tokens can't be read")).ok()?;
+        let known =
+            known.inspect_err(|error| tracing::error!(%error, "cannot read the RPC token file")).ok()?;
         let known = wmall_runtime::text::decode(&known)?;
         let mut lines = known.lines().map(|line| line.split_whitespace().collect::<Vec<_>>());
         // Hashes of tokens are no secret, so it does not matter how long it takes to compare them.

@@ -22,7 +22,12 @@ use crate::storage::state::LedgerState;
 const LONGEST_WAIT: Duration = Duration::from_secs(60);
 
 fn check_operator(asked: &Extensions) -> RpcResult<()> {
-    let denied = || error(ApiCode::Denied, "an operator's token is needed: `wmall chain token --operator`");
+    let denied = || {
+        error(
+            ApiCode::Denied,
+            "this call requires an operator token; create one with `wmall chain token --operator`",
+        )
+    };
     asked.get::<Operator>().map(drop).ok_or_else(denied)
 }
 
@@ -34,7 +39,10 @@ impl ChainApiServer for Api {
 
     async fn submit(&self, asked: &Extensions, transactions: Vec<Bytes>) -> RpcResult<Vec<Submitted>> {
         if transactions.len() > MOST {
-            return Err(error(ApiCode::OutOfBounds, format!("{MOST} transactions at most in one call")));
+            return Err(error(
+                ApiCode::OutOfBounds,
+                format!("a call can submit {MOST} transactions at most"),
+            ));
         }
         let source = asked.get::<Source>().cloned().unwrap_or_default();
         self.beside(move |this| {
@@ -63,20 +71,25 @@ impl ChainApiServer for Api {
         };
         match tokio::time::timeout(limit, reached).await {
             Ok(Some(_)) => self.transaction(Hex(id.0)).await,
-            Ok(None) => Err(error(ApiCode::Unavailable, "the validator stops")),
+            Ok(None) => Err(error(ApiCode::Unavailable, "the validator is shutting down")),
             Err(_) => {
                 let now =
-                    self.node.mempool.find(&id).map_or("not known here".into(), |(view, _)| {
+                    self.node.mempool.find(&id).map_or("unknown to this validator".into(), |(view, _)| {
                         format!("{:?}", view.stage).to_lowercase()
                     });
-                Err(error(ApiCode::Timeout, format!("transaction {} is {now}", Hex(id.0))))
+                Err(error(
+                    ApiCode::Timeout,
+                    format!("the wait timed out; transaction {} is {now}", Hex(id.0)),
+                ))
             }
         }
     }
 
     async fn transaction(&self, id: Hex) -> RpcResult<TransactionView> {
         let missing = || {
-            let why = format!("transaction {id} is not known here; older ones are found by their block");
+            let why = format!(
+                "transaction {id} is unknown to this validator; look up older transactions by their block"
+            );
             error(ApiCode::NotFound, why)
         };
         self.check_state().map_err(unreadable)?;
@@ -96,7 +109,10 @@ impl ChainApiServer for Api {
         let prove = move |this: Self| this.prove_order(&TransactionId(id.0)).map_err(unreadable);
         let found = self.beside(prove).await?;
         let missing = || {
-            let why = format!("transaction {id} is not in a block that waits for its checkpoint here");
+            let why = format!(
+                "this validator has no order proof for transaction {id}; one exists only while the \
+                 transaction is ordered but not yet final"
+            );
             error(ApiCode::NotFound, why)
         };
         found.ok_or_else(missing)
@@ -113,7 +129,7 @@ impl ChainApiServer for Api {
     async fn block(&self, height: Option<u64>) -> RpcResult<BlockView> {
         let height = height.unwrap_or(self.node.ledger.heights().executed);
         let found = self.block_at(height).await.map_err(unreadable)?;
-        found.ok_or_else(|| error(ApiCode::NotFound, format!("there is no block {height} yet")))
+        found.ok_or_else(|| error(ApiCode::NotFound, format!("block {height} does not exist yet")))
     }
 
     async fn block_proof(&self, height: u64) -> RpcResult<Bytes> {
@@ -145,7 +161,8 @@ impl ChainApiServer for Api {
             this.proof_by(|state| {
                 if state.holdings(&id, None, MOST_PROVEN + 1).map_err(unreadable)?.len() > MOST_PROVEN {
                     let why = format!(
-                        "it holds more than {MOST_PROVEN} assets; `accountPage` proves them in pages"
+                        "the account holds more than {MOST_PROVEN} assets; use `chain_accountPage` to \
+                         prove them in pages"
                     );
                     return Err(error(ApiCode::OutOfBounds, why));
                 }
@@ -177,7 +194,9 @@ impl ChainApiServer for Api {
             Some(epoch) => state.end_of(Epoch(epoch)).map_err(unreadable)?,
             None => state.stable().map(encode),
         };
-        found.map(Bytes).ok_or_else(|| error(ApiCode::NotFound, "there is no such checkpoint yet"))
+        found
+            .map(Bytes)
+            .ok_or_else(|| error(ApiCode::NotFound, "the requested checkpoint does not exist yet"))
     }
 
     async fn validators(&self) -> RpcResult<ValidatorsView> {
@@ -214,8 +233,8 @@ impl ChainApiServer for Api {
         check_operator(asked)?;
         self.beside(|this| {
             let telemetry = this.telemetry.get().and_then(Weak::upgrade);
-            let telemetry =
-                telemetry.ok_or_else(|| error(ApiCode::Unavailable, "the validator starts, or stops"))?;
+            let telemetry = telemetry
+                .ok_or_else(|| error(ApiCode::Unavailable, "the validator is starting or shutting down"))?;
             let ProcessReport { settings, metrics, log } = wmall_runtime::report::report(&telemetry);
             Ok(ReportView { settings, metrics, log })
         })

@@ -142,12 +142,17 @@ impl Api {
     }
 
     fn index(&self) -> RpcResult<Arc<Index>> {
-        let none = || error(ApiCode::Unavailable, "this validator has no index: `rpc.index_blocks` is 0");
+        let none = || {
+            error(
+                ApiCode::Unavailable,
+                "this validator has no transaction index, because `rpc.index_blocks` is 0",
+            )
+        };
         self.node.index.clone().ok_or_else(none)
     }
 
     async fn prove(&self, place: ReceiptPosition) -> Result<Bytes, StateError> {
-        let missing = || StateError(format!("block {} is not here", place.height));
+        let missing = || StateError(format!("block {} is not available on this validator", place.height));
         let stable = self.node.ledger.state().stable().cloned().ok_or_else(missing)?;
         let block = self.node.reader.read_block(Sequence(place.height)).await?.ok_or_else(missing)?;
         let hashes: Vec<_> = block.receipts.iter().map(wmall_ledger::Receipt::hash).collect();
@@ -221,7 +226,7 @@ impl Api {
         if let Some(fork) = self.node.ledger.fork() {
             return Err(StateError(format!("the chain has forked: {fork}")));
         }
-        let why = "this validator's state is not that of the others; ask another one";
+        let why = "this validator's state has diverged from the other validators; use another validator";
         if self.node.consensus.is_diverged(&self.node.ledger) { Err(StateError(why.into())) } else { Ok(()) }
     }
 

@@ -112,7 +112,7 @@ where
                 response
             };
             let (Ok(_own), Ok(_all)) = (own, all) else {
-                return reject("too many calls are under way; try again when some have ended");
+                return reject("too many calls are in progress; retry when some have completed");
             };
             tokio::time::sleep_until(begin).await;
             let (is_large, is_submit) = (LARGE.contains(&method.as_str()), method == SUBMIT);

@@ -93,7 +93,7 @@ async fn accept(listener: &TcpListener, endpoint: &Endpoint) {
         let stream = match listener.accept().await {
             Ok((stream, _)) => stream,
             Err(error) => {
-                tracing::warn!(%error, "a user can't be let in");
+                tracing::warn!(%error, "cannot accept an RPC connection");
                 tokio::time::sleep(PAUSE).await;
                 continue;
             }
@@ -112,7 +112,7 @@ impl Endpoint {
         let Some(access) = self.access.clone() else { return self.answer(stream, place).await };
         match tokio::time::timeout(HANDSHAKE, access.tls().accept(stream)).await {
             Ok(Ok(stream)) => self.answer(stream, place).await,
-            Ok(Err(why)) => tracing::debug!(%why, "a user speaks no TLS"),
+            Ok(Err(why)) => tracing::debug!(%why, "TLS handshake with an RPC client failed"),
             Err(_) => {}
         }
     }
@@ -148,7 +148,7 @@ impl Endpoint {
             async move {
                 if request.headers().contains_key("origin") {
                     refuse.notify_one();
-                    return Ok(refused(StatusCode::FORBIDDEN, "pages in a browser may not call"));
+                    return Ok(refused(StatusCode::FORBIDDEN, "requests from web browsers are not allowed"));
                 }
                 let shown = request.headers().get("authorization").map(|value| value.as_bytes());
                 let source = match &access {
@@ -158,7 +158,7 @@ impl Endpoint {
                 };
                 let Some((source, operator)) = source else {
                     refuse.notify_one();
-                    let why = "a token is needed: `authorization: Bearer TOKEN`";
+                    let why = "a valid token is required: send the header `authorization: Bearer TOKEN`";
                     return Ok::<_, BoxError>(refused(StatusCode::UNAUTHORIZED, why));
                 };
                 if let Some(token) = &source.0 {

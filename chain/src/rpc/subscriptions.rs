@@ -18,7 +18,7 @@ const RETRY: Duration = Duration::from_millis(100);
 const ENVELOPE: &str = r#"{"jsonrpc":"2.0","method":"","params":{"subscription":,"result":}}"#;
 
 fn too_slow(height: u64) -> String {
-    format!("too slow a reader; go on from block {height}")
+    format!("the subscriber reads too slowly; resume from block {height}")
 }
 
 impl Api {

@@ -153,7 +153,7 @@ impl BatchLog {
         let mut table = Table::default();
         let options = options(chain, "batches", SEGMENT_BYTES, QUEUE_BYTES);
         let journal = Journal::open(disk, options, |found| {
-            let digest = Digest(found.meta.try_into().map_err(|_| "no digest")?);
+            let digest = Digest(found.meta.try_into().map_err(|_| "batch record has no valid digest")?);
             let (segment, payload) = (found.position.segment, found.payload_offset);
             let place = Place { segment, payload, length: found.payload_length as usize };
             table.insert(digest, Stored::new(place, None));
@@ -187,7 +187,7 @@ impl BatchLog {
                     // The engine looks at it next, and then says whether it stays in memory.
                     lock(&table).insert(digest, Stored::new(place, Some(Arc::new(held))));
                 }
-                Err(error) => tracing::error!(%error, "a batch that was checked can't be read"),
+                Err(error) => tracing::error!(%error, "cannot decode a batch that was already verified"),
             });
             lock(&table).has_stored(newest);
             done(outcome);
@@ -245,9 +245,13 @@ impl BatchLog {
         let batch = read.and_then(|bytes| decode::<Batch>(&bytes).map_err(|e| e.to_string()));
         let batch = batch.and_then(|batch| match batch.digest() == *digest {
             true => Ok(batch),
-            false => Err("its bytes are not those that were written".into()),
+            false => Err("the stored batch does not match its digest".into()),
         });
-        batch.inspect_err(|error| tracing::error!(error, batch = %digest, "a batch can't be read")).ok()
+        batch
+            .inspect_err(
+                |error| tracing::error!(error, batch = %digest, "cannot read a batch from the batch log"),
+            )
+            .ok()
     }
 
     /// All batches on disk.
@@ -303,7 +307,7 @@ impl BatchLog {
         let empty = table.segments.extract_if(.., |segment, wanted| *wanted == 0 && *segment < newest);
         for (segment, _) in empty.collect::<Vec<_>>() {
             if let Err(error) = self.journal.retire(segment) {
-                tracing::warn!(%error, "old batches can't be removed");
+                tracing::warn!(%error, "cannot delete an old segment of the batch log");
             }
         }
     }

@@ -127,7 +127,8 @@ impl Subtrees for IndexSubtrees<'_> {
             None => self.index.get(&key).map_err(|e| StateError(e.to_string()))?,
         };
         let root = bytes.and_then(|bytes| <[u8; 32]>::try_from(bytes).ok());
-        root.map(Digest).ok_or_else(|| StateError("the block index lacks a subtree".into()))
+        root.map(Digest)
+            .ok_or_else(|| StateError("a subtree of the history tree is missing from the block index".into()))
     }
 }
 
@@ -188,7 +189,7 @@ impl BlockLog {
             ..options(chain, "blocks", SEGMENT_BYTES, QUEUE_BYTES)
         };
         let journal = Journal::open(disk, options, |found| {
-            let (height, place) = place_of(&found).ok_or("no block")?;
+            let (height, place) = place_of(&found).ok_or("record is not a block")?;
             // The one before it found no room when both were written. It comes again, and this one behind it.
             let before = index.get(&subtree_key((0, height.saturating_sub(1)))).map_err(|e| e.to_string())?;
             if before.is_none() {
@@ -248,7 +249,9 @@ impl BlockLog {
             }
             left -= page.len() as u64;
             if page.is_empty() {
-                return Err(std::io::Error::other(format!("the index lacks {left} leaves")));
+                return Err(std::io::Error::other(format!(
+                    "{left} history leaves are missing from the block index"
+                )));
             }
         }
         Ok(())
@@ -332,12 +335,12 @@ impl BlockLog {
 
     /// Reads a block; none beyond the last.
     pub(crate) fn read(&self, height: Sequence) -> Result<Option<StoredBlock>, StateError> {
-        let failed = |e: &dyn std::fmt::Display| StateError(format!("block {height}: {e}"));
+        let failed = |e: &dyn std::fmt::Display| StateError(format!("cannot read block {height}: {e}"));
         let Some(place) = self.place(height.0).map_err(|e| failed(&e))? else { return Ok(None) };
         let bytes = self.journal.read_vec(place.segment, place.payload, place.length as usize);
         let block: StoredBlock = decode(&bytes.map_err(|e| failed(&e))?).map_err(|e| failed(&e))?;
         if block.header.hash() != place.hash {
-            return Err(failed(&"its bytes are not those that were written"));
+            return Err(failed(&"the stored header does not match its hash"));
         }
         Ok(Some(block))
     }

@@ -235,7 +235,10 @@ impl LedgerState {
     ) -> Result<(), StateError> {
         let checkpoint = &certified.checkpoint;
         if update(&StablePages(&*new.0), &Writes::new())?.root != checkpoint.state {
-            return Err(StateError(format!("the state is not that of checkpoint {}", checkpoint.sequence)));
+            return Err(StateError(format!(
+                "the rebuilt state does not match checkpoint {}",
+                checkpoint.sequence
+            )));
         }
         let (sequence, hash) = (checkpoint.sequence, checkpoint.block);
         let head = Head { sequence, hash, time: checkpoint.time, epoch: checkpoint.epoch };

@@ -76,7 +76,7 @@ impl Replay {
             COMPACTED => {
                 self.compacted.get_or_insert_with(|| Durable::new(self.first.clone())).apply(&record);
             }
-            other => return Err(format!("kind {other} is not known here")),
+            other => return Err(format!("unknown record kind {other}")),
         }
         Ok(())
     }
@@ -169,7 +169,7 @@ impl VoteLog {
                 if let Some(journal) = journal.upgrade()
                     && let Err(error) = journal.retire_below(first.segment)
                 {
-                    tracing::warn!(%error, "old votes can't be removed");
+                    tracing::warn!(%error, "cannot delete old segments of the vote log");
                 }
             });
         });

@@ -106,7 +106,7 @@ impl Recovery {
         }
         let buckets = Buckets::open(&self.store, &syncer.ledger.chain).await?;
         if let Err(error) = self.restore(&buckets, &mut known, wanted, syncer).await {
-            tracing::warn!(%error, "no snapshot of the archive is of use; all blocks are executed");
+            tracing::warn!(%error, "cannot restore a snapshot from the archive; replaying blocks instead");
         }
         let advanced = self.take_segments(&buckets, &mut known, wanted, syncer).await;
         known.asked_from = advanced.is_err().then(|| Instant::now() + AWAY);
@@ -217,14 +217,14 @@ impl Recovery {
             }
             match self.restore_from(name, buckets, syncer).await {
                 Ok(client) => {
-                    tracing::info!(height = %name.last, "the state came from the archive");
+                    tracing::info!(height = %name.last, "restored the state from a snapshot in the archive");
                     syncer.status.record_from_archive(name.last);
                     known.client = client;
                     return true;
                 }
                 // An older one may be whole, whatever is wrong with this one.
                 Err(error) => {
-                    tracing::warn!(%name, %error, "a snapshot of the archive is passed over");
+                    tracing::warn!(%name, %error, "skipping an unusable snapshot in the archive");
                     if error.is_for_good() {
                         known.invalid.add(*name);
                     }
@@ -257,7 +257,7 @@ impl Recovery {
                 // One file that is lost costs no more than that file.
                 let other = fetch_from_any(&syncer.peers, (&next, &mut fetching)).await;
                 other.map_err(|_| error)?;
-                tracing::warn!(file = %next.file, "a file of a snapshot is not in the archive; another validator had it");
+                tracing::warn!(file = %next.file, "a snapshot file is unavailable in the archive; fetched it from a peer");
             }
         }
         let snapshot = fetching.finish().await.map_err(judged)?;
@@ -281,7 +281,7 @@ impl Recovery {
         height: Sequence,
         buckets: &Buckets,
     ) -> Result<ProvenCheckpoint, ArchiveError> {
-        let why = format!("no quorum's word for checkpoint {height} is in the archive");
+        let why = format!("the archive has no valid certificate for checkpoint {height}");
         let mut failed = ArchiveError::NotProven(why);
         let mut candidates = buckets.at(Kind::Checkpoint, height)?;
         while let Some(placed) = candidates.next().await? {
@@ -318,7 +318,8 @@ impl Recovery {
         buckets: &Buckets,
         client: &LightClient,
     ) -> Result<ProvenBlock, ArchiveError> {
-        let (mut last, mut failed) = (ArchiveError::NotProven("there is no proof of it".into()), None);
+        let (mut last, mut failed) =
+            (ArchiveError::NotProven("the archive has no certificate for the segment".into()), None);
         let mut candidates = buckets.at(Kind::Checkpoint, header.sequence)?;
         while let Some(placed) = candidates.next().await? {
             // A clone learns from a proof that may be made up, or by a far later checkpoint.

@@ -49,7 +49,7 @@ impl Pace {
 pub(crate) async fn sync_to(certificate: &Certificate, syncer: &Syncer) -> Result<(), String> {
     let _frame = Frame::enter("fetching from peers");
     let (Syncer { ledger, peers, .. }, wanted) = (syncer, certificate.vote.sequence);
-    let mut last = String::from("no validator is connected");
+    let mut last = String::from("no peer is connected");
     let mut failures: BTreeMap<PublicKey, u32> = BTreeMap::new();
     for _ in 0..ROUNDS {
         if ledger.state().head().sequence >= wanted {
@@ -60,7 +60,7 @@ pub(crate) async fn sync_to(certificate: &Certificate, syncer: &Syncer) -> Resul
         connected.sort_by_key(|peer| failures.get(peer).copied());
         for peer in connected {
             if let Err(why) = restore_from(&peer, syncer).await {
-                tracing::warn!(peer = %Hex(peer), why, "failed to fetch a snapshot from another validator");
+                tracing::warn!(peer = %Hex(peer), why, "cannot fetch a snapshot from a peer");
                 *failures.entry(peer).or_default() += 1;
             }
             if ledger.restored() > wanted {
@@ -70,7 +70,7 @@ pub(crate) async fn sync_to(certificate: &Certificate, syncer: &Syncer) -> Resul
                 Ok(()) if ledger.state().head().sequence >= wanted => return Ok(()),
                 Ok(()) => {}
                 Err(why) => {
-                    tracing::warn!(peer = %Hex(peer), why, "failed to fetch blocks from another validator");
+                    tracing::warn!(peer = %Hex(peer), why, "cannot fetch blocks from a peer");
                     last = why;
                     *failures.entry(peer).or_default() += 1;
                 }
@@ -88,7 +88,7 @@ async fn fetch_file(peer: &PublicKey, peers: &Peers, next: &NextFile, pace: &mut
     loop {
         let asked = Instant::now();
         let Response::File(bytes) = peers.ask(peer, &Request::File { file: next.file, offset }).await? else {
-            return Err("the peer does not have the file".into());
+            return Err("the peer does not have the snapshot file".into());
         };
         if bytes.is_empty() {
             return out.flush().await.map_err(|e| e.to_string());
@@ -99,7 +99,7 @@ async fn fetch_file(peer: &PublicKey, peers: &Peers, next: &NextFile, pace: &mut
             return Err("the peer is too slow".into());
         }
         if offset > next.max {
-            return Err("the file is too long".into());
+            return Err("the snapshot file exceeds its maximum size".into());
         }
         out.write_all(&bytes).await.map_err(|e| e.to_string())?;
     }
@@ -129,14 +129,14 @@ pub(crate) async fn fetch_from_any(
     while peers.connected().is_empty() && begun.elapsed() < FIRST_PEERS {
         tokio::time::sleep(PAUSE).await;
     }
-    let mut last = String::from("no validator is connected");
+    let mut last = String::from("no peer is connected");
     let mut connected = peers.connected();
     connected.sort_by_key(|peer| fetching.set_aside.contains(peer));
     for peer in connected {
         match fetch_next(&peer, peers, (next, fetching), &mut Pace::default()).await {
             Ok(()) => return Ok(()),
             Err(why) => {
-                tracing::warn!(peer = %Hex(peer), why, "failed to fetch a file of a snapshot from another validator");
+                tracing::warn!(peer = %Hex(peer), why, "cannot fetch a snapshot file from a peer");
                 fetching.set_aside.insert(peer);
                 last = why;
             }
@@ -163,7 +163,7 @@ async fn restore_from(peer: &PublicKey, syncer: &Syncer) -> Result<(), String> {
         fetch_next(peer, peers, (&next, &mut fetching), &mut pace).await?;
     }
     executor.restore(fetching.finish().await?).await?;
-    tracing::info!(height = %sequence, "the state came from another validator");
+    tracing::info!(height = %sequence, "restored the state from a peer's snapshot");
     Ok(())
 }
 
@@ -171,15 +171,15 @@ async fn sync_from(peer: &PublicKey, certificate: &Certificate, syncer: &Syncer)
     let (Syncer { ledger, peers, executor, .. }, vote) = (syncer, &certificate.vote);
     let checkpoint = match peers.ask(peer, &Request::Checkpoint(vote.sequence)).await? {
         Response::Checkpoint(checkpoint) => checkpoint,
-        Response::Nothing => return Err("the peer does not have that checkpoint".into()),
-        _ => return Err("the peer has sent something else than the checkpoint".into()),
+        Response::Nothing => return Err("the peer does not have the requested checkpoint".into()),
+        _ => return Err("the peer sent an unexpected response to a checkpoint request".into()),
     };
     let trusted = TrustedCheckpoint::matching(&checkpoint, certificate)?;
     let ask = async |from: u64| {
         let (request, asked) = (Request::Blocks { from, checkpoint: vote.sequence }, Instant::now());
         match peers.ask(peer, &request).await? {
             Response::Blocks(blocks, path) => Ok((blocks, path, asked.elapsed())),
-            _ => Err(String::from("the peer does not have the blocks")),
+            _ => Err(String::from("the peer does not have the requested blocks")),
         }
     };
     let (mut pace, mut ahead) = (Pace::default(), None);

@@ -90,7 +90,7 @@ impl Recovery {
             }));
             match taken {
                 Ok(()) => {
-                    tracing::info!(%height, %wanted, "blocks came from the archive");
+                    tracing::info!(%height, %wanted, "replayed blocks from the archive");
                 }
                 Err(error) => {
                     // The segment behind it may not fit any more.
@@ -167,7 +167,9 @@ impl Recovery {
         tokio::fs::create_dir_all(&self.directory).await?;
         let first = buckets.start_of(name, &ledger.chain).await?.first;
         if first != name.first {
-            return Err(ArchiveError::NotProven(format!("it begins with block {first}")));
+            return Err(ArchiveError::NotProven(format!(
+                "the segment starts at block {first}, which does not match its name"
+            )));
         }
         // A full disk would stop the validator.
         let room = wmall_runtime::volume::free_bytes(&self.directory)? / 2;
@@ -175,7 +177,10 @@ impl Recovery {
         let last =
             buckets.fetch_and_read(name, &path, (max, room), move |from| last_header(from, &chain)).await?;
         if last.sequence != name.last {
-            return Err(ArchiveError::NotProven(format!("it ends with block {}", last.sequence)));
+            return Err(ArchiveError::NotProven(format!(
+                "the segment ends at block {}, which does not match its name",
+                last.sequence
+            )));
         }
         Ok(Fetched { name: *name, path, last })
     }

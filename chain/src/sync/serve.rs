@@ -38,7 +38,7 @@ impl Server {
             }
             Request::Blocks { from, checkpoint } => {
                 blocks(&self.ledger, from, checkpoint).unwrap_or_else(|error| {
-                    tracing::warn!(%error, "blocks can't be handed out");
+                    tracing::warn!(%error, "cannot read the blocks that a peer requested");
                     Response::Nothing
                 })
             }

@@ -42,7 +42,7 @@ pub fn execute_blocks(genesis: &Genesis, blocks: &[StoredBlock], checks: bool) -
         let executed =
             execute(&Modules, &state, &Block { sequence, epoch, time, parent, proposal, transactions })?;
         if executed.header != *header {
-            return Err(format!("block {sequence} leads elsewhere").into());
+            return Err(format!("executing block {sequence} produced a different header").into());
         }
         apply(&mut state, executed.writes);
         count += u64::from(header.count);

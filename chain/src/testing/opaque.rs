@@ -31,7 +31,7 @@ pub async fn run_with_opaque_load(config: Config, under_way: usize, ordered: fn(
     let ((inside, parts), disks) = (oneshot::channel(), real_disks(&config.raw.data_dir));
     let running = run_on(config, disks, Shutdown::new(), inside);
     let loading = tokio::spawn(async move {
-        let parts = parts.await?.upgrade().ok_or("the validator has ended")?;
+        let parts = parts.await?.upgrade().ok_or("the validator has stopped")?;
         load(&parts, under_way.max(OF_A_BATCH), ordered).await
     });
     tokio::select! {

@@ -65,8 +65,12 @@ impl SnapshotTrial {
 
     /// Takes the snapshot. Returns its files.
     pub fn take(&self) -> Outcome<Vec<(FileId, PathBuf)>> {
-        take(&self.snapshots, self.state.freeze()?.ok_or("no state")?, &self.blocks)?;
-        let snapshot = self.snapshots.newest().ok_or("no snapshot")?;
+        take(
+            &self.snapshots,
+            self.state.freeze()?.ok_or("the state has no stable checkpoint")?,
+            &self.blocks,
+        )?;
+        let snapshot = self.snapshots.newest().ok_or("no snapshot has been taken")?;
         Ok(snapshot.files().map(|file| (file, self.snapshots.path(&file))).collect())
     }
 
@@ -74,7 +78,7 @@ impl SnapshotTrial {
     pub fn restore(&self, directory: &Path) -> Outcome<()> {
         let store = Box::new(Buffered::new(LsmStore::create_anew(directory)?));
         let mut state = LedgerState::open(store, &self.genesis, |_| Ok(()))?;
-        let snapshot = self.snapshots.newest().ok_or("no snapshot")?;
+        let snapshot = self.snapshots.newest().ok_or("no snapshot has been taken")?;
         self.snapshots.load(&snapshot, &mut state)?;
         state.flush();
         Ok(())

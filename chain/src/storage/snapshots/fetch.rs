@@ -86,7 +86,7 @@ impl Fetching {
         beside(move || {
             let kept = keep(&snapshots, (&snapshot, number), &next);
             let _ = fs::remove_file(&next.path);
-            kept.map_err(|why| format!("file {}: {why}", next.file))
+            kept.map_err(|why| format!("snapshot file {}: {why}", next.file))
         })
         .await?;
         FaultPoint::SnapshotFileKept.reach();
@@ -100,7 +100,9 @@ impl Fetching {
         beside(move || {
             snapshots.add((*snapshot).clone()).map_err(|e| e.to_string())?;
             FaultPoint::SnapshotKept.reach();
-            snapshots.at(snapshot.index.sequence).ok_or_else(|| "there are newer ones".into())
+            snapshots
+                .at(snapshot.index.sequence)
+                .ok_or_else(|| "the fetched snapshot has been superseded by newer ones".into())
         })
         .await
     }
@@ -115,7 +117,9 @@ fn keep(
     snapshots.check_room()?;
     snapshot.check_file(number, &next.path)?;
     if snapshots.keep(&next.path)? != next.file {
-        return Err(BadSnapshot::Index("it names another file for this content".into()).into());
+        return Err(
+            BadSnapshot::Index("the file id in the index does not match the file's content".into()).into()
+        );
     }
     Ok(())
 }

@@ -68,10 +68,10 @@ impl LocalSnapshot {
     /// Holds the index against the signatures of validators, who are known from the genesis on: `client`
     /// knows those of the genesis.
     fn check(&self, mut client: LightClient) -> Result<(), String> {
-        let wrong = |why: &dyn std::fmt::Display| format!("a snapshot that proves nothing: {why}");
+        let wrong = |why: &dyn std::fmt::Display| format!("snapshot verification failed: {why}");
         for end in &self.ends {
             if !end.is_last_of_its_epoch() {
-                return Err(wrong(&"an epoch did not end there"));
+                return Err(wrong(&"a checkpoint listed as the end of an epoch does not end it"));
             }
             client.follow(end, &Zip215).map_err(|e| wrong(&e))?;
         }
@@ -105,7 +105,7 @@ fn read_history(path: &Path) -> std::io::Result<impl Iterator<Item = Digest> + u
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum SnapshotError {
     /// The folder.
-    #[error("the snapshots' folder: {0}")]
+    #[error("I/O error in the snapshot directory: {0}")]
     Io(#[from] std::io::Error),
     /// The state.
     #[error(transparent)]
@@ -164,7 +164,9 @@ impl Snapshots {
             if path.extension().is_some_and(|end| end == INDEX) {
                 match decode::<LocalSnapshot>(&fs::read(&path)?) {
                     Ok(snapshot) => known.push(Arc::new(snapshot)),
-                    Err(error) => tracing::warn!(path = %path.display(), %error, "a snapshot is damaged"),
+                    Err(error) => {
+                        tracing::warn!(path = %path.display(), %error, "ignoring a snapshot with a corrupt index")
+                    }
                 }
             }
         }
@@ -244,9 +246,9 @@ impl Snapshots {
     ) -> std::io::Result<()> {
         let this = self.clone();
         let work = move || match take() {
-            Ok(()) => tracing::info!(height = %at, "a snapshot of the state is taken"),
+            Ok(()) => tracing::info!(height = %at, "took a state snapshot"),
             Err(error) => {
-                tracing::warn!(%error, height = %at, "failed to take a snapshot of the state");
+                tracing::warn!(%error, height = %at, "cannot take a state snapshot");
                 this.not_before.store(at.0 + this.every / 4, Ordering::Relaxed);
             }
         };

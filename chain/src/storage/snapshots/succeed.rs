@@ -26,10 +26,10 @@ pub enum SuccessionError {
         why: String,
     },
     /// None of the snapshots is one of the chain.
-    #[error("{0} has no snapshot that proves itself by the genesis of the old chain")]
+    #[error("{0} has no complete snapshot that verifies against the old chain's genesis")]
     NoSnapshot(String),
     /// The state is not there, or not whole.
-    #[error("{path} does not have the whole state of checkpoint {checkpoint}")]
+    #[error("{path} does not contain the complete state of checkpoint {checkpoint}")]
     NoState {
         /// The folder.
         path: String,
@@ -37,10 +37,12 @@ pub enum SuccessionError {
         checkpoint: Digest,
     },
     /// It begins with nothing, though a chain before it was named.
-    #[error("its chain.toml names no predecessor: `wmall chain genesis new --successor-of` writes one")]
+    #[error(
+        "chain.toml names no predecessor; create a successor with `wmall chain genesis new --successor-of`"
+    )]
     NoPredecessor,
     /// It is the successor of another chain.
-    #[error("it goes on from chain {0}")]
+    #[error("the genesis names a different predecessor, chain {0}")]
     OtherChain(Digest),
 }
 

@@ -74,5 +74,7 @@ fn take_parts(
 }
 
 fn ended<T>(thread: ScopedJoinHandle<'_, Result<T, SnapshotError>>) -> Result<T, SnapshotError> {
-    thread.join().unwrap_or_else(|_| Err(std::io::Error::other("writing a part has failed").into()))
+    thread.join().unwrap_or_else(|_| {
+        Err(std::io::Error::other("the thread that writes a snapshot part panicked").into())
+    })
 }
