@@ -1,5 +1,5 @@
-//! Bytes of any content for the parts that read what others send, for fuzzing: frames of other validators,
-//! and calls of users.
+//! Entry points for benchmarks, and for fuzzing the code that parses untrusted input: peer frames and RPC
+//! calls.
 
 mod empty;
 mod execution;
@@ -24,7 +24,7 @@ pub use trial::SnapshotTrial;
 
 type Outcome<T> = Result<T, Box<dyn std::error::Error + Send + Sync>>;
 
-/// How long one call may take before it is given up: some wait for blocks, and there are none.
+/// Timeout for one call. Some calls wait for blocks, which never come here.
 const PATIENCE: Duration = Duration::from_millis(50);
 
 fn reads<T: Encode + Decode<()>>(bytes: &[u8]) {
@@ -33,7 +33,8 @@ fn reads<T: Encode + Decode<()>>(bytes: &[u8]) {
     }
 }
 
-/// Any bytes as an introduction, a question, an answer, a batch's payload and a block of another validator.
+/// Decodes arbitrary bytes as a batch payload, a peer's hello, a request, a response and a block. Panics if a
+/// decoded value encodes to different bytes.
 pub fn read_any_frame(bytes: &[u8]) {
     if let Ok(transactions) = read_batch(bytes) {
         assert_eq!(join_batch(&transactions), bytes, "a batch must have exactly one encoding");
@@ -44,14 +45,14 @@ pub fn read_any_frame(bytes: &[u8]) {
     reads::<StoredBlock>(bytes);
 }
 
-/// The interface of a validator without peers.
+/// The RPC API of a validator without peers, for fuzzing.
 pub struct Interface {
     runtime: tokio::runtime::Runtime,
     methods: Methods,
 }
 
 impl Interface {
-    /// A validator of this chain in an empty folder.
+    /// Creates a validator for `genesis` in an empty directory.
     pub fn new(directory: &Path, genesis: &Genesis) -> Outcome<Self> {
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
         let _inside = runtime.enter();
@@ -59,7 +60,7 @@ impl Interface {
         Ok(Self { methods, runtime })
     }
 
-    /// Any text as a call: it is answered.
+    /// Sends arbitrary bytes as a JSON-RPC call. Panics if the response has neither a result nor an error.
     pub fn answer(&self, call: &[u8]) {
         let Ok(text) = std::str::from_utf8(call) else { return };
         let asked = async { tokio::time::timeout(PATIENCE, self.methods.raw_json_request(text, 1)).await };

@@ -1,4 +1,4 @@
-//! Four validators in one process, over real sockets and disks.
+//! Tests that run four validators in one process, with real sockets and disks.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -43,12 +43,12 @@ const LONG: Duration = Duration::from_secs(60);
 pub(crate) struct Running {
     shutdown: Shutdown,
     task: JoinHandle<Result<(), RunError>>,
-    /// Its parts at each try to start.
+    /// Receives the validator's parts for each attempt to start it.
     inside: mpsc::Receiver<oneshot::Receiver<Weak<Parts>>>,
 }
 
 pub(crate) struct Chain {
-    /// Disks of the logs, where they are not in the validator's folder.
+    /// Each validator's simulated disk for its logs. `None` keeps the logs in the data directory.
     disks: Vec<Option<SimDisk>>,
     root: TempDir,
     pub(crate) genesis: Genesis,
@@ -57,7 +57,7 @@ pub(crate) struct Chain {
     running: Vec<Option<Running>>,
 }
 
-/// Waits for a condition, with a deadline.
+/// Polls until a condition holds. Panics with `what` after [`LONG`].
 pub(crate) async fn wait_until(what: &str, mut holds: impl FnMut() -> bool) {
     let deadline = tokio::time::Instant::now() + LONG;
     while !holds() {
@@ -70,7 +70,7 @@ fn free(count: usize) -> Vec<SocketAddr> {
     (0..count).map(|_| ports::free().unwrap()).collect()
 }
 
-/// Makes the folder of a validator.
+/// Creates the configuration, key and data directory of validator `i`.
 fn configure(root: &Path, i: usize) -> Config {
     let home = root.join(format!("validator-{i}"));
     std::fs::create_dir(&home).unwrap();
@@ -87,7 +87,7 @@ fn configure(root: &Path, i: usize) -> Config {
     config
 }
 
-/// A chain of which this user is the council, and has all units.
+/// Returns a chain file in which `user` is the whole council and owns all units of the only asset.
 fn first_chain(user: &KeyFile) -> ChainFile {
     ChainFile {
         version: 1,
@@ -110,7 +110,8 @@ impl Chain {
         Self::with(validators, |_| {})
     }
 
-    /// A chain with another genesis. The store of its archive, if there is one, is away for good.
+    /// Creates a chain whose genesis is modified by `change`. If it has an archive, the store is permanently
+    /// unreachable.
     pub(crate) fn with(validators: usize, change: impl FnOnce(&mut ChainFile)) -> Self {
         let root = tempfile::tempdir().unwrap();
         let user = KeyFile::generate().unwrap();
@@ -132,7 +133,7 @@ impl Chain {
         Self { disks, root, genesis, user, configs, running }
     }
 
-    /// Adds a validator that has no seat.
+    /// Adds a node that is not in the validator set, and returns its number.
     fn add(&mut self) -> usize {
         let added = self.configs.len();
         let mut config = configure(self.root.path(), added);
@@ -169,7 +170,7 @@ impl Chain {
                 let (inside, parts) = oneshot::channel();
                 let _ = tries.send(parts);
                 match run_on(config.clone(), disks, stop.clone(), inside).await {
-                    // In one process the sockets of the run before are closed a little later.
+                    // Within one process, the previous run's sockets take a moment to close.
                     Err(RunError::Listen { .. } | RunError::Endpoint { .. }) => {
                         tokio::time::sleep(Duration::from_millis(50)).await;
                     }
@@ -223,7 +224,7 @@ impl Chain {
         }
     }
 
-    /// Has the council decide something, by its next decision's number.
+    /// Submits a council decision with the council's next `nonce`, and waits until it is final.
     async fn decide(&self, nonce: u64, act: council::Act) {
         let until = wmall_runtime::clock::now_ms() + 600_000;
         let unsigned = Unsigned::new(&self.genesis.id(), wmall_ledger::council(), nonce, until, act.body());
@@ -243,7 +244,7 @@ impl Chain {
         Bytes(encode(&self.user.sign(unsigned)))
     }
 
-    /// Sends records by one validator, and checks the proof that each is final.
+    /// Submits one record per nonce through validator `i`, and verifies the proof that each is final.
     pub(crate) async fn put(&self, i: usize, nonces: std::ops::Range<u64>) {
         let client = self.client(i).await;
         let mut ids = Vec::new();
@@ -267,7 +268,7 @@ impl Chain {
         }
     }
 
-    /// Opens the folder of a validator that does not run.
+    /// Opens the data directory of a stopped validator.
     pub(crate) fn parts_of(&self, i: usize) -> Arc<Parts> {
         let key = KeyFile::load(&self.configs[i].raw.key).unwrap();
         open(&self.configs[i], &real_disks(&self.data(i)), &key, &self.genesis).unwrap().parts
@@ -285,13 +286,13 @@ async fn four_validators_agree_and_come_back() {
     for i in 0..4 {
         chain.wait(i, "all take part", |s| s.state == "active" && s.connected == 4).await;
     }
-    // A restart before the first vote is no loss of memory.
+    // A restart before the first vote must not be mistaken for a lost vote log.
     for i in 0..4 {
         chain.stop(i).await;
     }
     (0..4).for_each(|i| chain.start(i));
     chain.put(0, 0..20).await;
-    // One is off, and comes back to the others' chain.
+    // One validator stops, then restarts and catches up with the others.
     chain.stop(3).await;
     chain.put(1, 20..40).await;
     let height = chain.wait(1, "some blocks", |s| s.final_height > 0).await.final_height;
@@ -303,26 +304,27 @@ async fn four_validators_agree_and_come_back() {
     let sent = chain.record(45);
     let id = client.submit(vec![sent.clone()]).await.unwrap()[0].id.unwrap();
     client.wait(id, Stage::Final, 60_000).await.unwrap();
-    // A reader of a topic has all that was there and all that came since, each once.
+    // A subscriber to a topic receives all earlier and all new entries, each exactly once.
     let mut read = BTreeSet::new();
     for _ in 0..46 {
         assert!(read.insert(history.next().await.unwrap().unwrap().id));
     }
     assert!(read.contains(&id));
-    // All stop, and go on where they were.
+    // All validators restart, and continue where they stopped.
     for i in 0..4 {
         chain.stop(i).await;
         chain.configs[i].raw.rpc.as_mut().unwrap().index_blocks = 0;
     }
     (0..4).for_each(|i| chain.start(i));
-    // A user who has lost the answer asks again, and has it, though no validator keeps an index.
+    // A client that lost the response submits again and gets the result, although no validator keeps an
+    // index.
     for i in 0..4 {
         let client = chain.client(i).await;
         assert_eq!(client.submit(vec![sent.clone()]).await.unwrap()[0].refused, None);
         assert!(client.wait(id, Stage::Final, 60_000).await.unwrap().proof.is_some());
     }
     chain.put(2, 46..50).await;
-    // Blocks are the same everywhere.
+    // All validators have the same blocks.
     let height = chain.wait(2, "final", |s| s.final_height >= height).await.final_height;
     let mut hashes = Vec::new();
     for i in 0..4 {
@@ -335,13 +337,13 @@ async fn four_validators_agree_and_come_back() {
         hashes.push(own);
     }
     assert!(hashes.windows(2).all(|pair| pair[0] == pair[1]));
-    // A reader has all of them from where it begins, each once.
+    // A subscriber receives every block from its starting height, each exactly once.
     let reader = chain.client(1).await;
     let mut following = reader.follow(3).await.unwrap();
     for at in 3..=height {
         assert_eq!(following.next().await.unwrap().unwrap().height, at);
     }
-    // One has moved to IPv6, and tells the others where it is.
+    // One validator moves to an IPv6 address, and announces it to the others.
     chain.stop(3).await;
     let moved = SocketAddr::from((std::net::Ipv6Addr::LOCALHOST, free(1)[0].port()));
     (chain.configs[3].raw.listen, chain.configs[3].raw.advertise) = (moved, Some(moved.into()));
@@ -351,7 +353,8 @@ async fn four_validators_agree_and_come_back() {
     for i in 0..4 {
         chain.stop(i).await;
     }
-    // All have moved at once: until there is a quorum, they go by the names in their configurations.
+    // All validators move at the same time. Until there is a quorum, they use the host names in their
+    // configurations.
     let addresses = free(4);
     let moved = |i: usize| MovedValidator {
         key: Hex(KeyFile::load(&chain.configs[i].raw.key).unwrap().public()),
@@ -369,12 +372,12 @@ async fn four_validators_agree_and_come_back() {
     }
 }
 
-/// Consensus knows the validators of the last few epochs. A new validator proves all of them, from the
-/// genesis on, and votes with those of today.
+/// Consensus remembers only the validator sets of the last few epochs. A new validator verifies all sets from
+/// the genesis, and then votes with the current one.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_new_validator_comes_to_a_chain_of_many_epochs() {
     const EPOCHS: u64 = 12;
-    // The more often there is a checkpoint, the sooner an epoch ends.
+    // A short checkpoint interval makes epochs end sooner.
     let rule = ArchiveRuleEntry { snapshot_blocks: 20, ..ArchiveRuleEntry::default() };
     let mut chain = Chain::with(4, |file| {
         (file.parameters.checkpoint_interval, file.archive) = (2, ArchiveEntry::Store(rule));

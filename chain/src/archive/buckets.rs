@@ -1,7 +1,9 @@
-//! The archive's buckets in the store.
+//! Access to the archive's two buckets: a long-term one for sealed segments and their proofs, and a
+//! short-term one for tails and snapshots.
 //!
-//! Every validator may write to them, and one of them may be hostile. So a name counts only if it points to
-//! the file whose id it carries. Where junk has taken such a name, the file gets it with a random suffix.
+//! Every validator can write to them, and one may be hostile. A name is therefore valid only if it points to
+//! the file whose id it contains. If an invalid object has taken a name, the file is stored under that name
+//! with a random suffix.
 
 use std::io::Cursor;
 use std::ops::Range;
@@ -29,14 +31,15 @@ use super::pipe::Pipe;
 use crate::fault_point::FaultPoint;
 use crate::storage::file_id::{file_id, seal};
 
-/// The least time for which the store must keep archived files.
+/// Minimum retention period of the long-term bucket, in milliseconds.
 const LEAST_RETENTION_MS: u64 = 365 * 86_400_000;
-/// Chunks of each file that are read back before it counts as archived.
+/// Number of chunks of a file that are read back before it counts as archived.
 const SAMPLE: usize = 2;
-/// Names that are tried for one file.
+/// Maximum number of names to try when storing one file.
 const TRIES: usize = 3;
-/// Bytes of a segment that hold its beginning; bytes that hold its table, if its blocks are long; and the
-/// most bytes of a table, and of the blocks between two waypoints.
+/// Sizes in bytes for partial reads of a segment: the prefix that holds its header (`START`), the suffix that
+/// is read first for its table (`TABLE`), the largest table (`MOST_TABLE`), and the largest run of blocks
+/// between two waypoints of the table (`MOST_PART`).
 const START: u64 = 8 << 10;
 const TABLE: u64 = 64 << 10;
 const MOST_TABLE: u64 = 16 << 20;
@@ -48,22 +51,22 @@ pub(crate) struct Protection {
     pub(crate) bucket: BucketName,
     pub(crate) survives_node_loss: bool,
     pub(crate) retention_ms: u64,
-    /// The version of the store's map. A metadata restore makes it jump.
+    /// The version of the store's cluster map. A metadata restore makes it jump.
     pub(crate) map_version: u64,
 }
 
-/// The buckets.
+/// A client for the archive's two buckets.
 pub(crate) struct Buckets {
     store: Client,
     long: BucketName,
     short: BucketName,
-    /// Whether the rules of the buckets have been looked at.
+    /// Whether `check_rules` has succeeded.
     is_checked: AtomicBool,
     reported: ReportedNames,
 }
 
 impl Buckets {
-    /// Connects to no store yet.
+    /// Creates the client. Does not connect to the store yet.
     pub(crate) async fn open(config: &ClientConfig, chain: &ChainId) -> Result<Self, ArchiveError> {
         let (long, short) = (long_bucket(chain)?, short_bucket(chain)?);
         Ok(Self {
@@ -75,7 +78,8 @@ impl Buckets {
         })
     }
 
-    /// Refuses a bucket without retention: each validator could remove the chain from it.
+    /// Checks that both buckets exist and that the long-term one has enough retention. Without retention, any
+    /// validator could delete the chain.
     pub(crate) async fn check_rules(&self) -> Result<(), ArchiveError> {
         if self.is_checked.load(Ordering::Relaxed) {
             return Ok(());
@@ -118,8 +122,10 @@ impl Buckets {
         Candidates::new((&self.store, &self.reported), buckets, prefix, range)
     }
 
-    /// Files of a kind whose last block is one of these, in the order of their last blocks. Names beyond the
-    /// chain's end may be without number: `until` is a block that the caller knows of, if there is one.
+    /// Lists the files of `kind` whose last block is in `from..=until`, ordered by last block.
+    ///
+    /// There can be any number of bogus names beyond the end of the chain, so `until` should be a height that
+    /// the caller knows to exist, if it has one.
     pub(crate) fn between(
         &self,
         kind: Kind,
@@ -137,12 +143,13 @@ impl Buckets {
         Ok(self.candidates([&self.long, &self.short], Kind::Checkpoint.prefix().into(), (Some(from), None)))
     }
 
-    /// Whether a file of a kind ends at this block or later.
+    /// Whether a file of `kind` ends at block `from` or later.
     pub(crate) async fn has_beyond(&self, kind: Kind, from: Sequence) -> Result<bool, ArchiveError> {
         Ok(self.between(kind, from, Sequence(u64::MAX))?.next().await?.is_some())
     }
 
-    /// Files of a kind whose last block is this one. Checkpoints of tails are beside these.
+    /// Lists the files of `kind` whose last block is `height`. Certificates are listed from both buckets,
+    /// because those of tails are in the short-term one.
     pub(crate) fn at(&self, kind: Kind, height: Sequence) -> Result<Candidates<'_>, ArchiveError> {
         let prefix = format!("{}-", ArchiveName::before(kind, height)?);
         let buckets = [&self.long, &self.short];
@@ -151,12 +158,12 @@ impl Buckets {
         Ok(self.candidates(buckets, prefix, (None, None)))
     }
 
-    /// Reports a file that proves nothing.
+    /// Logs a file that failed verification, once per name.
     pub(crate) fn report(&self, placed: Placed) {
         self.reported.report(placed.object);
     }
 
-    /// Looks for a file under its name.
+    /// Looks up a file by its archive name, with or without a random suffix.
     pub(crate) async fn find(&self, name: &ArchiveName) -> Result<Option<Placed>, ArchiveError> {
         self.find_in(self.bucket_of(name.kind), name).await
     }
@@ -165,13 +172,13 @@ impl Buckets {
         self.candidates([bucket], name.to_string(), (None, None)).next().await
     }
 
-    /// Puts a file under its name.
+    /// Uploads the file at `path` under its archive name.
     pub(crate) async fn put(&self, name: &ArchiveName, path: &Path) -> Result<Placed, ArchiveError> {
         self.put_in(self.bucket_of(name.kind), name, &mut File::open(path).await?).await
     }
 
-    /// Puts bytes under a name that is made for them: in the bucket that is kept for good, or in that of the
-    /// tails.
+    /// Uploads `bytes` under a name derived from their kind, height and content: to the long-term bucket if
+    /// `is_for_good`, otherwise to the short-term one.
     pub(crate) async fn put_bytes(
         &self,
         (kind, at): (Kind, Sequence),
@@ -183,7 +190,7 @@ impl Buckets {
         self.put_in(bucket, &name, &mut Cursor::new(bytes)).await.map(|_| ())
     }
 
-    /// Puts the certified checkpoint that ends an epoch, unless it is there.
+    /// Uploads the certified checkpoint that ends an epoch, unless the store already has it.
     pub(crate) async fn put_epoch_end(&self, epoch: Epoch, bytes: Vec<u8>) -> Result<(), ArchiveError> {
         let at = Sequence(epoch.0);
         let name = ArchiveName { kind: Kind::Epoch, last: at, first: at, file: file_id(&bytes[..])? };
@@ -228,7 +235,7 @@ impl Buckets {
                     });
                 }
             }
-            // Another validator was faster, or junk has the name.
+            // The name is taken, either by the same file from a faster validator or by an invalid object.
             if let Some(placed) = self.find_in(bucket, name).await? {
                 return Ok(placed);
             }
@@ -240,8 +247,8 @@ impl Buckets {
         )))
     }
 
-    /// Checks that a file's name points to it, that enough disks have signed for it, and that a sample of its
-    /// chunks can be read.
+    /// Checks that the object still points to the file, that enough disks attest to its chunks, and that a
+    /// sample of them can be read.
     pub(crate) async fn check(&self, Placed { name, object, .. }: &Placed) -> Result<Manifest, ArchiveError> {
         let source = Source::Object(self.bucket_of(name.kind).clone(), object.clone());
         let (manifest, _) = within(self.store.manifest(&source)).await?;
@@ -257,13 +264,13 @@ impl Buckets {
         Ok(within(self.store.manifest(&Source::File(name.file))).await?.0)
     }
 
-    /// Reads a file that the metadata nodes have forgotten from the data nodes into `path`.
+    /// Reads a file directly from the data nodes into `path`, for when the metadata nodes no longer know it.
     pub(crate) async fn salvage(&self, manifest: &Manifest, path: &Path) -> Result<(), ArchiveError> {
         let mut file = File::create(path).await?;
         while_moving(|progress| self.store.salvage(manifest, &mut file, Some(progress))).await
     }
 
-    /// Gets the beginning of a segment, by which junk is known before all of it is fetched.
+    /// Reads only a segment's header, so that an invalid file can be rejected without a full download.
     pub(crate) async fn start_of(
         &self,
         name: &ArchiveName,
@@ -273,7 +280,7 @@ impl Buckets {
         Ok(SegmentReader::open(&bytes[..], chain)?.start().clone())
     }
 
-    /// Reads a block out of a segment that has it, by the segment's table.
+    /// Reads one block from a segment, using the segment's table to download only the range that contains it.
     pub(crate) async fn block(
         &self,
         name: &ArchiveName,
@@ -304,7 +311,7 @@ impl Buckets {
         }
     }
 
-    /// Gets a file of at most so many bytes, if there is room for it.
+    /// Downloads a file to `path`. `bounds` is the maximum valid size and the available disk space, in bytes.
     pub(crate) async fn fetch(
         &self,
         name: &ArchiveName,
@@ -314,8 +321,10 @@ impl Buckets {
         self.fetch_and_read(name, path, bounds, |_| Ok(())).await
     }
 
-    /// Likewise, and has a thread read it while it comes. A failure of the store or of the disk counts before
-    /// that of the reader, to whom such a file only ends early.
+    /// Like [`Self::fetch`], and also streams the bytes to `read` on a blocking thread.
+    ///
+    /// A store or disk error takes precedence over the reader's error, since the reader only sees a truncated
+    /// file.
     pub(crate) async fn fetch_and_read<T: Send + 'static>(
         &self,
         name: &ArchiveName,
@@ -331,7 +340,7 @@ impl Buckets {
         let reading = tokio::task::spawn_blocking(move || read(pipe));
         while let Some(part) = within(download.next()).await? {
             file.write_all(&part).await?;
-            // A reader may be done before the end.
+            // The reader may finish before the end of the file.
             let _ = parts.send(part).await;
         }
         drop(parts);
@@ -339,12 +348,12 @@ impl Buckets {
         reading.await.map_err(|_| ArchiveError::Ended)?
     }
 
-    /// The bytes of a small file.
+    /// Downloads a small file of at most `max` bytes into memory.
     pub(crate) async fn read(&self, name: &ArchiveName, max: u64) -> Result<Vec<u8>, ArchiveError> {
         collect(self.get(name, None, max).await?).await
     }
 
-    /// Starts to get a file or a range of it, which is refused beyond so many bytes.
+    /// Starts downloading a file or a range of it. Fails if that is longer than `max` bytes.
     async fn get(
         &self,
         name: &ArchiveName,
@@ -360,8 +369,8 @@ impl Buckets {
         }
     }
 
-    /// Removes files from the bucket of what is replaced whose last block is before this one, and all else
-    /// that has such a name.
+    /// Removes from the short-term bucket the files of these kinds that end below `before`, and any invalid
+    /// objects whose names sort among them.
     pub(crate) async fn remove(&self, kinds: &[Kind], before: Sequence) -> Result<(), ArchiveError> {
         for kind in kinds {
             let (until, mut after) = (ArchiveName::before(*kind, before)?, None);
@@ -384,7 +393,7 @@ impl Buckets {
     async fn remove_one(&self, entry: ObjectEntry) -> Result<(), ArchiveError> {
         let is_it = Condition::Match(entry.record.file);
         match within(self.store.remove(self.short.clone(), entry.name, is_it, false)).await {
-            // Another validator was faster.
+            // Another validator has already removed or replaced the object.
             Err(ArchiveError::Store(error))
                 if matches!(error.code(), ErrorCode::NotFound | ErrorCode::PreconditionFailed) =>
             {
@@ -394,7 +403,7 @@ impl Buckets {
         }
     }
 
-    /// Closes the connections.
+    /// Closes the connections to the store.
     pub(crate) async fn close(&self) {
         self.store.close().await;
     }

@@ -1,4 +1,4 @@
-//! Calls to the store, each given up when nothing comes of it for a minute.
+//! Timeouts for calls to the store: a call is abandoned after a minute without progress.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
@@ -7,10 +7,10 @@ use wmall_client::{ClientError, Progress};
 
 use super::error::ArchiveError;
 
-/// A call without progress for so long is given up, and made anew.
+/// How long a call may make no progress before it fails. The caller then retries.
 const LIMIT: Duration = Duration::from_secs(60);
 
-/// Waits for a call for as long as its progress goes on.
+/// Awaits a call that reports progress, and fails if it reports none for [`LIMIT`].
 pub(super) async fn while_moving<T, F: Future<Output = Result<T, ClientError>>>(
     call: impl FnOnce(Progress) -> F,
 ) -> Result<T, ArchiveError> {
@@ -31,7 +31,7 @@ pub(super) async fn while_moving<T, F: Future<Output = Result<T, ClientError>>>(
     }
 }
 
-/// Waits for a call without progress of its own.
+/// Awaits a call that does not report progress, with a timeout of [`LIMIT`].
 pub(super) async fn within<T>(call: impl Future<Output = Result<T, ClientError>>) -> Result<T, ArchiveError> {
     while_moving(|_| call).await
 }

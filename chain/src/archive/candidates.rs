@@ -1,7 +1,7 @@
-//! The files of the archive under a prefix, one after the other, and those that are not what their names say.
+//! Lists the archive's files by prefix, and remembers those whose content does not match their names.
 //!
-//! Every validator may add names, and one of them may be hostile. Junk before a file costs pages, and hides
-//! none: a reader goes on until a file proves itself.
+//! Every validator can add names, and one may be hostile. Invalid names make a listing longer but cannot hide
+//! a valid file, because a reader continues until it finds one that verifies.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::{Mutex, PoisonError};
@@ -14,21 +14,23 @@ use wmall_proto::{BucketName, ObjectName};
 use super::calls::within;
 use super::error::ArchiveError;
 
-/// Names in one page of a listing.
+/// Number of names in one page of a listing.
 pub(crate) const PAGE: u32 = 100;
 
-/// How long the store may take to name files, a page or the next one that is of use.
+/// How long a listing may take to return a page or the next usable file.
 pub(crate) const FIRST_ANSWER: Duration = Duration::from_secs(3);
 
-/// Files that are tried at once, the newest first, and how long they may be looked for.
+/// Maximum number of candidates that are collected in one pass, to be tried newest first. `LISTING` limits
+/// the time that the pass may take.
 pub(crate) const MOST_NEWEST: usize = 256;
 const LISTING: Duration = Duration::from_secs(60);
 
-/// Files that are remembered as junk, so that each is read once. Beyond these the first ones are forgotten.
+/// Maximum number of names that are remembered, so that an invalid file is read only once. Beyond this, the
+/// lowest names are forgotten.
 const MAX_NAMES: usize = 100_000;
 
-/// Names whose files are not what they say. The file alone is never judged: a hostile validator can give a
-/// true one a false name as well.
+/// A bounded set of archive names, mostly of files that failed verification. It holds names rather than file
+/// ids, because a hostile validator can also give a valid file a false name.
 #[derive(Default)]
 pub(crate) struct NameSet(BTreeSet<ArchiveName>);
 
@@ -48,7 +50,7 @@ impl NameSet {
         self.0.insert(name);
     }
 
-    /// Passes over a file that will never be what its name says. Gives any other error back.
+    /// Remembers `name` as invalid if `error` is permanent. Returns any other error to the caller.
     pub(crate) fn pass_over(&mut self, name: &ArchiveName, error: ArchiveError) -> Result<(), ArchiveError> {
         if !error.is_for_good() {
             return Err(error);
@@ -59,16 +61,16 @@ impl NameSet {
     }
 }
 
-/// A file with the name of the object that points to it.
+/// An archive file, with the name of the object that points to it.
 #[derive(Debug, Clone)]
 pub(crate) struct Placed {
     pub(crate) name: ArchiveName,
     pub(crate) object: ObjectName,
-    /// When the object was written. Its retention counts from then.
+    /// When the object was written, in Unix milliseconds. Its retention period starts then.
     pub(crate) written_ms: u64,
 }
 
-/// Names of junk, so that each is reported once.
+/// The invalid objects that have been logged, so that each is logged only once.
 #[derive(Default)]
 pub(crate) struct ReportedNames(Mutex<BTreeSet<ObjectName>>);
 
@@ -82,14 +84,15 @@ impl ReportedNames {
     }
 }
 
-/// The files whose names begin so and point to their own content, in the order of their names.
+/// A paged listing of the files under a prefix, in name order. It skips objects that do not point to the file
+/// id in their name.
 pub(crate) struct Candidates<'a> {
     store: &'a Client,
     reported: &'a ReportedNames,
-    /// The bucket that is listed, and those that come behind it.
+    /// The buckets that remain to be listed, the current one first.
     buckets: VecDeque<&'a BucketName>,
     prefix: String,
-    /// Where each listing begins, and the name before which it ends.
+    /// The listing of each bucket starts after `from` and ends before `until`.
     from: Option<ObjectName>,
     until: Option<ObjectName>,
     after: Option<ObjectName>,
@@ -107,7 +110,7 @@ impl<'a> Candidates<'a> {
         Self { store, reported, buckets, prefix, after: from.clone(), from, until, page: VecDeque::new() }
     }
 
-    /// The next file; none behind the last.
+    /// Returns the next file, or `None` at the end of the listing.
     pub(crate) async fn next(&mut self) -> Result<Option<Placed>, ArchiveError> {
         loop {
             if let Some(placed) = self.page.pop_front() {
@@ -139,7 +142,7 @@ impl<'a> Candidates<'a> {
         }
     }
 
-    /// The next file that fits, if it is found in time.
+    /// Returns the next file that satisfies `fits`, or `None` if none is found within [`LISTING`].
     pub(crate) async fn find(
         &mut self,
         fits: impl Fn(&ArchiveName) -> bool,
@@ -153,8 +156,10 @@ impl<'a> Candidates<'a> {
         Ok(None)
     }
 
-    /// The next file; none behind the last, or once this time has come. Names that lead nowhere may be
-    /// without number, so the store is late only if it names nothing at all.
+    /// Returns the next file, or `None` at the end of the listing or at the deadline `until`.
+    ///
+    /// There can be any number of invalid names, so this fails with a timeout only if the store returns no
+    /// names at all.
     async fn next_before(&mut self, until: Instant) -> Result<Option<Placed>, ArchiveError> {
         while Instant::now() < until {
             let before = self.after.clone();
@@ -167,8 +172,8 @@ impl<'a> Candidates<'a> {
         Ok(None)
     }
 
-    /// Hands out all files, in the order of their names. A hostile validator may have put junk without number
-    /// there: after a while it ends with those seen so far.
+    /// Passes each file to `take`, in name order. Stops early, without an error, after [`LISTING`], because a
+    /// hostile validator may have added any number of invalid names.
     pub(crate) async fn each(mut self, mut take: impl FnMut(Placed)) -> Result<(), ArchiveError> {
         let until = Instant::now() + LISTING;
         while let Some(placed) = self.next_before(until).await? {
@@ -177,7 +182,7 @@ impl<'a> Candidates<'a> {
         Ok(())
     }
 
-    /// Collects the newest files that fit, the newest last, and no more than may be tried at once.
+    /// Collects the newest files that satisfy `fits`, at most [`MOST_NEWEST`], oldest first.
     pub(crate) async fn newest(
         self,
         fits: impl Fn(&ArchiveName) -> bool,

@@ -17,7 +17,7 @@ use wmall_proto::{ChunkId, FileId};
 use wmall_rbft::Sequence;
 use wmall_runtime::folder::write_durably;
 
-/// The catalog.
+/// A validator's durable list of sealed segments and their manifests.
 pub(crate) struct Catalog {
     directory: PathBuf,
     /// Sorted by last block.

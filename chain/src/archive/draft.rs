@@ -1,7 +1,7 @@
-//! The blocks that no sealed segment has yet, as the bytes of one, in a file of the validator's folder.
+//! The draft: a local file with the blocks that are in no sealed segment yet, in segment format.
 //!
-//! The file is a view over the block log: it is written anew at each start. Only the place where it begins is
-//! durable, and that too could be found again by cutting the whole chain once more.
+//! The file is derived from the block log and is rebuilt at each start. Only its starting position is
+//! durable, and even that can be recomputed by cutting the whole chain into segments again.
 
 use std::fs::{self, File};
 use std::io::{BufReader, BufWriter, Read, Write};
@@ -19,29 +19,29 @@ use crate::storage::file_id::file_id;
 
 const START: &str = "start";
 
-/// How far a draft has come.
+/// The state of a draft after it has been extended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Extent {
-    /// It has all final blocks, and room for more.
+    /// The draft has all final blocks and is not full.
     Open,
-    /// It is to be sealed with this block.
+    /// The draft is full, and must be sealed with this block as its last.
     Full(Sequence),
-    /// It needs this block next, which is older than the block log.
+    /// The draft needs this block next, but the block log starts later.
     Lacks(Sequence),
 }
 
-/// The draft.
+/// The open segment, built in a local file.
 pub(super) struct Draft {
     directory: PathBuf,
     chain: ChainId,
     file: BufWriter<File>,
     writer: SegmentWriter,
-    /// Of each of its blocks.
+    /// The time of each block in the draft.
     times: Vec<Time>,
 }
 
 impl Draft {
-    /// Begins behind the last sealed segment, or with the chain.
+    /// Starts an empty draft after the last sealed segment, or at block 1 if that position is unknown.
     pub(super) fn open(
         directory: &Path,
         (chain, time): (&ChainId, Time),
@@ -55,7 +55,7 @@ impl Draft {
         };
         let mut start = SegmentStart::genesis(chain, time);
         if let Some(known) = known {
-            // A folder may have been put together of two.
+            // The data directory may have been assembled from two different ones.
             if blocks.is_hash_of(Sequence(known.first.0.saturating_sub(1)), &known.parent).unwrap_or(false) {
                 start = known;
             } else {
@@ -68,7 +68,8 @@ impl Draft {
         Self::begin(directory, chain, start)
     }
 
-    /// Begins anew at a later cut: the archive has all blocks before it for good.
+    /// Restarts the draft at a later segment boundary, and records that durably. All earlier blocks must be
+    /// in sealed segments.
     pub(super) fn begin_at(&mut self, start: SegmentStart) -> Result<(), ArchiveError> {
         write_durably(&self.directory, START, &encode(&start), 0o644)?;
         *self = Self::begin(&self.directory, &self.chain, start)?;
@@ -87,17 +88,17 @@ impl Draft {
         Ok(Self { directory: directory.to_path_buf(), chain: *chain, file, writer, times: Vec::new() })
     }
 
-    /// The chain before it.
+    /// Returns the position in the chain at which the draft starts.
     pub(super) fn start(&self) -> &SegmentStart {
         self.writer.start()
     }
 
-    /// Its first block.
+    /// Returns the height at which the draft starts.
     pub(super) fn first(&self) -> Sequence {
         self.writer.start().first
     }
 
-    /// The time of one of its blocks.
+    /// Returns the time of a block in the draft.
     pub(super) fn time_of(&self, block: Sequence) -> Option<Time> {
         let at = block.0.checked_sub(self.first().0)?;
         self.times.get(at as usize).copied()
@@ -107,7 +108,8 @@ impl Draft {
         Sequence(self.writer.end().first.0.saturating_sub(1))
     }
 
-    /// Whether it ends with a checkpoint at which it is to be sealed.
+    /// Whether the draft ends at a checkpoint and has reached the size, block count or age at which it is
+    /// sealed.
     fn is_full(&self, (rule, interval): (&ArchiveRule, u64)) -> bool {
         let Some(&since) = self.times.first() else { return false };
         let open = Open { bytes: self.writer.length(), blocks: self.writer.count(), since };
@@ -119,8 +121,8 @@ impl Draft {
         Ok(self.file.write_all(&self.writer.add(block)?)?)
     }
 
-    /// Adds final blocks up to this one, which is at a checkpoint. Stops at the first checkpoint at which the
-    /// draft is to be sealed.
+    /// Adds final blocks up to `last`, which must be at a checkpoint. Stops early at the first checkpoint
+    /// where the draft is full.
     pub(super) fn extend(
         &mut self,
         blocks: &BlockLog,
@@ -140,8 +142,8 @@ impl Draft {
         Ok(Extent::Full(self.last()))
     }
 
-    /// Adds blocks that are older than the block log, as far as they have the hashes that the log remembers.
-    /// Returns false if the next block is not among them.
+    /// Adds blocks that precede the block log, for as long as they match the log's history tree. Returns
+    /// false if no block was added.
     pub(super) fn fill(
         &mut self,
         offered: impl Iterator<Item = StoredBlock>,
@@ -162,8 +164,8 @@ impl Draft {
         Ok(self.last() > before)
     }
 
-    /// Writes the segment of all blocks up to this one to a file of its own. Returns that, and its name in
-    /// the store.
+    /// Writes the draft's blocks up to `last` as a complete segment to a separate file, which the next cut
+    /// overwrites. Returns that file's path and id.
     pub(super) fn cut(&mut self, last: Sequence) -> Result<(PathBuf, FileId), ArchiveError> {
         let (end, table) = self.writer.finish(last).ok_or(ArchiveError::Block(last))?;
         self.file.flush()?;
@@ -178,7 +180,7 @@ impl Draft {
         Ok((path, file))
     }
 
-    /// Begins anew behind its last block: the archive has all of it for good.
+    /// Starts a new draft after this one's last block. Call this once the archive has the sealed segment.
     pub(super) fn seal(&mut self) -> Result<(), ArchiveError> {
         self.begin_at(self.writer.end().clone())
     }

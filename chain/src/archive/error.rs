@@ -1,4 +1,4 @@
-//! Why the archive is behind.
+//! Errors of the archive tasks.
 
 use std::time::Duration;
 
@@ -8,52 +8,52 @@ use wmall_proto::names::NameError;
 use wmall_proto::{BucketName, ErrorCode};
 use wmall_rbft::Sequence;
 
-/// The reason.
+/// An error in writing, reading or verifying the archive.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ArchiveError {
-    /// The store says no, or can't be reached.
+    /// The store rejected a request or is unreachable.
     #[error("{0}")]
     Store(#[from] ClientError),
-    /// The store does not answer.
+    /// The store did not respond within this time.
     #[error("the store did not respond within {} s", .0.as_secs())]
     Late(Duration),
-    /// The bucket lets archived files be removed.
+    /// The bucket's retention period is too short to protect archived files from deletion.
     #[error(
         "bucket {0} has a retention period of less than one year; run `wmall bucket set {0} --retain \
          forever`"
     )]
     Retention(BucketName),
-    /// The validator's own files.
+    /// An I/O error in the validator's data directory.
     #[error("I/O error in the data directory: {0}")]
     Io(#[from] std::io::Error),
-    /// The block log.
+    /// The block log or the state database cannot be read.
     #[error(transparent)]
     State(#[from] StateError),
-    /// A block is not in the log.
+    /// A required block is not in the block log.
     #[error("block {0} is not in the block log")]
     Block(Sequence),
-    /// A block makes no segment.
+    /// A segment is malformed, or a block cannot be added to one.
     #[error(transparent)]
     Segment(#[from] wmall_archive::BadSegment),
-    /// A snapshot proves nothing.
+    /// A snapshot failed verification.
     #[error(transparent)]
     Snapshot(#[from] wmall_archive::BadSnapshot),
-    /// A file of the archive is not what it should be.
+    /// An archive file is missing or failed verification.
     #[error("{0}")]
     NotProven(String),
     /// The archive holds a certified history that does not extend the local one.
     #[error("{0}")]
     Conflict(String),
-    /// A name of the archive is none for the store.
+    /// An archive name is not a valid bucket or object name in the store.
     #[error(transparent)]
     Name(#[from] NameError),
-    /// The thread that reads and writes files has ended.
+    /// A blocking task panicked or was cancelled.
     #[error("a background archive task was interrupted")]
     Ended,
 }
 
 impl ArchiveError {
-    /// Whether a file will never be what it should be, however often it is read.
+    /// Whether the error is permanent for the file, so that reading it again cannot succeed.
     pub(crate) fn is_for_good(&self) -> bool {
         match self {
             Self::NotProven(_) | Self::Segment(_) | Self::Snapshot(_) => true,

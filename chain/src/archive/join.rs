@@ -1,10 +1,13 @@
-//! Joining the others amid a segment: a validator that took its state there lacks the segment's first blocks.
+//! Resumes archiving after a snapshot restore. The snapshot usually falls inside a segment, whose first
+//! blocks the validator lacks.
 //!
-//! The validator asks the others where the segment begins, and accepts F + 1 equal answers: one of them is
-//! correct. Without these it cuts the chain once more, from the last cut that it knows. Either way the
-//! missing blocks come from the archive, each held against its hash. Meanwhile the validator goes by the
-//! archived height that the others agree on. Deliberately absent: trust in the place where a file of the
-//! archive is cut, since a hostile validator may have written it.
+//! The validator asks its peers where the open segment starts, and accepts F + 1 equal responses, since at
+//! least one of them is correct. Failing that, it recomputes the boundaries from the last one that it knows.
+//! Either way, it fetches the missing blocks from the archive and verifies each against its hash. Meanwhile
+//! it uses the persisted height as its archived height.
+//!
+//! The boundaries of the files in the archive are not trusted, because a hostile validator may have written
+//! them.
 
 use std::fs::File;
 use std::io::BufReader;
@@ -20,11 +23,13 @@ use super::segments::{max_segment_bytes, next_file};
 use super::{ArchiveEvent, Archiver};
 use crate::network::{Request, Response};
 
-/// How long the others may take to answer. They are asked again before each file.
+/// Timeout for asking a peer where the open segment starts. Peers are asked again before each file is
+/// fetched.
 const ASKING: Duration = Duration::from_secs(1);
 
 impl Archiver {
-    /// Takes one step for a draft that lacks this block. Returns true if there is more to do at once.
+    /// Takes one step towards completing a draft that needs block `lacking`. Returns true if the next round
+    /// should start immediately.
     pub(super) async fn join(&mut self, lacking: Sequence) -> Result<bool, ArchiveError> {
         let persisted = self.context.consensus.persisted();
         if persisted > self.archived {
@@ -33,7 +38,7 @@ impl Archiver {
         }
         (self.due, self.due_since, self.tail) = (None, None, None);
         if let Some(start) = self.agreed_start().await.filter(|start| start.first > lacking) {
-            // The chain may not have come so far here.
+            // The local chain may not have reached that height yet.
             let before = Sequence(start.first.0 - 1);
             let is_known = self.context.ledger.blocks.is_hash_of(before, &start.parent).unwrap_or(false);
             if is_known {
@@ -43,7 +48,7 @@ impl Archiver {
         }
         let stable = Sequence(self.context.ledger.heights().stable);
         let found = next_file(&self.buckets, &self.invalid, &self.rule, (lacking, stable)).await?;
-        // A snapshot of another validator may be ahead of the archive.
+        // A snapshot from a peer may be ahead of the archive.
         let Some(name) = found else { return Ok(false) };
         if let Err(error) = self.fill_from(&name).await {
             self.invalid.pass_over(&name, error)?;
@@ -51,7 +56,7 @@ impl Archiver {
         Ok(true)
     }
 
-    /// The beginning of the present segment, if F + 1 validators name the same.
+    /// Returns the start of the open segment, if F + 1 validators report the same one.
     async fn agreed_start(&self) -> Option<SegmentStart> {
         let faulty = self.peers.rules().sets().iter().last().map(ValidatorSet::faulty)?;
         let (mut asking, mut starts) = (JoinSet::new(), Vec::new());
@@ -70,7 +75,7 @@ impl Archiver {
         None
     }
 
-    /// Adds the blocks of a segment or a tail that the draft lacks.
+    /// Downloads a segment or tail, and adds the blocks that the draft lacks.
     async fn fill_from(&mut self, name: &ArchiveName) -> Result<(), ArchiveError> {
         let directory = self.context.ledger.directory.join("archive");
         let (path, room) = (directory.join("joined"), wmall_runtime::volume::free_bytes(&directory)? / 2);
@@ -79,7 +84,7 @@ impl Archiver {
         let filling = self.with_draft(move |draft, ledger| {
             let file = File::open(&path)?;
             std::fs::remove_file(&path)?;
-            // A file counts as far as it can be read. An error here would cost the draft.
+            // Use the file as far as it can be read. Returning an error here would discard the draft.
             let mut reader = SegmentReader::open(BufReader::new(file), &ledger.chain).ok();
             let offered = std::iter::from_fn(|| reader.as_mut()?.next_block().ok()?);
             draft.fill(offered, &ledger.blocks, (&rule, interval))

@@ -1,18 +1,20 @@
-//! The feature level of the archive's store (docs/adr/0039). A validator does not register there, so it asks.
+//! Checks that this release supports the feature level of the archive's store (docs/adr/0039). A validator
+//! does not register with the store, so it has to query the level.
 //!
-//! Deliberately absent: a wait for the answer at the start. Validators go on while the store is away.
+//! Start-up does not wait for the result, because validators must keep running while the store is
+//! unavailable.
 
 use wmall_client::{Client, ClientConfig, ClientError};
 use wmall_proto::{NodeName, Release, RpcError};
 
 use super::PAUSE;
 
-/// Returns the reason, once the store has said a level at which this release does not run. Never returns
-/// otherwise.
+/// Returns an error once the store reports a feature level that this release does not support. Otherwise it
+/// never returns.
 pub(crate) async fn outgrown(store: Option<ClientConfig>, name: &NodeName) -> RpcError {
     while let Some(store) = &store {
         match level_of(store).await {
-            // The task that archives says why the store has no answer.
+            // The archiver reports an unreachable store.
             Ok(0) | Err(_) => tokio::time::sleep(PAUSE).await,
             Ok(level) => match Release::own().check(name, level) {
                 Ok(()) => break,
@@ -23,7 +25,7 @@ pub(crate) async fn outgrown(store: Option<ClientConfig>, name: &NodeName) -> Rp
     std::future::pending().await
 }
 
-/// The level; 0 as long as no leader has said it.
+/// Queries the store's feature level. Returns 0 if no metadata leader has reported one.
 async fn level_of(config: &ClientConfig) -> Result<u32, ClientError> {
     let store = Client::open(config).await?;
     let status = store.status().await;

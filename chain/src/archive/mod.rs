@@ -1,13 +1,15 @@
-//! Archiving: final blocks go into the store, and count as archived once this validator has seen them
-//! there.
+//! Writes final blocks to the store. They count as archived once this validator has verified them there.
 //!
-//! The order: (1) blocks are under a stable checkpoint and in the block log; (2) a file with them is in the
-//! store, put by this validator or by another; (3) disks enough have signed for each of its chunks, and some
-//! were read back; (4) only then consensus hears of it, and makes that durable before the others do.
+//! The steps, in order:
 //!
-//! No file is believed for its name: this validator derives its own bytes from its own blocks, and only a
-//! file with the id of these counts. Deliberately absent: any agreement on who writes. Two who write the same
-//! make one file.
+//! 1. The blocks are in the block log and covered by a stable checkpoint.
+//! 2. This validator or another one writes a file with the blocks to the store.
+//! 3. Enough disks attest to each chunk of the file, and a sample of the chunks is read back.
+//! 4. Only then is consensus notified. It makes the height durable before announcing it to peers.
+//!
+//! File names are not trusted. Each validator derives the file's bytes from its own blocks, and accepts only
+//! a file with that id. Validators need no agreement on who writes, because identical writes produce one
+//! file.
 
 pub(crate) mod buckets;
 mod calls;
@@ -65,28 +67,28 @@ pub(crate) use self::reader::ArchiveReader;
 pub(crate) use self::snapshots::archive_snapshots;
 pub(crate) use self::status::ArchiveStatus;
 
-/// Between looks at the chain and at the store.
+/// Interval between polls of the chain and the store.
 const POLL: Duration = Duration::from_millis(500);
-/// Between checks that the tail is still in the store.
+/// Interval between checks that the tail is still in the store.
 const CHECK_TAIL: Duration = Duration::from_secs(3);
-/// After an error.
+/// Delay before retrying after an error.
 const PAUSE: Duration = Duration::from_secs(2);
-/// How long outdated tails may be removed in one round. A hostile validator may have put names without number
-/// among them.
+/// Time limit for removing outdated tails in one round. A hostile validator may have added any number of
+/// names among them.
 const TIDYING: Duration = Duration::from_secs(2);
-/// Blocks that are final and in no file for so long become a tail.
+/// How long final blocks may stay unarchived before they are written as a tail segment, in milliseconds.
 const TAIL_AFTER_MS: u64 = 5_000;
 
-/// A file that this validator would write.
+/// A locally built segment or tail that has yet to be archived.
 #[derive(Clone)]
 struct Due {
     name: ArchiveName,
     path: PathBuf,
-    /// The checkpoint at its last block, if that was the newest when the file was cut.
+    /// The certified checkpoint at the file's last block, if it was the newest one when the file was cut.
     certified: Option<CertifiedCheckpoint>,
 }
 
-/// The task.
+/// The task that writes segments and tails to the store.
 pub(crate) struct Archiver {
     context: ArchiveContext,
     clock: Arc<Clock>,
@@ -94,24 +96,24 @@ pub(crate) struct Archiver {
     rule: ArchiveRule,
     buckets: Arc<Buckets>,
     catalog: Arc<Catalog>,
-    /// The time of the genesis.
+    /// The genesis time.
     time: Time,
-    /// None while a thread has it, and after an error: then it is made anew.
+    /// The open segment. `None` while a blocking thread owns it, and after an error, which causes a rebuild.
     draft: Option<Draft>,
-    /// Up to where this validator has seen the chain archived.
+    /// The highest block that this validator has seen archived.
     archived: Sequence,
     /// The newest tail of the open segment that this process has verified in the store.
     tail: Option<ArchiveName>,
     check_tail_at: Instant,
     due: Option<Due>,
-    /// Since when something is due that is not archived.
+    /// When the current wait for a file to be archived began. This validator's turn is counted from then.
     due_since: Option<Instant>,
-    /// Tails before this block have no use any more, since this time.
+    /// The height below which tails are outdated, and the time at which they became so.
     outdated: Option<(Sequence, Instant)>,
-    /// Tails and segments that are not what their names say.
+    /// Tails and segments whose content does not match their names.
     invalid: NameSet,
     peers: Arc<Peers>,
-    /// The first epoch whose end is not archived by this process.
+    /// The first epoch whose record this process has not archived yet.
     epoch: Epoch,
 }
 
@@ -126,10 +128,10 @@ pub(crate) enum ArchiveEvent {
 
 pub(crate) type Notifier = Arc<dyn Fn(ArchiveEvent) + Send + Sync>;
 
-/// The archive of a chain, as its genesis and this validator's configuration have it.
+/// The archiver's settings from the genesis and the validator's configuration, and the handles that it needs.
 pub(crate) struct ArchiveSettings {
     pub(crate) rule: ArchiveRule,
-    /// The time of the genesis.
+    /// The genesis time.
     pub(crate) time: Time,
     pub(crate) store: ClientConfig,
     pub(crate) peers: Arc<Peers>,
@@ -137,14 +139,14 @@ pub(crate) struct ArchiveSettings {
     pub(crate) reader: BlockReader,
     /// Blocks are not pruned before this index has them.
     pub(crate) index: Option<Arc<Index>>,
-    /// Up to where this validator had seen the chain archived when it started.
+    /// The highest block that this validator had seen archived before it started.
     pub(crate) archived: Sequence,
     pub(crate) catalog: Arc<Catalog>,
     /// Receives the archive's certificates above the local checkpoint. Consensus starts after that.
     pub(crate) newer_certificates: oneshot::Sender<Vec<CertifiedCheckpoint>>,
 }
 
-/// Archives until the process stops.
+/// Runs the archiver, the comparison and the upkeep until the process stops.
 pub(crate) async fn archive(context: ArchiveContext, notify: Notifier, settings: ArchiveSettings) {
     let ArchiveSettings {
         rule,
@@ -167,7 +169,8 @@ pub(crate) async fn archive(context: ArchiveContext, notify: Notifier, settings:
         newer_certificates = oneshot::channel().0;
         tokio::time::sleep(PAUSE).await;
     };
-    // Ends of earlier epochs are archived: blocks go only behind these.
+    // The records of epochs before the first local block are already archived, because an epoch's record is
+    // written before any later block.
     let first = context.ledger.blocks.read(context.ledger.blocks.first()).ok().flatten();
     let epoch = first.map_or_else(|| context.ledger.state().head().epoch, |block| block.header.epoch);
     let mut archiver = Archiver {
@@ -184,7 +187,7 @@ pub(crate) async fn archive(context: ArchiveContext, notify: Notifier, settings:
         check_tail_at: Instant::now(),
         due: None,
         due_since: None,
-        // The writer of the newest tail may have stopped before it removed the others.
+        // The writer of the newest tail may have stopped before removing the older tails.
         outdated: Some((archived, Instant::now())),
         invalid: NameSet::default(),
 
@@ -232,7 +235,7 @@ impl Archiver {
         self.tail.map_or(Sequence(sealed), |tail| tail.last)
     }
 
-    /// Gives the draft to a thread for a while: files are read and written there.
+    /// Runs `step` on the draft in a blocking thread, because it does file I/O. Opens the draft if necessary.
     async fn with_draft<T: Send + 'static>(
         &mut self,
         step: impl FnOnce(&mut Draft, &Ledger) -> Result<T, ArchiveError> + Send + 'static,
@@ -253,11 +256,11 @@ impl Archiver {
         Ok(done)
     }
 
-    /// One look at the chain and at the store. Returns true if there is more to do at once.
+    /// Runs one round of archiving. Returns true if the next round should start immediately.
     async fn round(&mut self) -> Result<bool, ArchiveError> {
         let _frame = Frame::enter("round");
         self.buckets.check_rules().await?;
-        // The next round goes on with them. Blocks go into the archive all the same.
+        // On timeout, the next round continues the removal. A failure must not hold up archiving.
         if let Ok(Err(error)) = tokio::time::timeout(TIDYING, self.remove_outdated()).await {
             tracing::warn!(%error, "cannot remove outdated tail segments");
             self.outdated = None;
@@ -268,7 +271,7 @@ impl Archiver {
             .with_draft(move |draft, ledger| draft.extend(&ledger.blocks, stable, (&rule, interval)))
             .await?;
         if let Extent::Lacks(block) = extent {
-            // An old cut of this validator must not outvote the present one of others.
+            // Stop reporting a stale segment start, which could outvote the current one of other validators.
             self.context.status.record_segment(None);
             return self.join(block).await;
         }
@@ -287,7 +290,7 @@ impl Archiver {
             return Ok(false);
         }
         let oldest = self.draft.as_ref().and_then(|draft| draft.time_of(self.verified().next()));
-        // The chain's time is ahead of the clock after the clocks were set back.
+        // Block times can be ahead of the clock if the clocks were set back.
         let age = oldest.map_or(0, |time| self.clock.now().0.abs_diff(time.0));
         if age >= TAIL_AFTER_MS {
             let last =
@@ -297,7 +300,7 @@ impl Archiver {
         Ok(false)
     }
 
-    /// The segment of all blocks of the draft up to this one, in a file.
+    /// Writes the draft's blocks up to `last` to a local segment file. Returns its archive name and its path.
     async fn cut(&mut self, kind: Kind, last: Sequence) -> Result<(ArchiveName, PathBuf), ArchiveError> {
         self.with_draft(move |draft, _| {
             let (path, file) = draft.cut(last)?;
@@ -306,8 +309,8 @@ impl Archiver {
         .await
     }
 
-    /// Has a file of these blocks in the store: by another validator, or by this one when its turn has come.
-    /// Returns true once they count as archived.
+    /// Makes sure that the store has the file that ends at block `last`. Writes it if no other validator has
+    /// done so by this validator's turn. Returns true once the blocks count as archived.
     async fn keep(&mut self, kind: Kind, last: Sequence) -> Result<bool, ArchiveError> {
         if self.due.as_ref().is_none_or(|due| (due.name.kind, due.name.last) != (kind, last)) {
             let certified = self.context.ledger.state().stable().cloned();
@@ -324,8 +327,8 @@ impl Archiver {
             return Ok(false);
         }
         if found.is_none() || kind == Kind::Segment {
-            // Where the file is, its proof is, and all that leads to that. Those of segments come from all
-            // validators: one that leaves them out does no harm.
+            // Write the epoch records and the certificate first, so that they exist whenever the file does.
+            // Every validator writes them for a sealed segment, so a writer that omits them does no harm.
             self.put_epochs().await?;
             put_proof(&self.context.ledger, &self.buckets, (kind, last), certified).await?;
         }
@@ -337,14 +340,14 @@ impl Archiver {
         Ok(true)
     }
 
-    /// Removes tails whose blocks are all in a longer file, unless others have by this validator's turn. Each
-    /// one takes part: a writer may have stopped, or may have put its tail after a longer one was there.
+    /// Removes the tails that a longer file covers, once this validator's turn has come. Every validator does
+    /// this, because the writer may have stopped, or may have written its tail after a longer one existed.
     async fn remove_outdated(&mut self) -> Result<(), ArchiveError> {
         let Some((before, since)) = self.outdated else { return Ok(()) };
         if self.context.turn(before).is_none_or(|delay| since.elapsed() < delay) {
             return Ok(());
         }
-        // After a restore of the store the longer file may be gone, and these are all there is.
+        // After a restore of the store, the longer file may be gone, leaving these tails as the only copy.
         let last = Sequence(before.0.saturating_sub(1));
         let is_there = self.buckets.has_beyond(Kind::Tail, before).await?
             || self.buckets.has_beyond(Kind::Segment, last).await?;
@@ -355,7 +358,8 @@ impl Archiver {
         Ok(())
     }
 
-    /// Looks for a tail of another validator that has more than what is archived. Returns true if one counts.
+    /// Looks for another validator's tail that extends beyond the verified height. Returns true if one was
+    /// verified and accepted.
     async fn take_tail(&mut self, stable: Sequence) -> Result<bool, ArchiveError> {
         let first = self.draft.as_ref().map(Draft::first);
         let interval = self.context.ledger.config.checkpoint_interval;
@@ -364,13 +368,13 @@ impl Archiver {
             Some(name.first) == first && is_at_checkpoint && !self.invalid.has(name)
         };
         let found = self.buckets.between(Kind::Tail, self.verified().next(), stable)?.newest(fits);
-        // Names that lead nowhere may be without number. They are no reason to wait with an own tail.
+        // There can be any number of invalid names. They must not delay this validator's own tail.
         let mut found = tokio::time::timeout(FIRST_ANSWER, found).await.unwrap_or(Ok(Vec::new()))?;
         let Some(theirs) = found.pop() else { return Ok(false) };
-        // There is one file for what is cut.
+        // Every cut uses the same local file, so the next one overwrites the pending file.
         self.due = None;
         if self.cut(Kind::Tail, theirs.name.last).await?.0 == theirs.name {
-            // One that is gone or not durable is no reason to wait with an own one.
+            // A tail that is gone or not durable must not delay this validator's own tail.
             return Ok(self.accept(&theirs).await.is_ok());
         }
         tracing::warn!(name = %theirs.name, "ignoring a tail segment in the archive whose content does not match the local blocks");
@@ -378,7 +382,7 @@ impl Archiver {
         Ok(false)
     }
 
-    /// Checks that the store has a file for good, and tells consensus of it.
+    /// Verifies that the store holds a file durably, then reports the archived height to consensus.
     async fn accept(&mut self, placed: &Placed) -> Result<(), ArchiveError> {
         let manifest = self.buckets.check(placed).await?;
         let name = placed.name;
@@ -400,8 +404,8 @@ impl Archiver {
         Ok(())
     }
 
-    /// Puts the checkpoints that end epochs: by them a client comes from the genesis to the present
-    /// validators.
+    /// Writes the missing epoch records: the checkpoints that end epochs. A client follows them from the
+    /// genesis to the current validator set.
     async fn put_epochs(&mut self) -> Result<(), ArchiveError> {
         while self.epoch < self.context.ledger.state().head().epoch {
             let ended = self.context.ledger.state().end_of(self.epoch)?;

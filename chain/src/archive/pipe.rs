@@ -1,14 +1,14 @@
-//! Bytes on their way from a task to a thread that reads them.
+//! Streams bytes from an async task to a blocking reader.
 
 use std::io::{Read, Result};
 
 use bytes::{Buf, Bytes};
 use tokio::sync::mpsc::{Receiver, Sender, channel};
 
-/// Parts that may wait, each of at most a chunk.
+/// Capacity of the pipe, in buffers of at most one chunk each.
 const WAITING: usize = 4;
 
-/// The thread's end. Its bytes end when the sender is dropped.
+/// The reading end of the pipe. It reaches end of file when the sender is dropped.
 pub(crate) struct Pipe {
     parts: Receiver<Bytes>,
     part: Bytes,

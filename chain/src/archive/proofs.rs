@@ -8,10 +8,11 @@ use super::buckets::Buckets;
 use super::error::ArchiveError;
 use crate::storage::ledger::Ledger;
 
-/// The maximum size of a certificate or an epoch record.
+/// Maximum size of a certificate or an epoch record, in bytes.
 const MAX_PROOF: u64 = 1 << 20;
 
-/// Learns who validates in an epoch, set by set. Returns the ends of the epochs that it took.
+/// Advances `client` to `epoch` through the archive's epoch records. Returns the checkpoints that it
+/// followed.
 pub(crate) async fn follow(
     epoch: Epoch,
     buckets: &Buckets,
@@ -41,7 +42,8 @@ pub(crate) async fn follow(
     Ok(ends)
 }
 
-/// Has a client learn the next validators from the checkpoint that ends its newest epoch.
+/// Reads an epoch record, verifies that it ends the client's newest epoch, and advances `client` to the next
+/// validator set.
 async fn follow_end(
     name: &ArchiveName,
     buckets: &Buckets,

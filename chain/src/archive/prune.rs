@@ -10,9 +10,9 @@ use super::error::ArchiveError;
 use super::proofs::{local_client, put_proof, read_proof};
 use super::scan::Sealed;
 
-/// The least retention that a segment must have left.
+/// The minimum retention that a segment must have left before its blocks are pruned.
 const MIN_RETENTION_LEFT: Duration = Duration::from_secs(90 * 86_400);
-/// The most segments that are verified and pruned together, which keeps the verification recent.
+/// Maximum number of segments that are verified and pruned together, which keeps the verification recent.
 const MAX_SEGMENTS: usize = 16;
 
 /// Explains why the store cannot be trusted with the only copy of a segment that was written at `written_ms`.
@@ -57,7 +57,7 @@ impl Sealed<'_> {
         }
         let (ledger, index) = (ledger.clone(), self.index.clone());
         let pruned = tokio::task::spawn_blocking(move || {
-            // After a kill, the index could not be rebuilt from the pruned blocks.
+            // Flush the index first: after a crash, it could not be brought up to date from pruned blocks.
             index.iter().for_each(|index| index.flush());
             ledger.blocks.prune(keep_from)
         });

@@ -1,4 +1,4 @@
-//! Old blocks for readers: those that this validator has let go of are in the store.
+//! Reads pruned blocks from the archive.
 
 use std::fs::File;
 use std::io::BufReader;
@@ -20,17 +20,18 @@ use crate::storage::block_log::BlockLog;
 use crate::storage::ledger::Ledger;
 use crate::storage::reader::PrunedBlocks;
 
-/// Blocks that are read at once: each may be long.
+/// Maximum number of concurrent block reads. Each can be large.
 const AT_ONCE: usize = 4;
 
-/// The archive, to be read block by block.
+/// Reads single blocks and whole segments from the archive.
 pub(crate) struct ArchiveReader {
     store: ClientConfig,
     chain: ChainId,
     catalog: Arc<Catalog>,
-    /// Connected by the first reader.
+    /// Opened on first use.
     buckets: OnceCell<Buckets>,
-    /// Files that are not what their names say: any validator may have put some there, for years.
+    /// Files whose content does not match their names. Any validator can write such files, and retention
+    /// keeps them for years.
     invalid: Mutex<NameSet>,
     readers: Arc<Semaphore>,
 }
@@ -61,8 +62,8 @@ impl ArchiveReader {
         Ok(Some(SegmentReader::open(BufReader::new(file), &self.chain)?))
     }
 
-    /// Reads a block. Its hash has to be the one that the block log remembers. No archived file goes beyond
-    /// the last stable block.
+    /// Reads a block and verifies it against the block log's history tree. `stable` bounds the search, since
+    /// no valid file extends beyond the stable checkpoint.
     async fn read_block(
         &self,
         height: Sequence,
@@ -74,11 +75,12 @@ impl ArchiveReader {
             match buckets.block(&name, height, &self.chain).await {
                 Ok(block) if blocks.is_hash_of(height, &block.header.hash())? => return Ok(block),
                 Err(error) if !error.is_for_good() => return Err(error),
-                // After a restore of the store another file may have it.
+                // After a restore of the store, another file may contain the block.
                 _ => {}
             }
         }
-        // A validator that began with a snapshot lacks blocks whose segment is not sealed yet.
+        // Search tails too: a validator that started from a snapshot lacks blocks that are not in a sealed
+        // segment yet.
         for kind in [Kind::Segment, Kind::Tail] {
             let mut candidates = buckets.between(kind, height, stable)?;
             let fits = |name: &ArchiveName| name.first <= height && !self.invalid().has(name);

@@ -1,7 +1,7 @@
-//! Writes again what a scan found missing.
+//! Rewrites the files that a scan found missing from the archive.
 //!
-//! A segment is rebuilt from the local blocks if they are still here. Otherwise its chunks are read from the
-//! data nodes, which keep them after a metadata restore until an operator allows deletion.
+//! A segment is rebuilt from the local blocks if they have not been pruned. Otherwise its chunks are read
+//! from the data nodes, which keep them after a metadata restore until an operator allows deletion.
 
 use std::path::{Path, PathBuf};
 

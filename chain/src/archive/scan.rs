@@ -67,12 +67,12 @@ pub(super) struct Sealed<'a> {
 pub(super) struct Scanned {
     /// Blocks and certificates in the order of their heights, then epoch records.
     pub(super) missing: Vec<Missing>,
-    /// When the oldest segment was written.
+    /// When the oldest segment was written, in Unix milliseconds.
     pub(super) oldest_written_ms: Option<u64>,
 }
 
 impl Sealed<'_> {
-    /// Scans blocks 1 to `end`. `junk` remembers invalid files between scans.
+    /// Scans blocks 1 to `end`. `invalid` remembers invalid files between scans.
     pub(super) async fn scan(&self, end: Sequence, invalid: &mut NameSet) -> Result<Scanned, ArchiveError> {
         let mut missing = self.catalog_unknown(end, invalid).await?;
         let (mut listed, mut oldest_written_ms) = (BTreeSet::new(), None::<u64>);
@@ -101,7 +101,8 @@ impl Sealed<'_> {
         Ok(Scanned { missing, oldest_written_ms })
     }
 
-    /// An epoch's record is written before the first file that has a later block.
+    /// Finds the missing epoch records. A record is expected once a later block is persisted, because it is
+    /// written before the first file that has such a block.
     async fn missing_epoch_records(&self) -> Result<Vec<Missing>, ArchiveError> {
         let (ends, persisted) = (self.context.ledger.state().ends()?, self.context.consensus.persisted());
         let recorded = self.heights_of(Kind::Epoch, Sequence(ends.len() as u64)).await?;
@@ -186,7 +187,7 @@ impl Sealed<'_> {
         Ok(false)
     }
 
-    /// Reads a segment through, and checks that it holds the local history's blocks.
+    /// Reads a whole segment, and checks that its blocks are those of the local history.
     async fn verify(&self, name: &ArchiveName) -> Result<(), ArchiveError> {
         let (chain, blocks) = (self.context.ledger.chain, &self.context.ledger.blocks);
         let wrong = || ArchiveError::NotProven(format!("{name} does not contain the chain's blocks"));

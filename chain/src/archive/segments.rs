@@ -1,4 +1,4 @@
-//! Finds segments in the archive, and reads them through.
+//! Helpers for finding segments in the archive and for reading them in full.
 
 use std::io::Read;
 
@@ -10,19 +10,21 @@ use super::buckets::Buckets;
 use super::candidates::NameSet;
 use super::error::ArchiveError;
 
-/// The most bytes that a segment can have: it is cut at the checkpoint behind its last byte.
+/// Returns an upper bound on a segment's size in bytes. A segment can exceed the rule's size, because it is
+/// cut only at the next checkpoint.
 pub(crate) fn max_segment_bytes(rule: &ArchiveRule, checkpoint_interval: u64) -> u64 {
     rule.bytes.saturating_add(checkpoint_interval.saturating_mul(2 * MAX_BLOCK_BYTES as u64))
 }
 
-/// A file with the next block of those up to `wanted`: a sealed segment, or a tail behind the last of these.
+/// Finds a file that contains block `next`: a sealed segment, or else a tail. `wanted` is the last block that
+/// the caller needs.
 pub(crate) async fn next_file(
     buckets: &Buckets,
     invalid: &NameSet,
     rule: &ArchiveRule,
     (next, wanted): (Sequence, Sequence),
 ) -> Result<Option<ArchiveName>, ArchiveError> {
-    // The file that has the last block wanted may go on behind it, for as long as a segment is.
+    // The file that contains block `wanted` can extend beyond it by up to a whole segment.
     let end = Sequence(wanted.0.saturating_add(rule.blocks.saturating_mul(2)));
     let fits = |name: &ArchiveName| name.first <= next && !invalid.has(name);
     for kind in [Kind::Segment, Kind::Tail] {
@@ -33,7 +35,7 @@ pub(crate) async fn next_file(
     Ok(None)
 }
 
-/// Reads a segment through. Returns the header of its last block.
+/// Reads a whole segment, and returns the header of its last block.
 pub(crate) fn last_header(from: impl Read, chain: &ChainId) -> Result<Header, ArchiveError> {
     let mut reader = SegmentReader::open(from, chain)?;
     let mut last = None;

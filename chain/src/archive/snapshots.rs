@@ -1,5 +1,5 @@
-//! Snapshots of the state in the archive. Validators that have the same take turns, as with segments; the two
-//! newest stay.
+//! Writes state snapshots to the archive, and keeps the two newest there. As with segments, validators that
+//! have the same snapshot take turns to write it.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -21,14 +21,13 @@ use crate::storage::file_id::file_id;
 use crate::storage::ledger::Ledger;
 use crate::storage::snapshots::{LocalSnapshot, Snapshots};
 
-/// How long old snapshots may be removed at once: a hostile validator may have put names without number
-/// there.
+/// Time limit for one pass of removing old snapshots. A hostile validator may have added any number of names.
 const REMOVING: Duration = Duration::from_secs(60);
 /// The interval between checks that the newest snapshot is still in the store.
 const CHECK: Duration = Duration::from_secs(5);
 
-/// Puts each new snapshot into the store, until the process stops. It is a task of its own: segments don't
-/// wait for gigabytes.
+/// Archives each new snapshot until the process stops. This is a separate task, so that segments do not wait
+/// for an upload of gigabytes.
 pub(crate) async fn archive_snapshots(context: ArchiveContext, store: ClientConfig) {
     let snapshots = context.ledger.snapshots.clone();
     let (mut heights, mut done) = (context.ledger.subscribe(), Sequence(0));
@@ -36,7 +35,7 @@ pub(crate) async fn archive_snapshots(context: ArchiveContext, store: ClientConf
     let buckets = loop {
         match Buckets::open(&store, &context.ledger.chain).await {
             Ok(buckets) => break buckets,
-            // The task that archives blocks says so.
+            // The archiver reports this error.
             Err(_) => tokio::time::sleep(PAUSE).await,
         }
     };
@@ -94,7 +93,8 @@ async fn is_missing(
         || buckets.between(Kind::Checkpoint, height, height)?.find(|_| true).await?.is_none())
 }
 
-/// Has a snapshot in the store: by another validator, or by this one when its turn has come.
+/// Makes sure that the store has a snapshot, writing it if no other validator has done so by this validator's
+/// turn. Then removes older snapshots.
 async fn keep(
     context: &ArchiveContext,
     snapshots: &Snapshots,
@@ -111,23 +111,25 @@ async fn keep(
             buckets.put(part, &snapshots.path(&part.file)).await?;
         }
     }
-    // Proofs come from all validators: a writer that leaves them out does no harm.
+    // Every validator writes the proofs, so a writer that omits them does no harm.
     put_proofs(&context.ledger, buckets, snapshot).await?;
     if there < all.len() {
-        // The index comes last, so that its readers find all the rest.
+        // Write the index last, so that a reader who finds it also finds the other files.
         buckets.put_bytes((Kind::Snapshot, sequence), bytes, false).await?;
         tracing::info!(height = %sequence, "archived a state snapshot");
     }
-    // By the validator's own: names in the archive may be made up.
+    // Decide what is old from the local snapshots, because names in the archive may be forged.
     let Some(oldest) = snapshots.oldest() else { return Ok(()) };
-    // Newer ones may have been taken since, and none of them is there yet.
+    // Keep this snapshot even if newer local ones have replaced it, since none of those is archived yet.
     let removing = buckets.remove(&[Kind::Snapshot, Kind::Part, Kind::History], oldest.min(sequence));
-    // The next snapshot goes on with them.
+    // On timeout, the removal continues after the next snapshot.
     tokio::time::timeout(REMOVING, removing).await.unwrap_or(Ok(()))
 }
 
-/// Waits until all files of a snapshot are in the store, or until this validator's turn has come. Returns how
-/// many of the first ones are there; none if this validator is to write nothing for it.
+/// Waits until all files of a snapshot are in the store, or until this validator's turn has come.
+///
+/// Returns how many of the leading `files` are present, or `None` if this validator must not write the
+/// snapshot.
 async fn wait_for_turn(
     context: &ArchiveContext,
     buckets: &Buckets,
@@ -135,9 +137,9 @@ async fn wait_for_turn(
 ) -> Result<Option<usize>, ArchiveError> {
     let _frame = Frame::enter("waiting for its turn");
     let (mut since, mut there) = (Instant::now(), 0);
-    // A newer one is of more use.
+    // Give up if a newer snapshot has been taken.
     while context.ledger.snapshots.newest().is_some_and(|newest| newest.index.sequence == sequence) {
-        // As long as parts come, another validator is at work.
+        // While new parts keep appearing, another validator is uploading, so restart the wait.
         while let Some(next) = files.get(there)
             && buckets.find(next).await?.is_some()
         {
@@ -152,13 +154,13 @@ async fn wait_for_turn(
     Ok(None)
 }
 
-/// Puts the signatures that lead from the genesis to a snapshot.
+/// Writes the epoch records and the certificate that prove a snapshot from the genesis.
 async fn put_proofs(
     ledger: &Ledger,
     buckets: &Buckets,
     snapshot: &LocalSnapshot,
 ) -> Result<(), ArchiveError> {
-    // Those of the last hour are in no sealed segment's company yet.
+    // The records of recent epochs may not have been written with a segment yet.
     for end in &snapshot.ends {
         buckets.put_epoch_end(end.checkpoint.epoch, encode(end)).await?;
     }

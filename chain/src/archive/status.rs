@@ -1,4 +1,5 @@
-//! What the archive tasks have found out about the archive. It is detected again after a restart.
+//! The archive's condition, as the archive tasks have observed it. It is kept in memory and detected again
+//! after a restart.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -53,7 +54,7 @@ impl ArchiveStatus {
         }
     }
 
-    /// Sets or clears the reason why the archive is too weak to prune against.
+    /// Sets or clears the reason why the archive is not durable enough to allow pruning.
     pub(crate) fn set_weakness(&self, weakness: Option<String>) {
         self.archive().weakness = weakness;
     }

@@ -1,4 +1,4 @@
-//! Validators that differ: in the signatures that they have of a batch, and in their states.
+//! Tests of validators that differ: in the signature that they hold for a batch, or in their state.
 
 use curve25519_dalek::scalar::clamp_integer;
 use curve25519_dalek::{EdwardsPoint, Scalar};
@@ -16,7 +16,8 @@ fn archived_chain() -> Chain {
     Chain::with(4, |file| file.archive = ArchiveEntry::Store(ArchiveRuleEntry::default()))
 }
 
-/// Signs a batch of the last validator again, with a nonce of its choice (RFC 8032, section 5.1.6).
+/// Signs a batch of the last validator again with a chosen nonce, which gives a different valid signature
+/// (RFC 8032, section 5.1.6).
 fn sign_again(chain: &Chain, batch: &Batch, nonce: u64) -> Batch {
     let file = std::fs::read_to_string(&chain.configs[3].raw.key).unwrap();
     let seed: Hex = file.lines().last().unwrap().parse().unwrap();
@@ -29,7 +30,7 @@ fn sign_again(chain: &Chain, batch: &Batch, nonce: u64) -> Batch {
     Batch { signature: [point, proof.to_bytes()].concat().try_into().unwrap(), ..batch.clone() }
 }
 
-/// The segment of all blocks up to this one, as a validator derives it.
+/// Returns the segment of blocks 1 to `last`, as this validator derives it.
 fn segment(chain: &Chain, parts: &Parts, last: Sequence) -> Vec<u8> {
     let directory = tempfile::tempdir().unwrap();
     let mut draft =
@@ -55,7 +56,7 @@ async fn an_origin_that_signs_a_batch_twice_leaves_segments_equal() {
         Peers::bind(chain.configs[3].raw.listen, key.clone(), own.network(), heard, Arc::default()).unwrap();
     let payload = join_batch(&[decode(&chain.record(0).0).unwrap()]);
     let batch = Batch::sign(&chain.genesis.id(), key.public(), payload, &key.signer());
-    // Each is alone while it gets its copy, so it can have none of another.
+    // Each validator runs alone while it receives its copy, so it cannot get another validator's copy.
     let copies = [1, 2, 3].map(|nonce| sign_again(&chain, &batch, nonce));
     for (i, copy) in copies.iter().enumerate() {
         let (parts, to) = (chain.start_open(i).await, key_of(&chain, i).public());
@@ -72,7 +73,7 @@ async fn an_origin_that_signs_a_batch_twice_leaves_segments_equal() {
     }
     let all = [chain.start_open(0).await, chain.start_open(1).await, chain.start_open(2).await];
     assert_eq!(all.each_ref().map(|parts| stored(parts, batch.digest()).unwrap()), copies);
-    // The next nonce follows that of the batch.
+    // The batch has used nonce 0.
     chain.put(0, 1..2).await;
     let last = all[0].ledger.heights().stable;
     wait_until("all have the blocks", || all.iter().all(|parts| parts.ledger.heights().stable >= last)).await;

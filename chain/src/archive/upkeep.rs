@@ -16,7 +16,7 @@ use super::status::{ArchivePart, Gap};
 /// The interval between checks for a restore and for blocks to prune.
 const TICK: Duration = Duration::from_secs(3);
 const SCAN_INTERVAL: Duration = Duration::from_secs(600);
-/// Missing items that a status names. Further ones are counted.
+/// Maximum number of missing items that the status lists by name. The rest are only counted.
 const NAMED: usize = 3;
 
 struct Upkeep<'a> {
@@ -29,7 +29,7 @@ struct Upkeep<'a> {
     oldest_written_ms: Option<u64>,
     /// The last block that a scan has covered.
     scanned_to: Sequence,
-    /// Why pruning failed the last time.
+    /// The error of the last pruning attempt, if it failed.
     prune_error: Option<String>,
 }
 
@@ -73,7 +73,7 @@ impl Upkeep<'_> {
         };
         let protection = buckets.protection().await?;
         let is_restored = !context.status.archive_view().is_scanned_at(protection.map_version);
-        // Joining at a later segment skips segments that the catalog has yet to learn.
+        // Joining at a later segment skips segments that are not in the catalog yet.
         let mut unscanned = std::iter::successors(Some(self.scanned_to.next()), |next| {
             catalog.covering(*next).map(|segment| segment.last.next())
         });

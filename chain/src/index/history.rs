@@ -1,4 +1,4 @@
-//! The history of an account or a topic, as users read and follow it.
+//! Keeps the index up to date, and reads the transaction history of an account or a topic from it.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,15 +11,15 @@ use wmall_traces::Frame;
 use super::store::{Index, transactions};
 use crate::storage::reader::BlockReader;
 
-/// Between attempts to go on with an index.
+/// Delay before retrying after an index update has failed.
 const PAUSE: Duration = Duration::from_secs(10);
 
-/// Has an index follow the chain until the process stops.
+/// Indexes new blocks and drops old ones from the index, until the process stops.
 pub(crate) async fn keep_index(index: Arc<Index>, reader: BlockReader) {
     let _frame = Frame::enter("index");
     let mut heights = reader.ledger.subscribe();
     loop {
-        // Read anew each time: a state that is fetched leaves blocks out.
+        // Read the height on every pass, because restoring a snapshot skips blocks.
         let executed = heights.borrow_and_update().executed;
         if index.next() > executed {
             if heights.changed().await.is_err() {
@@ -31,7 +31,7 @@ pub(crate) async fn keep_index(index: Arc<Index>, reader: BlockReader) {
         for height in index.leaving(executed) {
             match reader.read_in_background(Sequence(height)).await {
                 Ok(block) => leaving.extend(block),
-                // The archive may be away. Those that were read leave now, the others later.
+                // The archive may be unavailable. Drop the blocks that were read now, and the rest later.
                 Err(_) => break,
             }
         }
@@ -46,7 +46,7 @@ pub(crate) async fn keep_index(index: Arc<Index>, reader: BlockReader) {
 }
 
 impl Index {
-    /// Final transactions of a subject from a place on, at most so many.
+    /// Returns up to `max` final transactions of an account or topic, starting at position `from`.
     pub(crate) async fn history(
         self: Arc<Self>,
         reader: &BlockReader,
@@ -54,11 +54,11 @@ impl Index {
         max: usize,
     ) -> Result<HistoryView, StateError> {
         let stable = reader.ledger.heights().stable;
-        // Looking through the index takes long enough to be in the way of other calls.
+        // Scanning the index is slow enough to delay other calls, so it runs on a worker thread.
         let found = reader.workers.users.run(move || self.places(&of, (from, stable), max)).await;
         let (places, next) = found.map_err(|e| StateError(e.to_string()))??;
         let mut entries = Vec::with_capacity(places.len());
-        // Those of one block stand together.
+        // Positions in the same block are adjacent, so each block is read once.
         for places in places.chunk_by(|one, other| one.height == other.height) {
             let height = places.first().map_or(0, |place| place.height);
             let missing = || StateError(format!("block {height} is not available on this validator"));

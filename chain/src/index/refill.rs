@@ -14,7 +14,7 @@ use wmall_rbft::Sequence;
 use super::store::Index;
 use crate::storage::reader::BlockReader;
 
-/// The pause while the index is complete, and after an error.
+/// Delay between checks while the index is complete (`IDLE`), and after an error (`RETRY`).
 const IDLE: Duration = Duration::from_secs(1);
 const RETRY: Duration = Duration::from_secs(5);
 
@@ -38,7 +38,7 @@ pub(crate) async fn refill_index(index: Arc<Index>, blocks: BlockReader) {
     }
 }
 
-/// Indexes the newest of the lacking blocks: a whole segment if it can, otherwise one block.
+/// Indexes the newest of the missing blocks: a whole segment if possible, otherwise one block.
 async fn refill(index: &Arc<Index>, blocks: &BlockReader, lacking: Range<u64>) -> Result<(), StateError> {
     let newest = Sequence(lacking.end - 1);
     if newest < blocks.ledger.blocks.first() {
@@ -52,7 +52,8 @@ async fn refill(index: &Arc<Index>, blocks: &BlockReader, lacking: Range<u64>) -
     prepend(index, newest.0..lacking.end, block.into_iter().map(Ok)).await
 }
 
-/// Returns false if the catalog has no segment with the newest lacking block.
+/// Indexes the missing blocks from the archived segment that contains the newest of them. Returns false if
+/// the catalog has no such segment.
 async fn refill_segment(
     index: &Arc<Index>,
     blocks: &BlockReader,

@@ -1,8 +1,8 @@
-//! An index over the transactions of the last blocks, by id, by account and by topic: a view over the block
-//! log, a moment behind it.
+//! An index of the transactions in recent blocks, by id, account and topic. It is derived from the block log,
+//! and lags slightly behind it.
 //!
-//! It is kept where the operator asks for it (`rpc.index_blocks`), and holds entries of so many blocks. If it
-//! is lost or damaged it is built anew. Deliberately absent: anything that the chain goes by.
+//! `rpc.index_blocks` enables the index and sets how many blocks it covers. A lost or corrupt index is
+//! rebuilt. Consensus and execution never depend on it.
 
 use std::ops::Range;
 use std::path::Path;
@@ -19,36 +19,37 @@ use wmall_runtime::view::{Buffered, LsmStore, OnDisk};
 
 use crate::storage::block_log::BlockLog;
 
-/// The place of a transaction that has a receipt.
+/// The position of a transaction's receipt in the chain, with its result code and fee.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct ReceiptPosition {
     pub(crate) height: u64,
-    /// Its number among the receipts of the block.
+    /// Position among the block's receipts.
     pub(crate) index: u32,
     pub(crate) code: u16,
     pub(crate) fee: u64,
 }
 
-/// Keys: transactions by id, places by account and by topic, and the blocks that are in it.
+/// Index keys: the prefixes for entries by transaction id, by account and by topic, and the key of the
+/// indexed block range.
 const TRANSACTIONS: u8 = b't';
 const ACCOUNTS: u8 = b'A';
 const TOPICS: u8 = b'r';
 const BLOCKS: &[u8] = b"B";
-/// The same keys of format 2, which indexed accounts by their whole id. A release that finds no range under its
-/// own key rebuilds the index.
+/// The account prefix and range key of format 2, which indexed accounts by their whole id. A release that
+/// finds no range under its own key rebuilds the index.
 const FORMER_ACCOUNTS: u8 = b'a';
 const FORMER_BLOCKS: &[u8] = b"b";
-/// Keys that are migrated together.
+/// Number of keys that are migrated in one write.
 const MIGRATED_KEYS: usize = 10_000;
-/// Blocks that are entered in one go.
+/// Maximum number of blocks that are indexed in one write.
 const AT_ONCE: u64 = 32;
 
-/// The index.
+/// The transaction index.
 pub(crate) struct Index {
     store: Box<dyn Store>,
-    /// Blocks that it has entries of, at most.
+    /// Maximum number of blocks that the index covers.
     max: u64,
-    /// The first block that it has, and the first that it does not have yet.
+    /// The indexed range: the first indexed block, and the next block to index.
     blocks: watch::Sender<(u64, u64)>,
     /// Held while the range of blocks changes, at either end.
     writing: Mutex<()>,
@@ -62,7 +63,7 @@ fn transaction_key(id: &TransactionId) -> Vec<u8> {
     [&[TRANSACTIONS][..], &id.0].concat()
 }
 
-/// The prefix of a subject's keys. Topics have any length, so their hash stands for them.
+/// Returns the key prefix for an account or topic. Topics can have any length, so they are hashed.
 fn subject_key(subject: &Subject) -> Vec<u8> {
     match subject {
         // The state identifies an account by this prefix, and the index must agree with the state.
@@ -84,13 +85,13 @@ fn place_of(key: &[u8]) -> Option<PlaceView> {
     Some(PlaceView { height: u64::from_be_bytes(*height), index: u32::from_be_bytes(*index) })
 }
 
-/// The transactions of a block that have a receipt, in its order.
+/// Returns the transactions of a block that have a receipt, in block order.
 pub(crate) fn transactions(block: &StoredBlock) -> Result<Vec<Transaction>, StateError> {
     let mut all = Vec::new();
     for batch in &block.batches {
         all.extend(read_batch(&batch.payload).map_err(|e| failed(&e))?);
     }
-    // Those without one were passed over. Most blocks have none, and then no id has to be computed.
+    // Skipped transactions have no receipt. Most blocks skip none, and then no ids need to be computed.
     if all.len() > block.receipts.len() {
         let mut receipts = block.receipts.iter().peekable();
         all.retain(|transaction| receipts.next_if(|r| r.id == transaction.unsigned.id()).is_some());
@@ -101,7 +102,7 @@ pub(crate) fn transactions(block: &StoredBlock) -> Result<Vec<Transaction>, Stat
 /// A key with its value.
 type Entry = (Vec<u8>, Vec<u8>);
 
-/// The entries of a block.
+/// Returns the index entries for a block.
 fn entries(block: &StoredBlock) -> Result<Vec<Entry>, StateError> {
     let (height, mut all) = (block.header.sequence.0, Vec::new());
     let pairs = transactions(block)?;
@@ -138,7 +139,7 @@ fn migrate(store: &dyn Store) -> Result<(), StoreError> {
 }
 
 impl Index {
-    /// Opens the index, or begins a new one.
+    /// Opens the index, or creates an empty one if it is missing or cannot be trusted.
     pub(crate) fn open(directory: &Path, max: u64) -> Result<Self, StateError> {
         let path = directory.join("transactions");
         let store = LsmStore::open_trusted(&path).map_or_else(|| LsmStore::create_anew(&path), Ok);
@@ -155,25 +156,28 @@ impl Index {
         })
     }
 
-    /// The first block that it has.
+    /// Returns the first indexed block.
     pub(crate) fn first(&self) -> u64 {
         self.blocks.borrow().0
     }
 
-    /// The first block that it does not have yet.
+    /// Returns the next block to index.
     pub(crate) fn next(&self) -> u64 {
         self.blocks.borrow().1
     }
 
-    /// Blocks that are too many by now: it takes them to find their entries.
+    /// Returns the next blocks to drop from the index because they are too old. The caller must read them and
+    /// pass them to [`Self::advance`], which derives their keys from them.
     pub(crate) fn leaving(&self, executed: u64) -> Range<u64> {
         let (first, next) = *self.blocks.borrow();
         let oldest = (executed + 1).saturating_sub(self.max);
         first..oldest.clamp(first, next.min(first.saturating_add(2 * AT_ONCE)))
     }
 
-    /// Enters the next blocks, and removes those that leave. Readers hear of a block's end before its entries
-    /// go, and of a new block after its entries have come, so none of them misses one in silence.
+    /// Indexes the next blocks, and removes the entries of the `leaving` blocks.
+    ///
+    /// The published range shrinks before entries are removed, and grows only after entries are written. A
+    /// reader therefore never misses an entry without getting an error.
     pub(crate) fn advance(
         &self,
         blocks: &BlockLog,
@@ -185,7 +189,7 @@ impl Index {
         let oldest = (executed + 1).saturating_sub(self.max).max(blocks.first().0);
         let mut changes = Changes::new();
         if next < oldest {
-            // Nothing in it is new enough, or a state that was fetched has left a gap.
+            // All indexed blocks are too old, or a snapshot restore has left a gap.
             (first, next) = (oldest, oldest);
             self.blocks.send_replace((first, next));
             self.store.clear().map_err(|e| failed(&e))?;
@@ -199,7 +203,7 @@ impl Index {
                 first = block.header.sequence.0 + 1;
             }
         }
-        // A state that was fetched may be ahead of what the caller knows.
+        // After a snapshot restore, `next` can be ahead of the caller's `executed`.
         let end = (executed + 1).min(next.saturating_add(AT_ONCE)).max(next);
         for height in next..end {
             let block = blocks.read(Sequence(height))?;
@@ -242,14 +246,14 @@ impl Index {
         Ok(())
     }
 
-    /// The place of a transaction, if its block is in the index.
+    /// Returns the position of a transaction's receipt, if its block is indexed.
     pub(crate) fn place(&self, id: &TransactionId) -> Option<ReceiptPosition> {
         let bytes = self.store.get(&transaction_key(id)).ok()??;
         decode(&bytes).ok()
     }
 
-    /// Places of a subject's transactions from one on, at most so many, in blocks up to a height. With them
-    /// the place where the next ones begin.
+    /// Returns up to `max` positions of a subject's transactions, from position `from` to block `up_to`, and
+    /// the position at which the next page starts.
     pub(crate) fn places(
         &self,
         subject: &Subject,
@@ -258,7 +262,7 @@ impl Index {
     ) -> Result<(Vec<PlaceView>, PlaceView), StateError> {
         let up_to = up_to.min(self.next().saturating_sub(1));
         let prefix = subject_key(subject);
-        // Keys behind this one are wanted, so it stands just before the first.
+        // The scan's start is exclusive, so use the position just before `from`.
         let before = match (from.height, from.index) {
             (0, 0) => None,
             (height, 0) => Some(PlaceView { height: height - 1, index: u32::MAX }),
@@ -266,7 +270,7 @@ impl Index {
         };
         let after = before.map(|place| place_key(subject, place));
         let found = self.store.scan(&prefix, after.as_deref(), max).map_err(|e| failed(&e))?;
-        // Read after the scan, since blocks may have left meanwhile.
+        // Check after the scan, because blocks may have been dropped during it.
         let first = self.first();
         if from.height < first && first > 1 {
             return Err(StateError(format!("this validator's transaction index starts at block {first}")));
@@ -284,12 +288,12 @@ impl Index {
         Ok((places, next))
     }
 
-    /// Returns once there may be more.
+    /// Returns a receiver that wakes when the indexed range changes.
     pub(crate) fn changes(&self) -> watch::Receiver<(u64, u64)> {
         self.blocks.subscribe()
     }
 
-    /// Writes it out, so that the next start has less to enter.
+    /// Flushes the index, so that the next start has fewer blocks to index.
     pub(crate) fn flush(&self) {
         self.store.flush();
     }
@@ -308,7 +312,7 @@ mod tests {
 
     use super::*;
 
-    /// A block with a record of one account, under a topic of its own or of all.
+    /// Builds a block with one record. The sender rotates through `keys`, and the topic is `even` or `odd`.
     fn block(chain: &ChainId, keys: &[KeyFile], height: u64) -> StoredBlock {
         let key = &keys[height as usize % keys.len()];
         let topic = if height.is_multiple_of(2) { "even" } else { "odd" };
@@ -396,11 +400,11 @@ mod tests {
             assert!(index.places(&account, (PlaceView::default(), 290), 7).is_err(), "the first are gone");
             assert_eq!(index.place(&all[250].receipts[0].id).map(|place| place.height), Some(251));
             assert_eq!(index.place(&all[150].receipts[0].id), None);
-            // An id, an account and a topic for each block, and the bounds.
+            // Each block has an id, an account and a topic entry. One more key holds the range.
             assert_eq!(index.store.scan(&[], None, usize::MAX).unwrap().len(), 3 * 100 + 1);
         }
-        // A state is fetched while the index is behind: the log goes on far ahead of what its keeper has
-        // read.
+        // Simulate a snapshot restore while the index lags: the log starts far beyond the height that the
+        // indexing task last saw.
         std::fs::remove_dir_all(directory.path().join("transactions")).unwrap();
         let index = Index::open(directory.path(), 100).unwrap();
         catch_up(&index, 50);
@@ -409,7 +413,8 @@ mod tests {
         assert!(index.leaving(60).is_empty());
         catch_up(&index, 300);
         assert_eq!(heights(&index, &account, 251), mine.into_iter().filter(|h| *h > 250).collect::<Vec<_>>());
-        // It has begun anew, and fails before it has a block: a reader hears that the former ones are gone.
+        // The index is cleared and then fails before it has indexed a block. A reader must get an error for
+        // the dropped blocks.
         index.advance(&blocks, 1000, &[]).unwrap_err();
         assert!(index.places(&account, (PlaceView { height: 260, index: 0 }, 290), 7).is_err());
     }

@@ -1,10 +1,11 @@
-//! Access from other machines: over TLS, and with a token.
+//! Remote access to the RPC server, with TLS and bearer tokens.
 //!
-//! The file of tokens has a line for each: a name, the token's hash, and `operator` where it is one's. It is
-//! read for each connection, so that a token counts, or counts no more, from the next connection on. All that
-//! a user's token gives is the way to the pool; what a transaction may do, its signatures say. An operator's
-//! also shows the process: its settings, its metrics and its log; and it changes those settings that count at
-//! once.
+//! The token file has one line per token: a name, the token's hash, and optionally the word `operator`. It is
+//! read for each connection, so adding or revoking a token takes effect with the next connection.
+//!
+//! An ordinary token grants only access to the API: a transaction's authority comes from its signatures. An
+//! operator token can also read the process's settings, metrics and log, and change the settings that apply
+//! without a restart.
 
 use std::path::PathBuf;
 use std::sync::{Mutex, PoisonError};
@@ -16,18 +17,19 @@ use wmall_runtime::tls::{Tls, TlsFiles};
 use crate::config::AccessConfig;
 use crate::mempool::Source;
 
-/// Marks the calls of an operator.
+/// A request extension that marks the caller as an operator.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Operator;
 
-/// TLS and tokens.
+/// The TLS configuration and the path of the token file.
 pub(crate) struct Access {
     tls: Mutex<Tls>,
     tokens: PathBuf,
 }
 
 impl Access {
-    /// Reads certificate and key. The error is for the operator.
+    /// Loads the certificate and key, and checks that the token file exists. The error is a message for the
+    /// operator.
     pub(crate) fn load(config: &AccessConfig) -> Result<Self, String> {
         let AccessConfig { certificate, key, tokens } = config.clone();
         std::fs::metadata(&tokens).map_err(|e| format!("{}: {e}", tokens.display()))?;
@@ -35,12 +37,13 @@ impl Access {
         Ok(Self { tls, tokens })
     }
 
-    /// TLS for the next connection.
+    /// Returns the TLS acceptor for a new connection.
     pub(super) fn tls(&self) -> TlsAcceptor {
         self.tls.lock().unwrap_or_else(PoisonError::into_inner).acceptor().clone()
     }
 
-    /// The name of the token that a request shows, if it counts, and whether it is an operator's.
+    /// Authenticates an `authorization` header. Returns the token's name and whether it is an operator token,
+    /// or `None` if the token is missing or unknown.
     pub(super) async fn admit(&self, authorization: Option<&[u8]>) -> Option<(Source, Option<Operator>)> {
         let shown = std::str::from_utf8(authorization?).ok()?.strip_prefix("Bearer ")?;
         let hash = shown.trim().parse::<Token>().ok()?.hash();
@@ -49,7 +52,7 @@ impl Access {
             known.inspect_err(|error| tracing::error!(%error, "cannot read the RPC token file")).ok()?;
         let known = wmall_runtime::text::decode(&known)?;
         let mut lines = known.lines().map(|line| line.split_whitespace().collect::<Vec<_>>());
-        // Hashes of tokens are no secret, so it does not matter how long it takes to compare them.
+        // Token hashes are not secret, so the comparison need not take constant time.
         let line = lines.find(|words| words.get(1) == Some(&hash.as_str()))?;
         let operator = (line.get(2) == Some(&"operator")).then_some(Operator);
         Some((Source(Some((*line.first()?).into())), operator))

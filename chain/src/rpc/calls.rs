@@ -1,4 +1,4 @@
-//! The calls of users, one by one.
+//! Implements the RPC methods.
 
 use std::sync::Weak;
 use std::time::Duration;

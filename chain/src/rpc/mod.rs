@@ -1,6 +1,7 @@
-//! The interface for users, as `wmall_chain_api` defines it: `serve.rs` lets them in, `calls.rs` answers.
+//! The JSON-RPC server for the API that `wmall_chain_api` defines. `serve.rs` accepts connections, and
+//! `calls.rs` implements the methods.
 //!
-//! Only `ordered` and `final` are acknowledgements, and each comes with its proof.
+//! Only the stages `ordered` and `final` acknowledge a transaction, and each comes with a proof.
 
 mod access;
 mod calls;
@@ -47,16 +48,16 @@ pub(crate) use access::Access;
 pub(crate) use serve::CONNECTIONS;
 pub(crate) use serve::serve;
 
-/// Transactions or blocks of one call.
+/// Maximum number of transactions, blocks or history entries in one call.
 const MOST: usize = 100;
-/// Holdings of one answer.
+/// Maximum number of holdings in one response.
 const HOLDINGS: usize = 1000;
-/// Holdings of an account that are proven at once.
+/// Maximum number of holdings in a proof of a whole account.
 const MOST_PROVEN: usize = 10_000;
-/// Entries of an account in one proven page.
+/// Maximum number of account entries in one page of a paged proof.
 const PAGE_ENTRIES: usize = 4096;
 
-/// What the RPC interface reads. It changes nothing but the mempool.
+/// The parts of the validator that the RPC server uses. It modifies only the mempool.
 pub(crate) struct RpcHandles {
     pub(crate) mempool: Arc<Mempool>,
     pub(crate) index: Option<Arc<Index>>,
@@ -71,23 +72,24 @@ pub(crate) struct RpcHandles {
     pub(crate) workers: Arc<Workers>,
 }
 
-/// The interface.
+/// The implementation of the RPC API. Each connection has its own clone.
 #[derive(Clone)]
 pub(crate) struct Api {
     name: String,
     key: PublicKey,
     node: Arc<RpcHandles>,
-    /// Since when transactions have waited without a new block.
+    /// Since when transactions have been waiting without a new block.
     stalled_since: Arc<Mutex<Option<Instant>>>,
-    /// All subscriptions have one share together: they run on tasks of their own, outside of any call.
+    /// The share of the worker threads for all subscriptions together, which run in their own tasks outside
+    /// any call.
     subscribers: Share,
-    /// Set once it is there: it goes by this interface.
+    /// Set after construction, because the telemetry itself reads from this API.
     telemetry: Arc<OnceLock<Weak<Telemetry>>>,
-    /// The unread responses of the connection that this copy serves.
+    /// The unread responses of the connection that this clone serves.
     unread: Option<Arc<unread::Unread>>,
 }
 
-/// Takes every signature: an estimate needs none.
+/// A checker that accepts any signature, so that simulation works on unsigned transactions.
 struct AnySignature;
 
 impl Checker for AnySignature {
@@ -115,9 +117,9 @@ impl Api {
         Self { name, key, node, stalled_since, subscribers, telemetry: Arc::default(), unread: None }
     }
 
-    /// Has operators see the process from now on.
+    /// Attaches the process's telemetry, which enables `chain_report` for operators.
     pub(crate) fn show(&self, telemetry: &Arc<Telemetry>) {
-        // A process has one.
+        // A process has only one telemetry instance, so a second call can be ignored.
         let _ = self.telemetry.set(Arc::downgrade(telemetry));
     }
 
@@ -125,17 +127,18 @@ impl Api {
         self.node.clock.off_by_ms()
     }
 
-    /// Whether transactions wait that a block could execute. Those behind a missing nonce do not count.
+    /// Whether executable transactions are waiting for a block. Transactions that wait for a missing nonce do
+    /// not count.
     pub(crate) fn wants_block(&self) -> bool {
         self.node.consensus.report().open_batches > 0 || self.node.mempool.has_ready()
     }
 
-    /// Bytes that the system grants the socket for other validators, in the smaller of its buffers.
+    /// Returns the size of the peer socket's smaller buffer, in bytes, as granted by the operating system.
     pub(crate) fn buffer_bytes(&self) -> u64 {
         self.node.peers.buffer_bytes()
     }
 
-    /// Queues of the validator: the name of each, how much waits there, and how much may.
+    /// Returns the name, current length and capacity of each of the validator's queues.
     pub(crate) fn queues(&self) -> impl Iterator<Item = (&'static str, u64, u64)> {
         let pool = self.node.mempool.usage();
         self.node.peers.queues().into_iter().chain([("transactions", pool.0, pool.1)])
@@ -165,8 +168,10 @@ impl Api {
         Ok(Bytes(encode(&proof)))
     }
 
-    /// Proves that a transaction has its place. None once its block is under a stable checkpoint, which
-    /// proves more; and none where the block came from another validator.
+    /// Proves that a transaction is in a committed block.
+    ///
+    /// Returns `None` once a stable checkpoint covers the block, since that gives a stronger proof, and if
+    /// the block was obtained by catching up.
     fn prove_order(&self, id: &TransactionId) -> Result<Option<Bytes>, StateError> {
         let place = self.node.mempool.find(id).and_then(|(_, place)| place);
         let committed = place.and_then(|place| self.node.recent.committed(place.height));
@@ -185,7 +190,7 @@ impl Api {
         Ok(proof.map(|proof| Bytes(encode(&proof))))
     }
 
-    /// A block under the stable checkpoint; none above it.
+    /// Returns a block with its proof of finality, or `None` if it is above the stable checkpoint.
     async fn prove_block(&self, height: u64) -> Result<Option<Bytes>, StateError> {
         let stable = self.node.ledger.state().stable().cloned();
         let Some(checkpoint) = stable.filter(|stable| (1..=stable.checkpoint.sequence.0).contains(&height))
@@ -221,7 +226,8 @@ impl Api {
         Ok(SimulationView { fee, code, reason: (code != 0).then(|| reason.unwrap_or_else(|| explain(code))) })
     }
 
-    /// Refuses where a quorum has another state: nothing that this validator says would be true of the chain.
+    /// Fails if the chain has forked or this validator has diverged from the quorum, since its responses
+    /// would then be wrong.
     fn check_state(&self) -> Result<(), StateError> {
         if let Some(fork) = self.node.ledger.fork() {
             return Err(StateError(format!("the chain has forked: {fork}")));
@@ -246,7 +252,7 @@ impl Api {
         }))
     }
 
-    /// Does something that takes long enough to be in the way of other tasks.
+    /// Runs slow or blocking work on the worker threads for clients.
     async fn beside<T: Send + 'static>(
         &self,
         work: impl FnOnce(Self) -> RpcResult<T> + Send + 'static,
@@ -256,7 +262,7 @@ impl Api {
         done.map_err(|e| error(ApiCode::Unavailable, e.to_string()))?
     }
 
-    /// A proof under the stable checkpoint.
+    /// Runs `prove` on the state, and returns the proof with the stable checkpoint that it refers to.
     fn proof_by(&self, prove: impl FnOnce(&LedgerState) -> RpcResult<Vec<u8>>) -> RpcResult<ProofView> {
         self.check_state().map_err(unreadable)?;
         let state = self.node.ledger.state();

@@ -1,5 +1,5 @@
-//! Limits calls, so that one user leaves processor and memory to others, and counts them. Calls beyond the
-//! rate of a connection wait. Calls beyond the memory that they may take are refused.
+//! Limits and counts RPC calls, so that one client cannot exhaust the CPU or memory. Calls above a
+//! connection's rate limit are delayed. Calls that exceed the memory budget are rejected.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -15,10 +15,11 @@ use super::counted::CountedCalls;
 use super::unread::{OVER_BUDGET, Unread};
 use crate::workers::Share;
 
-/// Calls a second, in the long run, and those that may come at once.
+/// Rate limit of one connection: the sustained rate in calls per second, and the burst size in calls.
 const RATE: u32 = 2_000;
 const AT_ONCE: u32 = 2_000;
-/// KiB of calls that are under way: of one connection, and of all. Each counts for one at least.
+/// Memory budgets for requests in flight, in KiB: per connection, and for all connections. Each call counts
+/// as at least 1 KiB.
 const OF_ONE: usize = 32 << 10;
 const OF_ALL: usize = 256 << 10;
 /// Methods whose responses can be far larger than their requests. Few of them run concurrently.
@@ -32,14 +33,14 @@ const LARGE: [&str; 8] = [
     "chain_report",
     "chain_discover",
 ];
-/// Its response reports an effect, so it cannot be replaced by an error afterwards.
+/// The submit method. Its response reports a side effect, so it must not be replaced by an error afterwards.
 const SUBMIT: &str = "chain_submit";
-/// Concurrent `chain_submit` calls of one connection.
+/// Maximum number of concurrent `chain_submit` calls on one connection.
 const SUBMITTING: usize = 16;
-/// Responses up to this size are sent even if the budget is exhausted.
+/// Responses up to this many bytes are sent even if the budget is exhausted.
 const SHORT: usize = 1 << 10;
 
-/// The memory that calls of all connections may take.
+/// The memory budget for requests in flight, shared by all connections.
 #[derive(Clone)]
 pub(super) struct Room(Arc<Semaphore>);
 
@@ -49,10 +50,10 @@ impl Room {
     }
 }
 
-/// The calls of one connection.
+/// The rate limiter and the budgets of one connection.
 #[derive(Clone)]
 pub(super) struct Pace {
-    /// When all so far would have been over at that rate.
+    /// When all calls so far would have been admitted at the sustained rate.
     busy_until: Arc<Mutex<Instant>>,
     own: Arc<Semaphore>,
     all: Room,
@@ -62,7 +63,7 @@ pub(super) struct Pace {
     submitting: Arc<Semaphore>,
 }
 
-/// A service that keeps a pace.
+/// RPC middleware that applies a connection's limits to a service.
 #[derive(Clone)]
 pub(super) struct Paced<S> {
     service: S,
@@ -80,7 +81,7 @@ impl Pace {
         Paced { service, pace: self.clone() }
     }
 
-    /// When a call may begin that has come now.
+    /// Charges a call that arrived at `now` to the rate limit, and returns the time at which it may start.
     fn book(&self, now: Instant) -> Instant {
         let mut busy_until = self.busy_until.lock().unwrap_or_else(PoisonError::into_inner);
         *busy_until = (*busy_until).max(now) + Duration::from_secs(1) / RATE;

@@ -1,8 +1,9 @@
-//! The endpoint: connections of users, in the clear on this machine, and under TLS from others.
+//! The RPC listener. It serves plaintext to local clients, or TLS with tokens if remote access is configured.
 //!
-//! Bounds: [`CONNECTIONS`], [`BODY`] bytes of a request, [`HANDSHAKE`] for TLS and 30 s for the first
-//! request, [`HTTP`] for a connection that is no WebSocket, and those of `pace.rs` and `unread.rs`. Pages in
-//! a browser are refused: any page that is open on this machine could call.
+//! Limits: [`CONNECTIONS`] connections, [`BODY`] bytes per request, [`HANDSHAKE`] for TLS, 30 s for the first
+//! request (set by `jsonrpsee`), [`HTTP`] for a connection that is not a WebSocket, and those in `pace.rs`
+//! and `unread.rs`. Requests from web browsers are rejected, because any page open on this machine could
+//! otherwise make calls.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -32,22 +33,23 @@ use crate::error::RunError;
 use crate::mempool::Source;
 
 pub(crate) const CONNECTIONS: usize = 256;
-/// A hundred transactions of the largest size, in base64.
+/// Maximum size of a request body in bytes: enough for 100 transactions of the maximum size, in base64.
 const BODY: u32 = 10 << 20;
 const ANSWER: u32 = 64 << 20;
 const SUBSCRIPTIONS: u32 = 16;
 const HANDSHAKE: Duration = Duration::from_secs(5);
-/// How long plain HTTP may hold a connection, which nothing ends while it is idle; longer than any call.
+/// Maximum lifetime of a plain HTTP connection, which has no idle timeout. It is longer than any call.
 const HTTP: Duration = Duration::from_secs(120);
-/// A user without a token has so long to read that.
+/// How long a rejected client has to read the error before its connection is closed.
 const REFUSED: Duration = Duration::from_secs(1);
-/// Before the next try when no connection can be taken: the process may have no file left.
+/// Delay after a failed accept. The process may have run out of file descriptors.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// A connection's share of [`CONNECTIONS`], until all of it has ended.
+/// One of the [`CONNECTIONS`] slots, held until the connection and any WebSocket upgraded from it have
+/// closed.
 type ConnectionPermit = Arc<OwnedSemaphorePermit>;
 
-/// Everything that a connection needs.
+/// The shared state that each connection needs.
 #[derive(Clone)]
 struct Endpoint {
     access: Option<Arc<Access>>,
@@ -58,7 +60,7 @@ struct Endpoint {
     calls: Arc<CountedCalls>,
 }
 
-/// Serves until a stop is asked for.
+/// Binds the RPC listener, and spawns a task that serves it until shutdown.
 pub(crate) async fn serve(
     config: &RpcConfig,
     api: Api,
@@ -79,7 +81,7 @@ pub(crate) async fn serve(
             () = accept(&listener, &endpoint) => {}
             () = shutdown.requested() => {}
         }
-        // One that has stopped already needs no more.
+        // This fails only if the server has already stopped.
         let _ = handle.stop();
     });
     Ok(())
@@ -88,7 +90,7 @@ pub(crate) async fn serve(
 async fn accept(listener: &TcpListener, endpoint: &Endpoint) {
     let room = Arc::new(Semaphore::new(CONNECTIONS));
     loop {
-        // Others wait in the system's queue.
+        // At the limit, new connections wait in the kernel's accept queue.
         let Ok(place) = room.clone().acquire_owned().await else { return };
         let stream = match listener.accept().await {
             Ok((stream, _)) => stream,
@@ -107,7 +109,7 @@ async fn accept(listener: &TcpListener, endpoint: &Endpoint) {
 
 impl Endpoint {
     async fn welcome(self, stream: TcpStream, place: ConnectionPermit) {
-        // It only makes short answers slower.
+        // A failure only makes short responses slower.
         let _ = stream.set_nodelay(true);
         let Some(access) = self.access.clone() else { return self.answer(stream, place).await };
         match tokio::time::timeout(HANDSHAKE, access.tls().accept(stream)).await {
@@ -127,7 +129,7 @@ impl Endpoint {
             .max_request_body_size(BODY)
             .max_response_body_size(ANSWER)
             .max_subscriptions_per_connection(SUBSCRIPTIONS)
-            // One call takes a hundred transactions.
+            // Batch requests are unnecessary, because one call can submit 100 transactions.
             .set_batch_request_config(BatchRequestConfig::Disabled)
             .enable_ws_ping(PingConfig::new())
             .build();
@@ -153,7 +155,7 @@ impl Endpoint {
                 let shown = request.headers().get("authorization").map(|value| value.as_bytes());
                 let source = match &access {
                     Some(access) => access.admit(shown).await,
-                    // Those on this machine see as much by other ways.
+                    // Without tokens, all clients are local and can get the same information by other means.
                     None => Some((Source::default(), Some(Operator))),
                 };
                 let Some((source, operator)) = source else {
@@ -166,12 +168,13 @@ impl Endpoint {
                 }
                 request.extensions_mut().insert(source);
                 operator.map(|operator| request.extensions_mut().insert(operator));
-                // A WebSocket outlives the connection that it began as, and keeps its place.
+                // A WebSocket outlives the HTTP connection that it was upgraded from, so it must keep the
+                // permit.
                 request.extensions_mut().insert(place);
                 service.call(request).await
             }
         });
-        // An error ends the connection, and the user sees that.
+        // Errors can be ignored: they close the connection, which the client notices.
         let mut serving = tokio::spawn(serve_with_graceful_shutdown(stream, service, stopped));
         tokio::select! {
             _ = &mut serving => {}

@@ -12,7 +12,7 @@ use crate::mempool;
 use crate::storage::snapshots;
 
 impl Api {
-    /// The state of the validator: what RPC, metrics and readiness all go by.
+    /// Returns the validator's status, on which RPC, metrics and readiness are all based.
     pub(crate) fn view(&self) -> StatusView {
         let (heights, consensus) = (self.node.ledger.heights(), self.node.consensus.report());
         let connected = self.node.peers.connected().len() as u64 + u64::from(consensus.seat.is_some());
@@ -81,7 +81,8 @@ impl Api {
     fn rejoin(&self) -> RejoinView {
         let state = self.node.ledger.state();
         let now = self.node.clock.now().max(state.head().time);
-        // The pause that began with this validator's own accepted request is for the next validator.
+        // The waiting period that this validator's own accepted request started applies only to the next
+        // validator that rejoins.
         let is_accepted =
             |next: &wmall_ledger::NextSeats| next.rejoined.iter().any(|(key, _)| *key == self.key);
         let seats =

@@ -20,13 +20,13 @@ use wmall_proto::share::Bounds;
 use wmall_transport::{Reservation, Room};
 
 const MIB: u64 = 1 << 20;
-/// Unread bytes of all clients and of one client. The largest response has 64 MiB.
+/// Limits on the unread response bytes, in total and per client. The largest response is 64 MiB.
 const BYTES: Bounds = Bounds { room: 256 * MIB, most: 80 * MIB, kept: 64 * MIB, first: MIB, reserve: 0 };
-/// The unread bytes, or responses, at which a connection's further requests wait in its socket.
+/// A connection's requests are not read while it has this many unread response bytes, or unread responses.
 const BACKLOG_BYTES: usize = 1 << 20;
 const BACKLOG_RESPONSES: usize = 1024;
 const STALL: Duration = Duration::from_secs(20);
-/// Large responses that may be under construction, in all and for one connection.
+/// Maximum number of large responses being built concurrently: in total, and per connection.
 const BUILDING: usize = 8;
 const BUILDING_EACH: usize = 2;
 /// The error for a response that does not fit.
@@ -54,7 +54,7 @@ impl Budget {
         }
     }
 
-    /// Opens the account of a new connection. Needs a tokio runtime.
+    /// Starts tracking the unread responses of a new connection. Needs a tokio runtime.
     pub(super) fn connection(&self) -> Arc<Unread> {
         let queue = Queue {
             client: Client::Connection(self.connections.fetch_add(1, Ordering::Relaxed)),
@@ -74,7 +74,7 @@ impl Budget {
 /// The unread responses of one connection.
 pub(super) struct Unread {
     budget: Room<Client>,
-    /// The permits of this connection, and of all connections.
+    /// Permits for building large responses: this connection's, and the global ones.
     building: [Arc<Semaphore>; 2],
     queue: Mutex<Queue>,
 }

@@ -1,13 +1,13 @@
-//! Batches of transactions on disk: stored before this validator votes for a block with them, and removed
-//! once consensus lets them go and their blocks are durable.
+//! The batch log: stores a batch of transactions before this validator votes for a block that contains it. A
+//! batch is removed once consensus has released it and its block is durable.
 //!
-//! A batch is open while a transaction of it may still take effect. Open ones are in memory as well, up to
-//! [`MEMORY_BYTES`]: a validator that is behind has thousands. The others wait for their blocks to be
-//! archived, which may take as long as the store is away. They are read again where a peer or a block asks
-//! for them.
+//! A batch is *open* while one of its transactions may still take effect. Open batches are also cached in
+//! memory, up to [`MEMORY_BYTES`], because a lagging validator can have thousands of them. Closed batches
+//! stay on disk until their blocks are archived, which can take as long as a store outage lasts. They are
+//! read back when a peer or a block needs them.
 //!
-//! A segment of the journal goes when no batch in it is wanted any more. After a restart the others come
-//! back, and consensus lets them go again.
+//! A journal segment is deleted when all of its batches have been removed. Removed batches in other segments
+//! reappear after a restart, and consensus releases them again.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
@@ -21,14 +21,15 @@ use wmall_rbft::{Batch, ChainId, Digest, Message};
 use super::block_log::{log_error, options};
 use crate::error::RunError;
 
-/// Journal kind of a batch. Its meta is the digest.
+/// Journal record kind of a batch. The record's metadata is the batch digest.
 const BATCH: u8 = 1;
 const SEGMENT_BYTES: u64 = 64 << 20;
 const QUEUE_BYTES: usize = 256 << 20;
-/// Bytes of open batches that stay in memory. With their decoded transactions they take twice as many.
+/// Maximum encoded size of the open batches cached in memory. Their decoded transactions double the memory
+/// used.
 const MEMORY_BYTES: usize = 32 << 20;
 
-/// A batch, and its transactions.
+/// A batch with its decoded transactions.
 #[derive(Debug, Clone)]
 pub(crate) struct HeldBatch {
     pub(crate) batch: Batch,
@@ -36,14 +37,14 @@ pub(crate) struct HeldBatch {
 }
 
 impl HeldBatch {
-    /// Decodes a batch whose transactions were checked when it came.
+    /// Decodes a batch whose transactions were already verified on receipt.
     pub(crate) fn new(batch: Batch) -> Result<Self, Malformed> {
         let transactions = read_batch(&batch.payload)?;
         Ok(Self { batch, transactions })
     }
 }
 
-/// Where a batch is in the journal.
+/// Location of a batch in the journal.
 #[derive(Debug, Clone, Copy)]
 struct Place {
     segment: u64,
@@ -51,7 +52,7 @@ struct Place {
     length: usize,
 }
 
-/// A batch on disk, with its content as long as that is in memory.
+/// A batch on disk, with its content if that is cached.
 #[derive(Clone)]
 struct Stored {
     place: Place,
@@ -62,7 +63,7 @@ struct Stored {
     id_prefixes: Option<Arc<[u64]>>,
 }
 
-/// An encoded message that the streams to several peers hold.
+/// An encoded message that is shared by the streams to several peers.
 struct SharedMessage(Arc<Vec<u8>>);
 
 impl SharedMessage {
@@ -89,18 +90,18 @@ impl Stored {
 
 #[derive(Default)]
 struct Table {
-    /// The batches on disk.
+    /// All batches on disk, by digest.
     stored: BTreeMap<Digest, Stored>,
-    /// Bytes of those whose content is in memory.
+    /// Total encoded size of the cached batches, in bytes.
     in_memory: usize,
-    /// Wanted batches by segment.
+    /// Number of live batches in each journal segment.
     segments: BTreeMap<u64, usize>,
-    /// Counts batches on their way to the disk, by the segment that was the newest when they set out. They
-    /// may come to lie in it or in a later one.
+    /// Number of writes in flight, keyed by the segment that was newest when each write began. The batch may
+    /// end up in that segment or in a later one.
     storing: BTreeMap<u64, usize>,
 }
 
-/// The log.
+/// Durable storage for batches, with a cache of the open ones.
 pub(crate) struct BatchLog {
     journal: Journal,
     table: Arc<Mutex<Table>>,
@@ -112,14 +113,14 @@ fn lock(table: &Mutex<Table>) -> MutexGuard<'_, Table> {
 
 impl Table {
     fn insert(&mut self, digest: Digest, stored: Stored) {
-        // One that was dropped, and came again, is in two segments; the later one counts.
+        // A batch that was removed and received again is in two segments. The later copy wins.
         self.remove(&digest);
         self.in_memory += stored.bytes_in_memory();
         *self.segments.entry(stored.place.segment).or_default() += 1;
         self.stored.insert(digest, stored);
     }
 
-    /// Opens a batch with its content, which stays in memory if there is room; or closes it.
+    /// Marks a batch as open and caches its content if it fits. With `None`, closes the batch and evicts it.
     fn set_content(&mut self, digest: &Digest, content: Option<Arc<HeldBatch>>) {
         let Some(stored) = self.stored.get_mut(digest) else { return };
         lower(&mut self.in_memory, stored.bytes_in_memory());
@@ -148,7 +149,7 @@ impl Table {
 }
 
 impl BatchLog {
-    /// Opens the log. The contents of its batches stay on disk.
+    /// Opens the log and indexes its batches, without loading their contents.
     pub(crate) fn open(disk: Arc<dyn Disk>, chain: &ChainId) -> Result<Self, RunError> {
         let mut table = Table::default();
         let options = options(chain, "batches", SEGMENT_BYTES, QUEUE_BYTES);
@@ -163,7 +164,8 @@ impl BatchLog {
         Ok(Self { journal, table: Arc::new(Mutex::new(table)) })
     }
 
-    /// Stores a batch of this digest, whose transactions were checked; `done` is called once it is durable.
+    /// Stores a batch whose transactions have been verified. Calls `done` once the batch is durable or the
+    /// write has failed.
     pub(crate) fn store(
         &self,
         digest: Digest,
@@ -172,19 +174,19 @@ impl BatchLog {
     ) {
         let (table, meta, payload) = (self.table.clone(), digest.0.to_vec(), Bytes::from(encode(&batch)));
         let length = payload.len();
-        // It is seldom read again.
+        // Batches are rarely read back from disk.
         let record = Record { kind: BATCH, meta, payload: vec![payload], cold: true, ..Record::default() };
         let newest = self.newest();
         *lock(&table).storing.entry(newest).or_default() += 1;
         self.journal.append(vec![record], move |written| {
-            // Decoded here, on the journal's thread: consensus has better things to do.
+            // Decode on the journal's thread, to keep the work off the consensus task.
             let held = written.map(|positions| (positions.first().copied(), HeldBatch::new(batch)));
             let outcome = held.map(|(position, held)| match held {
                 Ok(held) => {
                     let position = position.unwrap_or(Position { segment: 0, offset: 0 });
                     let payload = Journal::payload_offset(position, digest.0.len());
                     let place = Place { segment: position.segment, payload, length };
-                    // The engine looks at it next, and then says whether it stays in memory.
+                    // The consensus engine inspects the batch next, and then decides whether it stays cached.
                     lock(&table).insert(digest, Stored::new(place, Some(Arc::new(held))));
                 }
                 Err(error) => tracing::error!(%error, "cannot decode a batch that was already verified"),
@@ -203,26 +205,26 @@ impl BatchLog {
         lock(&self.table).stored.contains_key(digest)
     }
 
-    /// A batch that is on disk, with its transactions.
+    /// Returns a stored batch with its transactions, from the cache or from disk.
     pub(crate) fn get(&self, digest: &Digest) -> Option<Arc<HeldBatch>> {
         let Stored { place, content, .. } = self.stored(digest)?;
-        // Its transactions were checked when it came.
+        // The transactions were verified on receipt.
         content.or_else(|| HeldBatch::new(self.read(digest, place)?).ok().map(Arc::new))
     }
 
-    /// A batch that is on disk, as the message that brings it to a peer.
+    /// Returns a stored batch, encoded as a message for a peer. May read from disk.
     pub(crate) fn message(&self, digest: &Digest) -> Option<Bytes> {
         let from_disk = || Some(self.share(digest, &self.read(digest, self.stored(digest)?.place)?));
         self.message_in_memory(digest).or_else(from_disk)
     }
 
-    /// That message, if it takes no read of the disk.
+    /// Like [`Self::message`], but returns `None` instead of reading from disk.
     pub(crate) fn message_in_memory(&self, digest: &Digest) -> Option<Bytes> {
         let Stored { content, message, .. } = self.stored(digest)?;
         message.upgrade().map(SharedMessage::bytes).or_else(|| Some(self.share(digest, &content?.batch)))
     }
 
-    /// Encodes a message, which all peers share as long as it is on its way to one of them.
+    /// Encodes a batch as a message. All peers share the one copy for as long as a send is in flight.
     fn share(&self, digest: &Digest, batch: &Batch) -> Bytes {
         let message = Arc::new(Message::encode_batch(batch));
         if let Some(stored) = lock(&self.table).stored.get_mut(digest) {
@@ -231,7 +233,7 @@ impl BatchLog {
         SharedMessage::bytes(message)
     }
 
-    /// The bytes that a batch has on disk.
+    /// Returns the size of a batch on disk, in bytes.
     pub(crate) fn length(&self, digest: &Digest) -> Option<usize> {
         Some(self.stored(digest)?.place.length)
     }
@@ -254,12 +256,12 @@ impl BatchLog {
             .ok()
     }
 
-    /// All batches on disk.
+    /// Returns the digests of all batches on disk.
     pub(crate) fn all(&self) -> Vec<Digest> {
         lock(&self.table).stored.keys().copied().collect()
     }
 
-    /// The batches of which a transaction may still take effect.
+    /// Returns the digests of the open batches: those with a transaction that may still take effect.
     pub(crate) fn open_ones(&self) -> Vec<Digest> {
         lock(&self.table)
             .stored
@@ -287,18 +289,19 @@ impl BatchLog {
         })
     }
 
-    /// Notes that a batch is open, and keeps its content in memory if there is room.
+    /// Marks a batch as open, and caches its content if it fits.
     pub(crate) fn load(&self, digest: &Digest, held: Arc<HeldBatch>) {
         lock(&self.table).set_content(digest, Some(held));
     }
 
-    /// Lets go of contents in memory: none of their transactions takes effect any more.
+    /// Closes batches and evicts them from the cache, because none of their transactions can take effect any
+    /// more.
     pub(crate) fn unload(&self, digests: &[Digest]) {
         let mut table = lock(&self.table);
         digests.iter().for_each(|digest| table.set_content(digest, None));
     }
 
-    /// Lets batches go, and with the last one of a segment its file.
+    /// Removes batches, and deletes the old journal segments that no longer hold a live batch.
     pub(crate) fn remove(&self, digests: &[Digest]) {
         let mut table = lock(&self.table);
         digests.iter().for_each(|digest| table.remove(digest));

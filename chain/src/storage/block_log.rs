@@ -1,8 +1,8 @@
-//! The block log: every block in the form in which it will be archived, and an index over it.
+//! The block log: stores every block in the form in which it will be archived, with an index.
 //!
-//! The journal is the truth, and the index a view: block by height, and the full subtrees of the tree over
-//! all block hashes, from which any block proves itself. Deliberately absent: certificates and views, which
-//! differ between validators.
+//! The journal is the source of truth. The index is derived from it. It maps heights to blocks, and holds the
+//! complete subtrees of the history tree (the Merkle tree over all block hashes), from which a proof for any
+//! block can be built. Certificates and view numbers are not stored, because they differ between validators.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -24,23 +24,24 @@ use wmall_runtime::view::{Buffered, LsmStore};
 
 use crate::error::RunError;
 
-/// Journal kind of a block. Its meta is the height and the hash.
+/// Journal record kind of a block. The record's metadata is the block's height and hash.
 const BLOCK: u8 = 1;
 const META: usize = 8 + 32;
 const SEGMENT_BYTES: u64 = 128 << 20;
 const QUEUE_BYTES: usize = 256 << 20;
-/// Keys of the index.
+/// Index keys: the prefixes for block positions and for subtree roots, and the key of the journal position at
+/// which replay starts.
 const PLACES: u8 = b'b';
 const SUBTREES: u8 = b's';
 const REPLAY_FROM: &[u8] = b"r";
-/// Is there once the index has all that comes before the journal.
+/// Index key that is set once the index has the history that precedes the journal.
 const WHOLE: &[u8] = b"w";
-/// The file with the first block that is kept.
+/// Name of the file that records the height of the first retained block.
 const FIRST: &str = "first-block";
-/// Keys of the index that are read or written at once.
+/// Maximum number of index keys in one scan or write.
 const AT_ONCE: usize = 10_000;
 
-/// The place of a block in the journal.
+/// Location of a block in the journal, with the block's hash.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 struct BlockPosition {
     segment: u64,
@@ -49,7 +50,7 @@ struct BlockPosition {
     hash: Digest,
 }
 
-/// A block on its way to the disk.
+/// A block append in flight. Complete it with [`BlockLog::finish`].
 pub(crate) struct Appending {
     height: u64,
     hash: Digest,
@@ -57,16 +58,16 @@ pub(crate) struct Appending {
     written: Written,
 }
 
-/// The outcome of a write.
+/// State of a block's journal write.
 enum Written {
-    /// The log had the block already.
+    /// The log already had the block, so nothing was written.
     Known,
     Awaited(Receiver<Result<Vec<Position>, AppendError>>),
     Ended(Result<Vec<Position>, AppendError>),
 }
 
 impl Appending {
-    /// Whether it need not be waited for.
+    /// Whether the write has completed, so that [`BlockLog::finish`] will not wait for it.
     pub(crate) fn is_written(&mut self) -> bool {
         if let Written::Awaited(written) = &self.written
             && let Ok(outcome) = written.try_recv()
@@ -77,12 +78,12 @@ impl Appending {
     }
 }
 
-/// The log.
+/// Durable storage for blocks, with lookup by height and Merkle proofs.
 pub(crate) struct BlockLog {
     directory: PathBuf,
     journal: Journal,
     index: Box<dyn Store>,
-    /// The first block that is kept. Older ones may still be in the journal.
+    /// Height of the first retained block. Older blocks may still be in the journal.
     first: AtomicU64,
 }
 
@@ -95,7 +96,7 @@ fn height_of(place_key: &[u8]) -> Option<Sequence> {
     Some(Sequence(u64::from_be_bytes(*height)))
 }
 
-/// Enters the subtrees over these leaves.
+/// Builds the history tree over `leaves`, starting at leaf 0, and writes its complete subtrees to the index.
 fn learn(index: &dyn Store, leaves: impl Iterator<Item = Digest>) -> Result<(), StoreError> {
     let (mut builder, mut changes) = (TreeBuilder::default(), Changes::new());
     for leaf in leaves {
@@ -115,7 +116,7 @@ fn subtree_key((level, index): SubtreeId) -> Vec<u8> {
 
 struct IndexSubtrees<'a> {
     index: &'a dyn Store,
-    /// Changes that are not written yet.
+    /// Pending changes, which take precedence over the index.
     changes: &'a Changes,
 }
 
@@ -132,7 +133,7 @@ impl Subtrees for IndexSubtrees<'_> {
     }
 }
 
-/// Notes a block, and that the replay may begin with it. One that is known already changes nothing.
+/// Adds a block to the index, and makes it the starting point of the next replay. Idempotent.
 fn enter(
     index: &dyn Store,
     (height, place): (u64, BlockPosition),
@@ -152,8 +153,10 @@ fn enter(
 }
 
 impl BlockLog {
-    /// Opens the log, and brings its index up to date, which is in the validator's folder. An index that is
-    /// made anew begins with the leaves of `history`: those of blocks that the log may have no more.
+    /// Opens the log and brings its index, which is in the data directory, up to date.
+    ///
+    /// If the index must be rebuilt, it starts from the leaves that `history` returns. These cover blocks
+    /// that may have been pruned from the log.
     pub(crate) fn open<I: Iterator<Item = Digest>>(
         directory: &Path,
         disk: Arc<dyn Disk>,
@@ -179,7 +182,7 @@ impl BlockLog {
             index.apply(&Changes::from([(WHOLE.to_vec(), Some(Vec::new()))]))?;
             index.flush();
         }
-        // The chain's id is number 0 of the tree.
+        // The chain id is leaf 0 of the history tree.
         let root = grow(&IndexSubtrees { index: &*index, changes: &Changes::new() }, 0, &chain.0)?;
         index
             .apply(&root.into_iter().map(|(id, root)| (subtree_key(id), Some(root.0.to_vec()))).collect())?;
@@ -190,7 +193,8 @@ impl BlockLog {
         };
         let journal = Journal::open(disk, options, |found| {
             let (height, place) = place_of(&found).ok_or("record is not a block")?;
-            // The one before it found no room when both were written. It comes again, and this one behind it.
+            // The previous block's write failed for lack of space, and this one's succeeded. Skip this block:
+            // both will be appended again, in order.
             let before = index.get(&subtree_key((0, height.saturating_sub(1)))).map_err(|e| e.to_string())?;
             if before.is_none() {
                 return Ok(());
@@ -201,21 +205,24 @@ impl BlockLog {
         Ok(Self { directory: directory.to_path_buf(), journal, index, first: AtomicU64::new(first) })
     }
 
-    /// Has the log go on behind a block that it does not have, by the leaves up to there. Older blocks are
-    /// let go of: between them and the next one others would be missing.
+    /// Makes the log continue after block `last`, which it does not have. `leaves` is the history up to that
+    /// block.
+    ///
+    /// Drops all older blocks, because the log must not have gaps.
     pub(crate) fn begin_behind(
         &self,
         last: Sequence,
         leaves: impl Iterator<Item = Digest>,
     ) -> Result<(), RunError> {
         learn(&*self.index, leaves)?;
-        // The next block builds on them, and a journal that has it must find them after a kill.
+        // The next block builds on these subtrees. They must be durable before it is, or replay after a crash
+        // would not find them.
         self.index.flush();
         self.index.failed().map_or(Ok(()), Err)?;
         self.keep_from(last.next())
     }
 
-    /// Notes durably that older blocks are not kept, and forgets where they are.
+    /// Durably records the first retained block, and removes the positions of older blocks from the index.
     fn keep_from(&self, first: Sequence) -> Result<(), RunError> {
         let text = format!("{}\n", first.0);
         let noted = write_durably(&self.directory, FIRST, text.as_bytes(), 0o644);
@@ -232,7 +239,7 @@ impl BlockLog {
         }
     }
 
-    /// Hands out the leaves of the tree over the chain's id and all blocks up to this one.
+    /// Passes the leaves of the history tree to `take`, in order: the chain id, then blocks 1 to `last`.
     pub(crate) fn each_leaf(
         &self,
         last: Sequence,
@@ -257,7 +264,7 @@ impl BlockLog {
         Ok(())
     }
 
-    /// Whether this is the hash of the block of a height, also of one that is not here any more.
+    /// Whether `hash` is the hash of the block at `height`. Also works for pruned blocks.
     pub(crate) fn is_hash_of(&self, height: Sequence, hash: &Digest) -> Result<bool, StateError> {
         Ok(self.leaf(height)? == leaf(hash))
     }
@@ -267,21 +274,21 @@ impl BlockLog {
         IndexSubtrees { index: &*self.index, changes: &Changes::new() }.subtree((0, height.0))
     }
 
-    /// The first block that is kept; all later ones are here.
+    /// Returns the height of the first retained block. The log has no gaps from there on.
     pub(crate) fn first(&self) -> Sequence {
         Sequence(self.first.load(Ordering::Relaxed))
     }
 
-    /// Whether the log goes on behind this block: it has it, or has let go of it.
+    /// Whether the log extends to `height`: it either has that block or starts after it.
     pub(crate) fn reaches(&self, height: Sequence) -> Result<bool, StoreError> {
         Ok(height < self.first() || self.place(height.0)?.is_some())
     }
 
-    /// Lets go of the blocks before this one. Their hashes stay, and with them their proofs.
+    /// Prunes the blocks below `before`. Their leaves stay in the history tree, so they can still be proven.
     pub(crate) fn prune(&self, before: Sequence) -> Result<(), RunError> {
         let Some(place) = self.place(before.0)? else { return Ok(()) };
         self.keep_from(before)?;
-        // The next start can't have the hashes of these from the journal any more.
+        // Flush first: the next start cannot recover the hashes of pruned blocks from the journal.
         self.index.flush();
         self.index.failed().map_or(Ok(()), Err)?;
         let retired = self.journal.retire_below(place.segment);
@@ -295,13 +302,13 @@ impl BlockLog {
         Ok(self.index.get(&place_key(height))?.and_then(|bytes| decode(&bytes).ok()))
     }
 
-    /// The hash of a block.
+    /// Returns the hash of the block at `height`, or `None` if the log does not have that block.
     pub(crate) fn hash(&self, height: u64) -> Result<Option<Digest>, StoreError> {
         Ok(self.place(height)?.map(|place| place.hash))
     }
 
-    /// Appends the block behind the last one. It is part of the log after [`Self::finish`]. One that is there
-    /// already, after a restart, is left as it is.
+    /// Starts appending the next block, which becomes part of the log with [`Self::finish`]. Writes nothing
+    /// if the log already has the block, as happens after a restart.
     pub(crate) fn begin(&self, block: &StoredBlock) -> Result<Appending, RunError> {
         let (height, hash) = (block.header.sequence.0, block.header.hash());
         if self.hash(height)? == Some(hash) {
@@ -312,13 +319,13 @@ impl BlockLog {
         let record = Record { kind: BLOCK, meta, payload: vec![payload], ..Record::default() };
         let (sender, written) = channel();
         self.journal.append(vec![record], move |outcome| {
-            // A receiver that is gone has given up on the answer.
+            // A send fails only if the caller no longer waits for the result.
             let _ = sender.send(outcome);
         });
         Ok(Appending { height, hash, length, written: Written::Awaited(written) })
     }
 
-    /// Waits until a block is durable, and enters it in the index. Blocks have to be finished in their order.
+    /// Waits until a block is durable, then adds it to the index. Blocks must be finished in order of height.
     pub(crate) fn finish(&self, appending: Appending) -> Result<(), RunError> {
         let Appending { height, hash, length, written } = appending;
         let outcome = match written {
@@ -333,7 +340,7 @@ impl BlockLog {
         Ok(enter(&*self.index, (height, place), position)?)
     }
 
-    /// Reads a block; none beyond the last.
+    /// Reads the block at `height`. Returns `None` if it has been pruned or has not been appended yet.
     pub(crate) fn read(&self, height: Sequence) -> Result<Option<StoredBlock>, StateError> {
         let failed = |e: &dyn std::fmt::Display| StateError(format!("cannot read block {height}: {e}"));
         let Some(place) = self.place(height.0).map_err(|e| failed(&e))? else { return Ok(None) };
@@ -350,13 +357,13 @@ impl BlockLog {
         frontier_at(&IndexSubtrees { index: &*self.index, changes: &Changes::new() }, height.0)
     }
 
-    /// The way from a block's hash to the history root of a later checkpoint.
+    /// Returns the Merkle path from the block at `height` to the history root of `checkpoint`.
     pub(crate) fn prove(&self, height: u64, checkpoint: Sequence) -> Result<Vec<Digest>, StateError> {
         let subtrees = IndexSubtrees { index: &*self.index, changes: &Changes::new() };
         wmall_ledger::prove_block(&subtrees, height, checkpoint.0 + 1)
     }
 
-    /// Writes the index out, so that the next start has less to replay.
+    /// Flushes the index, so that the next start has less to replay.
     pub(crate) fn flush(&self) {
         self.index.flush();
     }
@@ -370,7 +377,7 @@ fn place_of(found: &Found<'_>) -> Option<(u64, BlockPosition)> {
         .then_some((u64::from_le_bytes(*height), BlockPosition { segment, payload, length, hash }))
 }
 
-/// Options of one of the validator's journals.
+/// Returns the journal options for the vote, batch or block log.
 pub(crate) fn options(chain: &ChainId, log: &str, segment_bytes: u64, queue_bytes: usize) -> Options {
     let identity = blake3::hash(&[&chain.0.0[..], log.as_bytes()].concat());
     let identity = identity.as_bytes().first_chunk().copied().unwrap_or_default();
@@ -431,7 +438,8 @@ mod tests {
         let write = |log: &BlockLog, height| log.finish(log.begin(&block(height)).unwrap()).unwrap();
         let blocks = open();
         (1..=2).for_each(|height| write(&blocks, height));
-        // The process stops when it hears of the third one, with these on the disk.
+        // Simulate a failed write of block 3: the process stops when it sees the error, with later blocks
+        // already on disk.
         (4..=7).for_each(|height| drop(blocks.begin(&block(height)).unwrap()));
         drop(blocks);
         let blocks = open();

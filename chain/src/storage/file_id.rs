@@ -1,4 +1,4 @@
-//! The bytes and the name that a file of the archive has in the store: validators compute both themselves.
+//! Computes the stored bytes and the file id of an archive file. Each validator derives both locally.
 
 use std::io::{Error, Read, Result};
 
@@ -7,13 +7,14 @@ use wmall_archive::CHUNK_SIZE;
 use wmall_manifest::{Chunker, Manifest};
 use wmall_proto::{ChunkId, FileId};
 
-/// Turns the bytes of a file into those that the store keeps: the same, until channels are encrypted. All
-/// validators have to come to one result, since they know a file by its id (docs/adr/0036).
+/// Converts a file's content to the bytes that the store keeps. This is the identity function, and the place
+/// for encryption of channels. It must be deterministic, because validators recognise a file by its id
+/// (docs/adr/0036).
 pub(crate) fn seal<B>(bytes: B) -> B {
     bytes
 }
 
-/// The id of a file with this content.
+/// Computes the id that the store gives a file with this content.
 pub(crate) fn file_id(content: impl Read) -> Result<FileId> {
     let mut from = seal(content);
     let (mut chunker, mut chunks) = (Chunker::new(CHUNK_SIZE), Vec::new());

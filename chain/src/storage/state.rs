@@ -1,6 +1,8 @@
-//! The state of the chain. The pages of the last stable checkpoint are in a view on disk; the blocks above it
-//! change a layer in memory, one for each checkpoint to come. So the view is always that of a checkpoint that
-//! a quorum has signed, and can be built anew from the blocks.
+//! The chain's state: a state database on disk, with the changes of recent blocks in memory.
+//!
+//! The database holds the trie pages of the last stable checkpoint. Later blocks change in-memory layers, one
+//! for each checkpoint that is not stable yet. The database therefore holds only final state, and can be
+//! rebuilt from the blocks.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -16,19 +18,19 @@ use wmall_rbft::{Certificate, Digest, Epoch, Sequence, Time};
 use super::upper_pages::UpperPages;
 use crate::error::RunError;
 
-/// Keys of the view: pages, the block that they are behind, the last checkpoint, and those that name the
-/// validators of a next epoch.
+/// Keys of the state database: trie pages (`PAGES`), the last block applied to them (`HEAD`), the last stable
+/// checkpoint (`STABLE`), and the checkpoints that name the next epoch's validators (`EPOCHS`).
 const PAGES: u8 = b'p';
 const HEAD: &[u8] = b"H";
-/// The head as releases knew it that can't read pages with shortcuts. They find none, and build the state
-/// anew.
+/// Key of the head in older releases, which cannot read pages with shortcuts. It is deleted when the head is
+/// written, so those releases find no head and rebuild the state.
 const FORMER_HEAD: &[u8] = b"h";
 const STABLE: &[u8] = b"c";
 const EPOCHS: u8 = b'e';
-/// Former checkpoints that are kept in memory.
+/// Number of previous stable checkpoints that are kept in memory.
 const FORMER: usize = 64;
 
-/// The last block of a state.
+/// The last block applied to a state.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Head {
     pub(crate) sequence: Sequence,
@@ -37,24 +39,24 @@ pub(crate) struct Head {
     pub(crate) epoch: Epoch,
 }
 
-/// The pages that changed up to a checkpoint that is not stable yet.
+/// The pages that changed between the previous checkpoint and one that is not stable yet.
 struct Layer {
     head: Head,
     checkpoint: Checkpoint,
     pages: BTreeMap<PageId, Option<Vec<u8>>>,
 }
 
-/// The state.
+/// The state after the last executed block.
 pub(crate) struct LedgerState {
     store: Box<dyn Freeze>,
     upper: UpperPages,
-    /// In the order of their checkpoints.
+    /// One layer for each checkpoint that is not stable yet, oldest first.
     layers: VecDeque<Layer>,
-    /// Writes since the last of them.
+    /// Writes since the newest checkpoint.
     recent: Writes,
     head: Head,
     stable: Option<CertifiedCheckpoint>,
-    /// Checkpoints that were stable before it, for peers that are told of one and ask a moment later.
+    /// Previous stable checkpoints, for peers that learn of a checkpoint and request it shortly afterwards.
     former: VecDeque<Checkpoint>,
 }
 
@@ -79,23 +81,23 @@ fn set_head(changes: &mut Changes, head: &Head) {
     changes.insert(FORMER_HEAD.to_vec(), None);
 }
 
-/// The pages on disk alone: those of the stable checkpoint.
+/// The pages in the state database, without the in-memory layers: the state of the stable checkpoint.
 struct StablePages<'a>(&'a dyn Store);
 
-/// A stable state as it was at a moment, to be read while the chain goes on.
+/// A point-in-time copy of the stable state, which can be read while the chain keeps running.
 pub(crate) struct FrozenState {
     pub(crate) checkpoint: CertifiedCheckpoint,
-    /// The ends of the epochs before that of the checkpoint, in order.
+    /// The last checkpoint of each earlier epoch, in order.
     pub(crate) ends: Vec<CertifiedCheckpoint>,
-    /// In the order of their keys, page by page.
+    /// The state's leaves in key order, one page at a time.
     pub(crate) leaves: Box<dyn Iterator<Item = Result<Vec<Leaf>, StateError>> + Send>,
 }
 
-/// A state that is being built from its leaves, beside the present one.
+/// A replacement state that is being built from leaves, next to the current one.
 pub(crate) struct NewState(Box<dyn Store>);
 
 impl NewState {
-    /// Adds leaves that are not there yet.
+    /// Inserts leaves whose keys are not present yet.
     pub(crate) fn add(&self, leaves: Vec<Leaf>) -> Result<(), StateError> {
         let writes: Writes = leaves.into_iter().map(|(key, value)| (key, Some(value))).collect();
         let pages = update(&StablePages(&*self.0), &writes)?.pages;
@@ -128,7 +130,8 @@ impl State for LedgerState {
 }
 
 impl LedgerState {
-    /// Opens a view; an empty one begins with the genesis, over what `inherit` puts there first.
+    /// Opens the state database. An empty one is initialised by calling `inherit`, which adds a predecessor
+    /// chain's state, and then applying the genesis.
     pub(crate) fn open(
         store: Box<dyn Freeze>,
         genesis: &Genesis,
@@ -162,22 +165,22 @@ impl LedgerState {
         Self { store, upper: UpperPages::default(), layers, recent: Writes::new(), head, stable, former }
     }
 
-    /// The last block that is in it.
+    /// Returns the last block applied to the state.
     pub(crate) fn head(&self) -> &Head {
         &self.head
     }
 
-    /// The last checkpoint that is stable.
+    /// Returns the newest stable checkpoint.
     pub(crate) fn stable(&self) -> Option<&CertifiedCheckpoint> {
         self.stable.as_ref()
     }
 
-    /// Whether it is the state of a checkpoint that a quorum has signed, and of no later block.
+    /// Whether the state is exactly at a certified checkpoint, with no later block applied.
     pub(crate) fn is_certified(&self) -> bool {
         self.stable.as_ref().is_some_and(|stable| stable.checkpoint.sequence == self.head.sequence)
     }
 
-    /// The epoch of the next block.
+    /// Returns the epoch of the next block.
     pub(crate) fn next_block_epoch(&self) -> Epoch {
         let has_ended =
             self.is_certified() && self.stable().is_some_and(CertifiedCheckpoint::is_last_of_its_epoch);
@@ -200,19 +203,21 @@ impl LedgerState {
         }
     }
 
-    /// The newest checkpoint of an epoch that names the validators of the next one.
+    /// Returns the newest certified checkpoint of `epoch` that names the next epoch's validators, in encoded
+    /// form.
     pub(crate) fn end_of(&self, epoch: Epoch) -> Result<Option<Vec<u8>>, StateError> {
         self.store.get(&epoch_key(epoch)).map_err(unreadable)
     }
 
-    /// The newest checkpoints of all epochs that name the validators of the next one.
+    /// Returns, for each epoch, the newest certified checkpoint that names the next epoch's validators.
     pub(crate) fn ends(&self) -> Result<Vec<CertifiedCheckpoint>, StateError> {
         let ends = self.store.scan(&[EPOCHS], None, usize::MAX).map_err(unreadable)?;
         let damaged = |e: wmall_ledger::Malformed| StateError(e.to_string());
         ends.iter().map(|(_, bytes)| decode(bytes).map_err(damaged)).collect()
     }
 
-    /// The state of the stable checkpoint. None before the first one.
+    /// Returns a point-in-time copy of the stable checkpoint's state, or `None` before the first stable
+    /// checkpoint.
     pub(crate) fn freeze(&self) -> Result<Option<FrozenState>, StateError> {
         let Some(checkpoint) = self.stable.clone() else { return Ok(None) };
         let epoch = checkpoint.checkpoint.epoch;
@@ -222,12 +227,12 @@ impl LedgerState {
         Ok(Some(FrozenState { checkpoint, ends, leaves }))
     }
 
-    /// An empty state beside this one.
+    /// Creates an empty state next to this one, to be filled and passed to [`Self::replace`].
     pub(crate) fn begin_new(&self) -> Result<NewState, StateError> {
         self.store.beside().map(NewState).map_err(unreadable)
     }
 
-    /// Puts a state that was built in the place of this one: that of a certified checkpoint.
+    /// Replaces this state with `new`, after checking that its root matches the certified checkpoint.
     pub(crate) fn replace(
         &mut self,
         new: NewState,
@@ -258,12 +263,12 @@ impl LedgerState {
         Ok(())
     }
 
-    /// Removes what a replaced state has left, which may take a while.
+    /// Deletes the files of a replaced state. This can be slow.
     pub(crate) fn tidy(&self) {
         self.store.tidy();
     }
 
-    /// The body of a checkpoint: one that will be stable, one of the last that were, or the end of an epoch.
+    /// Returns the checkpoint at `sequence` if it is not stable yet, was stable recently, or ends an epoch.
     pub(crate) fn checkpoint(&self, sequence: Sequence) -> Result<Option<Checkpoint>, StateError> {
         let above = self.layers.iter().map(|layer| &layer.checkpoint);
         let stable = self.stable.iter().map(|stable| &stable.checkpoint);
@@ -273,8 +278,8 @@ impl LedgerState {
         Ok(self.ends()?.into_iter().map(|end| end.checkpoint).find(|c| c.sequence == sequence))
     }
 
-    /// Adds a block's writes. Returns the digest that stands for the state behind it: at a boundary the
-    /// checkpoint's, elsewhere the block's hash.
+    /// Applies a block's writes. Returns the digest that identifies the resulting state: the checkpoint's
+    /// digest at a checkpoint boundary, otherwise the block's hash.
     pub(crate) fn add(
         &mut self,
         header: &Header,
@@ -296,7 +301,7 @@ impl LedgerState {
         Ok(digest)
     }
 
-    /// Writes the pages of a checkpoint that has become stable, in one atomic step.
+    /// Atomically writes the pages of a checkpoint that has become stable to the state database.
     pub(crate) fn make_stable(&mut self, certificate: &Certificate) -> Result<(), StoreError> {
         let sequence = certificate.vote.sequence;
         let Some(last) = self.layers.iter().position(|layer| layer.head.sequence == sequence) else {
@@ -304,7 +309,7 @@ impl LedgerState {
         };
         let mut changes = Changes::new();
         let mut newest = None;
-        // The process ends if they can't be written, so nothing asks for them any more.
+        // The layers can be drained before the write, because the process exits if the write fails.
         for Layer { head, checkpoint, pages } in self.layers.drain(..=last) {
             self.upper.note(&pages);
             changes.append(&mut to_changes(pages));
@@ -325,10 +330,12 @@ impl LedgerState {
         Ok(())
     }
 
-    /// Writes the pages of checkpoints that are part of the chain and whose own certificates never came here:
-    /// while many blocks are fetched, memory must not hold them all.
+    /// Writes all layers but the newest to the state database, without their certificates.
+    ///
+    /// This bounds memory during catch-up, when the blocks are proven to be part of the chain but no
+    /// certificates arrive for the intermediate checkpoints.
     pub(crate) fn settle(&mut self) -> Result<(), StoreError> {
-        // The newest may be the one whose certificate is about to come.
+        // Keep the newest layer, because its certificate may be about to arrive.
         let Some(newest) = self.layers.pop_back() else { return Ok(()) };
         let mut changes = Changes::new();
         for Layer { head, pages, .. } in self.layers.drain(..) {
@@ -341,8 +348,8 @@ impl LedgerState {
         Ok(())
     }
 
-    /// Reads holdings of an account under the stable checkpoint, or in the genesis before there is one: at
-    /// most so many, behind that of one asset.
+    /// Reads up to `max` holdings of an account, starting after the asset `after`. Uses the stable
+    /// checkpoint's state, or the genesis state if there is no checkpoint yet.
     pub(crate) fn holdings(
         &self,
         account: &AccountId,
@@ -352,7 +359,7 @@ impl LedgerState {
         PagedState(&StablePages(&*self.store)).holdings(account, after, max)
     }
 
-    /// Proves all that an account has under the stable checkpoint.
+    /// Proves all entries of an account in the stable checkpoint's state.
     pub(crate) fn prove(&self, account: &AccountId) -> Result<AccountProof, StateError> {
         PagedState(&StablePages(&*self.store)).prove(account)
     }
@@ -372,13 +379,13 @@ impl LedgerState {
         PagedState(&StablePages(&*self.store)).prove_key(key)
     }
 
-    /// Adds a leaf that no block has written, as a fault of memory would.
+    /// Adds a leaf that no block wrote, to simulate memory corruption.
     #[cfg(test)]
     pub(crate) fn spoil(&mut self) {
         self.recent.insert([7; 32], Some(vec![7]));
     }
 
-    /// Writes the view out, so that the next start has less to replay.
+    /// Flushes the state database, so that the next start has less to replay.
     pub(crate) fn flush(&self) {
         self.store.flush();
     }

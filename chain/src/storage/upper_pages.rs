@@ -1,20 +1,20 @@
-//! The pages next to the state's root, in memory: every read passes them on its way to a leaf.
+//! Caches the top levels of the state trie in memory, because every read passes through them.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{PoisonError, RwLock};
 
 use wmall_ledger::{PageId, Pages, StateError, is_inner};
 
-/// Levels that are kept: at most 69,905 pages without leaves, of some 50 MiB. A state of up to 30 million
-/// keys has its leaves right below them.
+/// Number of cached levels: at most 69,905 inner pages, about 50 MiB. In a state of up to 30 million keys,
+/// the leaves are directly below these levels.
 const LEVELS: u8 = 5;
 
-/// Those of the state on disk that were read or written.
+/// A cache of the inner pages near the root of the on-disk state trie, filled as pages are read or written.
 #[derive(Default)]
 pub struct UpperPages(RwLock<HashMap<PageId, Vec<u8>>>);
 
 impl UpperPages {
-    /// A page, from memory or from where all pages are.
+    /// Returns a page from the cache, or reads it from `all`.
     pub fn page(&self, id: &PageId, all: &dyn Pages) -> Result<Option<Vec<u8>>, StateError> {
         if id.depth() >= LEVELS {
             return all.page(id);
@@ -29,7 +29,7 @@ impl UpperPages {
         Ok(page)
     }
 
-    /// Takes note of pages that are about to be written.
+    /// Updates the cache with pages that are about to be written to disk.
     pub fn note(&mut self, pages: &BTreeMap<PageId, Option<Vec<u8>>>) {
         let upper = self.0.get_mut().unwrap_or_else(PoisonError::into_inner);
         for (id, page) in pages.iter().filter(|(id, _)| id.depth() < LEVELS) {

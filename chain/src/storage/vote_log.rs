@@ -1,10 +1,11 @@
-//! The vote log: every promise of this validator, durable before a peer hears of it.
+//! The vote log: makes each vote of this validator durable before it is sent to a peer.
 //!
-//! Once the log is long it is written anew as the fewest records that lead to the same memory, in one append.
-//! Only when all of them are durable, with the mark behind them, do the old ones go: a crash in between
-//! leaves the old records in force.
+//! A long log is compacted: one append writes the fewest records that reproduce the same consensus state,
+//! followed by an end marker. The old records are deleted only when all of these are durable, so after a
+//! crash in between they still apply.
 //!
-//! Each record names the key whose promise it is, so another validator's log is never taken for this one's.
+//! Each record carries its validator's public key, so another validator's log is never mistaken for this
+//! one's.
 
 use std::sync::Arc;
 
@@ -15,46 +16,48 @@ use wmall_rbft::{ChainId, Durable, Nonce, PublicKey, Record, ValidatorSet, View}
 use super::block_log::{log_error, options, write_error};
 use crate::error::RunError;
 
-/// Its folder, in that of the validator.
+/// Subdirectory of the data directory that holds the vote log.
 pub(crate) const DIRECTORY: &str = "votes";
-/// Journal kinds: a record as it came; one of a compacted log; the mark behind those.
+/// Journal record kinds: an ordinary record (`VOTE`), a record written by compaction (`COMPACTED`), and the
+/// marker that completes a compaction (`END`).
 const VOTE: u8 = 1;
 const COMPACTED: u8 = 2;
 const END: u8 = 3;
 
 const SEGMENT_BYTES: u64 = 64 << 20;
-/// Bytes of the volume that the other logs leave free: the next segment of this one, and some for the views.
+/// Free space, in bytes, that the other logs leave on the volume: the vote log's next segment, plus some for
+/// the state database and the indexes.
 pub(crate) const RESERVE_BYTES: u64 = SEGMENT_BYTES + (16 << 20);
 const QUEUE_BYTES: usize = 256 << 20;
-/// Bytes of records after which the log is compacted.
+/// Bytes of records written after which the log is compacted.
 const COMPACT_AFTER: u64 = 128 << 20;
 
-/// The log, and the sum of what it holds.
+/// The vote log, with the consensus state that its records add up to.
 pub(crate) struct VoteLog {
     journal: Arc<Journal>,
     owner: PublicKey,
     durable: Durable,
-    /// Bytes since the last compaction.
+    /// Bytes written since the last compaction.
     written: u64,
 }
 
-/// The content of a log when it was opened.
+/// Whose votes a log contained when it was opened.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Held {
-    /// No record.
+    /// The log is empty.
     Nothing,
-    /// Promises of this key.
+    /// All records belong to this validator's key.
     Own,
-    /// Promises of another key.
+    /// At least one record belongs to another key.
     Foreign,
 }
 
-/// Reads records back, and finds the memory that they lead to.
+/// Rebuilds the durable consensus state from the log's records.
 struct Replay {
-    /// The validators that the chain began with: every memory starts from them.
+    /// The genesis validator set, from which every replay starts.
     first: ValidatorSet,
     durable: Durable,
-    /// Records of a compacted log whose end has not come yet.
+    /// The state built from a compaction whose end marker has not been read yet.
     compacted: Option<Durable>,
 }
 
@@ -69,7 +72,7 @@ impl Replay {
         let record = Record::decode(payload).map_err(|e| e.to_string())?;
         match kind {
             VOTE => {
-                // The end of what went before it never came.
+                // Discard any preceding compaction that was interrupted before its end marker.
                 self.compacted = None;
                 self.durable.apply(&record);
             }
@@ -83,7 +86,7 @@ impl Replay {
 }
 
 impl VoteLog {
-    /// Opens the log of this key.
+    /// Opens and replays the log of the validator with key `owner`. Also returns whose votes it contained.
     pub(crate) fn open(
         disk: Arc<dyn Disk>,
         (chain, owner): (&ChainId, PublicKey),
@@ -97,7 +100,7 @@ impl VoteLog {
         let journal = Journal::open(disk, options, |found| {
             let payload = found.read_payload(&*reader).map_err(|e| e.to_string())?;
             written += u64::from(found.payload_length);
-            // Records of earlier releases name no key.
+            // Records written by older releases carry no key.
             let is_own = found.meta.is_empty() || found.meta == owner;
             held = if is_own && held != Held::Foreign { Held::Own } else { Held::Foreign };
             replay.add(found.kind, &payload)
@@ -106,12 +109,12 @@ impl VoteLog {
         Ok((Self { journal, owner, durable: replay.durable, written }, held))
     }
 
-    /// The sum of all records, durable or on their way.
+    /// Returns the state that results from all appended records, including those that are not durable yet.
     pub(crate) fn durable(&self) -> &Durable {
         &self.durable
     }
 
-    /// Appends records; `done` is called once they are durable.
+    /// Appends records. Calls `done` once they are durable or the write has failed.
     pub(crate) fn append(
         &mut self,
         records: &[Record],
@@ -126,8 +129,8 @@ impl VoteLog {
         }
     }
 
-    /// Appends records, and waits until they are durable, with all before them: for a start, where no peer
-    /// waits.
+    /// Appends records, and blocks until they and all earlier records are durable. Meant for start-up, when
+    /// no peer is waiting.
     pub(crate) fn append_and_wait(&mut self, records: &[Record]) -> Result<(), RunError> {
         records.iter().for_each(|record| self.durable.apply(record));
         let entries = records.iter().map(|record| self.entry(VOTE, record.encode())).collect();
@@ -135,11 +138,11 @@ impl VoteLog {
         written.map(|_| ()).map_err(|e| write_error("votes", &e))
     }
 
-    /// Durably discards everything above the stable checkpoint, including a loss of votes. `rejoining` is the
-    /// nonce of a rejoin request that the chain has already accepted.
+    /// Durably discards all votes above the stable checkpoint, and clears the record that votes were lost.
+    /// `rejoining` is the nonce of a rejoin request that the chain has already accepted.
     ///
-    /// The validator moves to a view that all validators derive from the checkpoint's height. That view is above
-    /// every earlier one, so votes in lost logs and in backups cannot conflict with new votes.
+    /// The validator moves to a view that all validators derive from the checkpoint's height. That view is
+    /// above every earlier one, so votes in lost logs and in backups cannot conflict with new votes.
     pub(crate) fn discard_votes(&mut self, rejoining: Option<Nonce>) -> Result<(), RunError> {
         let resumed = View(self.durable.low().next().0.saturating_mul(1 << 16));
         let Durable { view, new_view, accepted, prepared, committed, amnesia, .. } = &mut self.durable;
@@ -149,22 +152,22 @@ impl VoteLog {
         written.map(|_| ()).map_err(|e| write_error("votes", &e))
     }
 
-    /// Returns the entries that replace all earlier ones.
+    /// Returns the journal entries of a compaction, which replace all earlier entries.
     fn compacted(&self) -> Vec<Entry> {
         let records = self.durable.records();
         let entries = records.iter().map(|record| self.entry(COMPACTED, record.encode()));
         entries.chain([self.entry(END, Vec::new())]).collect()
     }
 
-    /// Writes the log anew, and lets the old records go once the new ones are durable.
+    /// Compacts the log, and deletes the old segments once the new records are durable.
     fn compact(&mut self) {
         self.written = 0;
         let entries = self.compacted();
         let journal = Arc::downgrade(&self.journal);
         self.journal.append(entries, move |written| {
-            // A failure fences the journal, and the next append says so.
+            // A failure fences the journal, so the next append reports it.
             let Some(first) = written.ok().and_then(|positions| positions.first().copied()) else { return };
-            // Not on the writer's own thread: a removal waits for the disk.
+            // Deleting segments blocks on the disk, so keep it off the journal's writer thread.
             std::thread::spawn(move || {
                 if let Some(journal) = journal.upgrade()
                     && let Err(error) = journal.retire_below(first.segment)
@@ -190,8 +193,7 @@ mod tests {
 
     const CHAIN: ChainId = ChainId(Digest([1; 32]));
 
-    /// A log that is written anew has the same memory, also if the power fails behind it or amid it; and the
-    /// old segments go.
+    /// A compacted log replays to the same state, even if the power fails during or after compaction.
     #[test]
     fn a_compacted_log_leads_to_the_same_memory() {
         let keys = (0..4).map(|_| KeyFile::generate().unwrap().public()).collect();
@@ -200,7 +202,7 @@ mod tests {
         for round in 0..8 {
             let (mut log, _) = VoteLog::open(Arc::new(disk.clone()), (&CHAIN, [1; 32]), &set).unwrap();
             assert_eq!(log.durable().view, View(round));
-            // As if that many bytes had been written.
+            // Force a compaction on the next append.
             log.written = COMPACT_AFTER;
             let records = [
                 Record::View { epoch: Epoch(0), view: View(round + 1) },

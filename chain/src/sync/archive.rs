@@ -1,10 +1,11 @@
-//! Coming back by the archive: segments and tails of the store bring the state forward, and peers only the
-//! rest.
+//! Catches up from the archive: restores a snapshot and replays segments and tails, so that peers supply only
+//! the remaining blocks.
 //!
-//! The store proves content, and not that it is the chain's. So each segment is read twice: first all its
-//! hashes, up to a checkpoint that a quorum has signed; then, block by block, for execution. The validators
-//! who signed are known from the genesis on, by the ends of the epochs between. A file that does not prove
-//! itself costs that file, and the next candidate is tried. While one is executed, the next one comes.
+//! The store guarantees a file's integrity, but not that the file belongs to the chain. Each segment is
+//! therefore read twice: first to verify its hashes against a certified checkpoint, then block by block for
+//! execution. The signers are verified from the genesis, through the epoch records. A file that fails
+//! verification is skipped, and the next candidate is tried. The next segment is downloaded while the current
+//! one is executed.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -28,44 +29,46 @@ use crate::archive::proofs::{follow, read_proof};
 use crate::storage::ledger::Ledger;
 use crate::storage::snapshots::{Fetching, LocalSnapshot, NextFile};
 
-/// A gap of so many blocks is filled from the store; a peer has fewer in one answer.
+/// Lag, in blocks, from which the archive is used. A peer can deliver a smaller gap in about one response.
 const FAR: u64 = 256;
-/// A store that did not answer is left alone for so long.
+/// How long the archive is not used for catch-up after a failure.
 const AWAY: Duration = Duration::from_secs(60);
-/// How long the signatures for one checkpoint are looked for, and how long a snapshot that is one: others may
-/// have put junk without number there.
+/// Time limits for finding the certificate of one checkpoint (`PROVING`), and for finding a valid snapshot or
+/// checkpoint among the candidates (`CHOOSING`). A hostile validator may have added any number of invalid
+/// files.
 const PROVING: Duration = Duration::from_secs(60);
 const CHOOSING: Duration = Duration::from_secs(600);
 
-/// How far ahead a checkpoint has to be for the archive to be asked for blocks.
+/// How far ahead a checkpoint must be for blocks to be fetched from the archive.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Distance {
-    /// Many blocks: a peer has fewer in one answer.
+    /// Use the archive only for a large gap. Peers deliver a small one.
     Far,
-    /// Any: there may be no peer that has them.
+    /// Use the archive for any gap, because no peer may have the blocks.
     Any,
 }
 
-/// A checkpoint that a quorum has signed, the ends of all epochs before it, and a client that knows these.
+/// A certified checkpoint, the last checkpoints of all earlier epochs, and a light client that has followed
+/// them.
 type ProvenCheckpoint = (CertifiedCheckpoint, Vec<CertifiedCheckpoint>, LightClient);
 
-/// The archive as a source of blocks.
+/// The archive as a source of snapshots and blocks for catching up.
 pub(crate) struct Recovery {
     pub(super) rule: ArchiveRule,
     pub(super) store: ClientConfig,
     pub(super) directory: PathBuf,
-    /// Knows the validators of the genesis.
+    /// A light client that trusts the genesis validators.
     first: LightClient,
     known: Mutex<ArchiveMemory>,
 }
 
-/// Facts that were learnt of the archive.
+/// What earlier catch-up attempts have learnt about the archive.
 pub(super) struct ArchiveMemory {
-    /// Knows the validators up to the epoch of the last segment that was checked.
+    /// A light client that knows the validator sets up to the epoch of the last verified segment.
     pub(super) client: LightClient,
-    /// Files that are not what their names say.
+    /// Files whose content does not match their names.
     pub(super) invalid: NameSet,
-    /// The store was away: it is not asked again before.
+    /// After a failure, the earliest time at which to use the archive again.
     asked_from: Option<Instant>,
 }
 
@@ -81,15 +84,15 @@ impl Recovery {
         }
     }
 
-    /// Brings the state forward as far as the archive goes, at most to this block. Does nothing if that is
-    /// not far enough.
+    /// Advances the state as far as the archive reaches, up to block `wanted`. Does nothing if `wanted` is
+    /// closer than `least` requires.
     pub(crate) async fn advance(
         &self,
         (wanted, least): (Sequence, Distance),
         syncer: &Syncer,
     ) -> Result<(), ArchiveError> {
         let head = || syncer.ledger.state().head().sequence;
-        // The history that was found in the archive at start is taken from the archive.
+        // When adopting the history that was found in the archive at start, use the archive for any gap.
         let is_adopting = syncer.consensus.adopting().is_some();
         let least = match least {
             Distance::Far if !is_adopting => self.rule.blocks.min(FAR),
@@ -98,7 +101,8 @@ impl Recovery {
         if wanted.0.saturating_sub(head().0) < least {
             return Ok(());
         }
-        // One at a time. Otherwise a second call goes straight to the other validators.
+        // Only one call uses the archive at a time. Unless it is adopting, a concurrent call falls back to
+        // peers instead of waiting.
         let known = if is_adopting { Some(self.known.lock().await) } else { self.known.try_lock().ok() };
         let Some(mut known) = known else { return Ok(()) };
         if known.asked_from.is_some_and(|at| Instant::now() < at) {
@@ -115,19 +119,22 @@ impl Recovery {
         advanced
     }
 
-    /// Begins with the newest snapshot, in a folder that has nothing yet. Returns true if there was one.
+    /// Initialises an empty data directory from the archive's newest snapshot. Returns true if a snapshot was
+    /// restored.
     pub(crate) async fn begin(&self, syncer: &Syncer) -> Result<bool, ArchiveError> {
         let mut known = self.known.lock().await;
         let buckets = Buckets::open(&self.store, &syncer.ledger.chain).await?;
-        // How far the chain is, the others will say later.
+        // There is no upper bound, because the chain's height is learnt from peers only later.
         let restored = self.restore(&buckets, &mut known, Sequence(u64::MAX), syncer).await;
         buckets.close().await;
         restored
     }
 
-    /// The newest checkpoint of the present epoch that a quorum has signed, by the archive; that at the
-    /// epoch's end, if it has one. None if the state has come so far. More validators than may fail may have
-    /// lost everything: then no peer tells how the chain went on.
+    /// Returns the certificate of the current epoch's newest checkpoint in the archive, which is the epoch's
+    /// last if the epoch has ended. Returns `None` if the archive has none above the local head.
+    ///
+    /// This is needed if more than F validators have lost their data, because then no peer can report how the
+    /// chain continued.
     pub(crate) async fn newest_checkpoint(
         &self,
         ledger: &Ledger,
@@ -149,7 +156,7 @@ impl Recovery {
         next: Sequence,
         (buckets, invalid): (&Buckets, &NameSet),
     ) -> Result<Option<Certificate>, ArchiveError> {
-        // An epoch whose end is not there goes on.
+        // An epoch without a record in the archive is treated as still running.
         let ends = follow(Epoch(epoch.0 + 1), buckets, &mut self.first.clone()).await.unwrap_or_default();
         if let Some(end) = ends.into_iter().next_back().filter(|end| end.checkpoint.sequence >= next) {
             return Ok(Some(end.certificate));
@@ -175,7 +182,8 @@ impl Recovery {
         Ok(None)
     }
 
-    /// Puts the state of the newest snapshot in the place of this one, if that spares many blocks.
+    /// Replaces the state with the archive's newest valid snapshot, if that is far enough ahead to be
+    /// worthwhile. Returns true if it did.
     async fn restore(
         &self,
         buckets: &Buckets,
@@ -193,7 +201,7 @@ impl Recovery {
             if self.restore_one_of(&found, until, (buckets, known), syncer).await {
                 return Ok(true);
             }
-            // Older ones are behind as much junk as is tried at once.
+            // If the list was full and had invalid files, list again to reach the older snapshots.
             let has_more = found.len() >= MOST_NEWEST && known.invalid.len() > known_invalid;
             if !has_more || Instant::now() > until {
                 return Ok(false);
@@ -201,8 +209,8 @@ impl Recovery {
         }
     }
 
-    /// Takes the state of the newest of these snapshots that is one. Returns false if none is, or if none was
-    /// found to be one in time.
+    /// Tries the snapshots in `found`, newest first, until one is restored. Returns false if all fail or the
+    /// deadline `until` passes.
     async fn restore_one_of(
         &self,
         found: &[Placed],
@@ -222,7 +230,7 @@ impl Recovery {
                     known.client = client;
                     return true;
                 }
-                // An older one may be whole, whatever is wrong with this one.
+                // Whatever is wrong with this snapshot, an older one may be intact.
                 Err(error) => {
                     tracing::warn!(%name, %error, "skipping an unusable snapshot in the archive");
                     if error.is_for_good() {
@@ -243,7 +251,7 @@ impl Recovery {
         let index = SnapshotIndex::read(&buckets.read(name, MAX_INDEX).await?, &syncer.ledger.chain)?;
         let (checkpoint, ends, client) = self.checkpoint_at(name.last, buckets).await?;
         let offered = LocalSnapshot { index, checkpoint, ends };
-        // A full disk says nothing of the snapshot.
+        // A full local disk must not mark the snapshot as invalid.
         let judged = |why| match syncer.ledger.snapshots.check_room() {
             Ok(()) => ArchiveError::NotProven(why),
             Err(full) => ArchiveError::Io(full),
@@ -254,7 +262,7 @@ impl Recovery {
             syncer.status.record_fetching(fetching.progress());
             if let Err(error) = fetch_next(name, buckets, (&next, &mut fetching)).await {
                 syncer.ledger.snapshots.check_room()?;
-                // One file that is lost costs no more than that file.
+                // Fetch a lost file from a peer instead of abandoning the whole snapshot.
                 let other = fetch_from_any(&syncer.peers, (&next, &mut fetching)).await;
                 other.map_err(|_| error)?;
                 tracing::warn!(file = %next.file, "a snapshot file is unavailable in the archive; fetched it from a peer");
@@ -266,7 +274,7 @@ impl Recovery {
         Ok(client)
     }
 
-    /// The certified checkpoint of a height, with the ends of all epochs before it.
+    /// Finds and verifies the certified checkpoint at `height`, with the records of all earlier epochs.
     async fn checkpoint_at(
         &self,
         height: Sequence,
@@ -289,14 +297,15 @@ impl Recovery {
                 Ok(Some(found)) => return Ok(found),
                 Ok(None) => {}
                 Err(error) if error.is_for_good() => buckets.report(placed),
-                // The store may tell more at the next try.
+                // This error may be transient, so report it rather than a missing certificate.
                 Err(error) => failed = error,
             }
         }
         Err(failed)
     }
 
-    /// The checkpoint of a proof. None if the proof goes by a later checkpoint than its own height.
+    /// Reads and verifies the checkpoint in a certificate file. Returns `None` if the file proves its block
+    /// with a later checkpoint.
     async fn checkpoint_in(
         &self,
         name: &ArchiveName,
@@ -311,7 +320,7 @@ impl Recovery {
         Ok(Some((checkpoint, ends, client)))
     }
 
-    /// Looks for signatures of a quorum by which a block is the chain's.
+    /// Proves that a block is part of the chain, using a certificate from the archive.
     pub(super) async fn prove(
         &self,
         header: &Header,
@@ -322,7 +331,8 @@ impl Recovery {
             (ArchiveError::NotProven("the archive has no certificate for the segment".into()), None);
         let mut candidates = buckets.at(Kind::Checkpoint, header.sequence)?;
         while let Some(placed) = candidates.next().await? {
-            // A clone learns from a proof that may be made up, or by a far later checkpoint.
+            // Advance only a clone of the client: the proof may be forged, or may use a much later
+            // checkpoint.
             match self.prove_by(&placed.name, header, buckets, &mut client.clone()).await {
                 Ok(proven) => return Ok(proven),
                 Err(error) if error.is_for_good() => last = error,
@@ -345,7 +355,7 @@ impl Recovery {
     }
 }
 
-/// Fetches the next file of a snapshot, and checks it.
+/// Downloads the next file of a snapshot from the archive, and verifies it.
 async fn fetch_next(
     name: &ArchiveName,
     buckets: &Buckets,

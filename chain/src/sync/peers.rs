@@ -1,8 +1,8 @@
-//! Bringing the state to a certified checkpoint by snapshots and blocks of peers.
+//! Catches up to a certified checkpoint with snapshots and blocks from peers.
 //!
-//! The checkpoint's body comes first and has the digest that a quorum signed. Then each part of the blocks is
-//! proven by the way from its last hash to the history root in that body, before any of it is executed. So a
-//! peer that lies costs one answer, and another one is asked.
+//! The checkpoint is fetched first, and must match the digest that a quorum signed. Each run of blocks is
+//! then verified before it is executed, by the Merkle path from its last block to the checkpoint's history
+//! root. A lying peer therefore wastes only one response before the next peer is tried.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -18,17 +18,18 @@ use super::verifier::{Rejection, TrustedCheckpoint};
 use crate::network::{Peers, Request, Response};
 use crate::storage::snapshots::{Fetching, NextFile};
 
-/// Rounds over all peers before it is given up; consensus asks again.
+/// Number of passes over all peers before catch-up fails. Consensus then requests it again.
 const ROUNDS: usize = 20;
 const PAUSE: Duration = Duration::from_millis(250);
-/// How long the first peers are waited for. They refuse a validator while connections of its former process
-/// linger.
+/// How long to wait for the first peer to connect. Peers reject a restarted validator while the connections
+/// of its previous process linger.
 const FIRST_PEERS: Duration = Duration::from_secs(10);
-/// A peer that sends slower than this, in bytes a second, is given up after a while.
+/// Minimum transfer rate of a peer, in bytes per second. A slower peer is abandoned once it has been waited
+/// on for `PATIENCE`.
 const LEAST_PACE: u64 = 128 << 10;
 const PATIENCE: Duration = Duration::from_secs(30);
 
-/// The bytes that a peer has sent, and how long they were waited for.
+/// Measures a peer's transfer rate: the bytes received and the time spent waiting for them.
 #[derive(Default)]
 struct Pace {
     waited: Duration,
@@ -45,7 +46,8 @@ impl Pace {
     }
 }
 
-/// Fetches and executes all blocks up to a checkpoint.
+/// Fetches and executes all blocks up to the checkpoint of `certificate`, starting from a peer's snapshot if
+/// that is worthwhile.
 pub(crate) async fn sync_to(certificate: &Certificate, syncer: &Syncer) -> Result<(), String> {
     let _frame = Frame::enter("fetching from peers");
     let (Syncer { ledger, peers, .. }, wanted) = (syncer, certificate.vote.sequence);
@@ -56,7 +58,7 @@ pub(crate) async fn sync_to(certificate: &Certificate, syncer: &Syncer) -> Resul
             return Ok(());
         }
         let mut connected = peers.connected();
-        // Those that were of no use come last.
+        // Try the peers with the fewest failures first.
         connected.sort_by_key(|peer| failures.get(peer).copied());
         for peer in connected {
             if let Err(why) = restore_from(&peer, syncer).await {
@@ -81,7 +83,7 @@ pub(crate) async fn sync_to(certificate: &Certificate, syncer: &Syncer) -> Resul
     Err(last)
 }
 
-/// Writes a file of a snapshot that a peer has.
+/// Downloads a snapshot file from a peer to `next.path`, without verifying it.
 async fn fetch_file(peer: &PublicKey, peers: &Peers, next: &NextFile, pace: &mut Pace) -> Result<(), String> {
     let mut out = tokio::fs::File::create(&next.path).await.map_err(|e| e.to_string())?;
     let mut offset = 0;
@@ -105,7 +107,7 @@ async fn fetch_file(peer: &PublicKey, peers: &Peers, next: &NextFile, pace: &mut
     }
 }
 
-/// Fetches the next file of a snapshot from a peer, and checks it.
+/// Downloads the next file of a snapshot from a peer, and verifies it.
 async fn fetch_next(
     peer: &PublicKey,
     peers: &Peers,
@@ -119,8 +121,8 @@ async fn fetch_next(
     fetching.written().await
 }
 
-/// Fetches the next file of a snapshot from the first peer that has it. A validator that has just begun waits
-/// for the first ones a little.
+/// Downloads the next file of a snapshot from the first peer that has it. Waits up to [`FIRST_PEERS`] if no
+/// peer is connected yet.
 pub(crate) async fn fetch_from_any(
     peers: &Peers,
     (next, fetching): (&NextFile, &mut Fetching),
@@ -145,10 +147,10 @@ pub(crate) async fn fetch_from_any(
     Err(last)
 }
 
-/// Takes the newest snapshot of a peer, if that spares many blocks.
+/// Fetches and restores a peer's newest snapshot, if that is far enough ahead to be worthwhile.
 async fn restore_from(peer: &PublicKey, syncer: &Syncer) -> Result<(), String> {
     let Syncer { ledger, peers, executor, .. } = syncer;
-    // While one comes from the archive, blocks may come from here.
+    // If a restore from the archive holds the lock for too long, go on to fetch blocks from this peer.
     let Ok(_one) = tokio::time::timeout(PATIENCE, syncer.restoring.lock()).await else { return Ok(()) };
     let snapshots = ledger.snapshots.clone();
     let Response::Snapshot(offered) = peers.ask(peer, &Request::Snapshot).await? else { return Ok(()) };
@@ -192,7 +194,7 @@ async fn sync_from(peer: &PublicKey, certificate: &Certificate, syncer: &Syncer)
             Some((from, response)) if from == next.0 => response?,
             _ => ask(next.0).await?,
         };
-        // An empty block has its header.
+        // Count 1000 bytes for each header, so that empty blocks also count as progress.
         pace.add(waited, blocks.iter().map(|block| 1000 + block.payload_bytes() as u64).sum());
         let checked =
             trusted.prove_run(&ledger.chain, (next, &blocks), &path)?.check_extends(&blocks, ledger);
@@ -205,7 +207,7 @@ async fn sync_from(peer: &PublicKey, certificate: &Certificate, syncer: &Syncer)
         checked?;
         let (step, done, of) = ("executing blocks", next.0 - 1, vote.sequence.0);
         syncer.status.record_progress(Some(Progress { step, done, of }));
-        // The next ones come while these are executed.
+        // Fetch the next run of blocks while this one is executed.
         let behind = next.0 + blocks.len() as u64;
         let fetching = async { if behind <= vote.sequence.0 { Some(ask(behind).await) } else { None } };
         let (replayed, fetched) = tokio::join!(executor.replay(blocks), fetching);

@@ -1,4 +1,4 @@
-//! How far a validator that comes back has come, for people.
+//! Tracks the progress of catching up, for display to operators.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
@@ -40,26 +40,27 @@ impl SyncStatus {
     }
 }
 
-/// A step that may take long.
+/// The progress of one long-running step of catching up.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Progress {
     pub(crate) step: &'static str,
-    /// Parts or blocks that are done.
+    /// Number of snapshot files or blocks completed, out of `of`.
     pub(crate) done: u64,
     pub(crate) of: u64,
 }
 
-/// The present step, and how it goes.
+/// The current step, with what is needed to estimate its remaining time.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Step {
     pub(crate) now: Progress,
     begun: Instant,
-    /// Done when it was heard of first.
+    /// The value of `done` when the step was first reported.
     first: u64,
 }
 
 impl Step {
-    /// Goes on from what was known before.
+    /// Updates `before` with new progress. Restarts the estimate if the step has changed or progress has gone
+    /// backwards.
     pub(crate) fn after(before: Option<Self>, now: Progress) -> Self {
         match before.filter(|before| before.now.step == now.step && before.now.done <= now.done) {
             Some(before) => Self { now, ..before },
@@ -67,7 +68,8 @@ impl Step {
         }
     }
 
-    /// How long the rest takes, if it goes on as it did. None before anything is done.
+    /// Estimates the remaining time from the average rate so far. Returns `None` until there has been
+    /// progress.
     pub(crate) fn left(&self) -> Option<Duration> {
         let done = self.now.done.saturating_sub(self.first);
         let rest = self.now.of.saturating_sub(self.now.done);

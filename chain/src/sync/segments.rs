@@ -1,4 +1,5 @@
-//! Segments and tails of the archive, one after another: the next one comes while one is executed.
+//! Replays the archive's segments and tails in order, downloading the next one while the current one is
+//! executed.
 
 use std::fs::File;
 use std::io::{BufReader, Read};
@@ -23,16 +24,16 @@ use crate::archive::segments::{last_header, max_segment_bytes, next_file};
 use crate::fault_point::FaultPoint;
 use crate::storage::ledger::Ledger;
 
-/// Bytes of batches that are handed to the executor at once.
+/// Approximate size of the run of blocks that is passed to the executor in one call, in bytes.
 const AT_ONCE: usize = 8 << 20;
-/// How long one of them may take to come, and to be executed.
+/// Timeout for downloading one segment, and separately for executing it.
 const ONE_SEGMENT: Duration = Duration::from_secs(600);
-/// Segments that are passed over before the other validators are asked instead.
+/// Number of invalid segments after which catch-up falls back to peers.
 const MOST_FAILURES: usize = 3;
-/// The ending of files that have come and wait to be executed.
+/// File extension of downloaded segments that await execution.
 const FETCHED: &str = "fetched";
 
-/// A segment that has come: it is whole, and not proven yet.
+/// A downloaded segment that is internally consistent, but not yet proven to be part of the chain.
 struct Fetched {
     name: ArchiveName,
     path: PathBuf,
@@ -40,7 +41,8 @@ struct Fetched {
 }
 
 impl Recovery {
-    /// Executes segments and tails, as long as there is a next one.
+    /// Downloads and executes segments and tails until the state reaches `wanted` or the archive has no next
+    /// file.
     pub(super) async fn take_segments(
         &self,
         buckets: &Buckets,
@@ -69,7 +71,7 @@ impl Recovery {
                     let fetching =
                         self.fetch_next(buckets, invalid, (name.last.next(), wanted), &syncer.ledger);
                     tokio::pin!(executing, fetching);
-                    // One that fails waits for no other.
+                    // If execution fails, do not wait for the prefetch.
                     let (executed, next) = tokio::select! {
                         executed = &mut executing => (executed, None),
                         next = &mut fetching => (executing.await, Some(next)),
@@ -93,7 +95,7 @@ impl Recovery {
                     tracing::info!(%height, %wanted, "replayed blocks from the archive");
                 }
                 Err(error) => {
-                    // The segment behind it may not fit any more.
+                    // The prefetched segment may no longer start at the right block.
                     ahead = None;
                     invalid.pass_over(&name, error)?;
                     failures += 1;
@@ -102,7 +104,8 @@ impl Recovery {
         }
     }
 
-    /// Fetches and proves the blocks up to this one, and executes none: for benchmarks. Returns their bytes.
+    /// Downloads and proves the blocks up to `wanted` without executing them, for benchmarks. Returns the
+    /// bytes downloaded.
     #[cfg(feature = "testing")]
     pub(crate) async fn prove_all(&self, wanted: Sequence, ledger: &Ledger) -> Result<u64, ArchiveError> {
         let (buckets, invalid) = (Buckets::open(&self.store, &ledger.chain).await?, NameSet::default());
@@ -119,7 +122,8 @@ impl Recovery {
         Ok(bytes)
     }
 
-    /// Fetches what comes next, if all goes well. What does not is tried again in its turn, and judged then.
+    /// Prefetches the next segment. Errors are ignored: the segment is fetched again when it is needed, and
+    /// they are handled then.
     async fn fetch_next(
         &self,
         buckets: &Buckets,
@@ -134,7 +138,7 @@ impl Recovery {
         self.fetch(&name, buckets, ledger).await.ok()
     }
 
-    /// Removes what has come and was not executed. It may hold hundreds of megabytes.
+    /// Deletes downloaded segments that were not executed. They can take hundreds of megabytes.
     pub(super) fn tidy(&self) {
         let entries = std::fs::read_dir(&self.directory).into_iter().flatten().flatten();
         let fetched =
@@ -142,7 +146,7 @@ impl Recovery {
         fetched.for_each(|path| drop(std::fs::remove_file(path)));
     }
 
-    /// Fetches a segment and reads it through.
+    /// Downloads a segment, and checks that it is well formed and covers the range in its name.
     async fn fetch(
         &self,
         name: &ArchiveName,
@@ -160,7 +164,7 @@ impl Recovery {
         ledger: &Ledger,
     ) -> Result<Fetched, ArchiveError> {
         let _frame = Frame::enter("fetching a segment");
-        // One file may have several names, and another one is being read.
+        // The path includes the range, because the same file may be in use under another name.
         let ArchiveName { first, last, file, .. } = name;
         let path = self.directory.join(format!("{first}-{last}-{file}.{FETCHED}"));
         let max = max_segment_bytes(&self.rule, ledger.config.checkpoint_interval);
@@ -171,7 +175,7 @@ impl Recovery {
                 "the segment starts at block {first}, which does not match its name"
             )));
         }
-        // A full disk would stop the validator.
+        // Use at most half of the free space, because a full disk would stop the validator.
         let room = wmall_runtime::volume::free_bytes(&self.directory)? / 2;
         let chain = ledger.chain;
         let last =
@@ -185,8 +189,8 @@ impl Recovery {
         Ok(Fetched { name: *name, path, last })
     }
 
-    /// Looks for the proof of a segment, and has its blocks executed, up to the one that is wanted: an epoch
-    /// may end amid a segment, and consensus goes on from there.
+    /// Proves a segment, then executes its blocks up to `wanted`. It must not go further, because an epoch
+    /// can end inside a segment and consensus resumes from there.
     async fn execute(
         &self,
         (Fetched { path, last, .. }, wanted): (Fetched, Sequence),
@@ -197,7 +201,8 @@ impl Recovery {
         let _frame = Frame::enter("executing a segment");
         FaultPoint::SegmentFetched.reach();
         let proven = self.prove(&last, buckets, client).await?;
-        // No further than the segment is: older proofs come next.
+        // Advance the client only to the segment's epoch, not to its proof's: the next segments may have
+        // proofs from earlier epochs than that.
         follow(last.epoch, buckets, client).await?;
         let mut reader = SegmentReader::open(BufReader::new(File::open(&path)?), &syncer.ledger.chain)?;
         loop {

@@ -13,8 +13,8 @@ use crate::network::{Request, Response};
 use crate::status::ConsensusStatus;
 use crate::storage::ledger::Ledger;
 
-/// Bytes of blocks or of a file in one answer, unless a single block is longer. The slowest link that is of
-/// use (`peers.rs`) has to bring them within the request timeout.
+/// Size in bytes at which a response with blocks or file data is cut off. The last block may exceed it. The
+/// slowest accepted peer (see `peers.rs`) must be able to transfer this much within the request timeout.
 const RESPONSE_BYTES: usize = 2 << 20;
 
 const RESPONSE_BLOCKS: u64 = 256;
@@ -27,10 +27,10 @@ pub(crate) struct Server {
 }
 
 impl Server {
-    /// May read from disk.
+    /// Handles one request from a peer. May block on disk reads.
     pub(crate) fn respond(&self, request: Request, is_follower: bool) -> Response {
         match request {
-            // A state that no quorum has is of use to nobody.
+            // A validator that has diverged from the quorum must not serve its state.
             _ if self.consensus.is_diverged(&self.ledger) => Response::Nothing,
             Request::Checkpoint(sequence) => {
                 let found = self.ledger.state().checkpoint(sequence).ok().flatten();
@@ -43,7 +43,7 @@ impl Server {
                 })
             }
             Request::Submit(transactions) => {
-                // All followers together have one share of the mempool.
+                // All followers share one mempool quota.
                 let source = Source(is_follower.then(|| "validators without a seat".into()));
                 let taken = self.mempool.submit(&transactions, &source);
                 Response::Submitted(taken.iter().map(|response| response.retry_after_ms.is_some()).collect())

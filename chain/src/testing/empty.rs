@@ -1,4 +1,4 @@
-//! The parts of a validator that has nothing and hears of no other: for fuzzing and benchmarks.
+//! A validator with an empty ledger and no peers, for fuzzing and benchmarks.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -17,7 +17,7 @@ use crate::storage::ledger::Ledger;
 use crate::sync::Recovery;
 use crate::{InitOptions, RawConfig};
 
-/// The parts.
+/// A validator with an empty ledger and no peers. It does not run consensus.
 pub struct EmptyValidator {
     pub(super) api: Api,
     ledger: Arc<Ledger>,
@@ -25,7 +25,7 @@ pub struct EmptyValidator {
 }
 
 impl EmptyValidator {
-    /// A validator of this chain in an empty folder. Needs a tokio runtime around it.
+    /// Creates a validator for `genesis` in an empty directory. Must be called inside a tokio runtime.
     pub fn new(directory: &Path, genesis: &Genesis) -> Outcome<Self> {
         let address = ([127, 0, 0, 1], 0).into();
         let (key, data_dir) = (directory.join("key"), directory.join("data"));
@@ -38,8 +38,8 @@ impl EmptyValidator {
         Ok(Self { api, ledger: parts.ledger.clone(), rule: genesis.archive })
     }
 
-    /// Fetches and proves the archive up to a block as a recovery does, and executes nothing. Returns the
-    /// bytes of its segments.
+    /// Downloads and verifies the archive up to block `last` as catch-up does, but executes nothing. Returns
+    /// the total size of the segments in bytes.
     pub async fn prove_archive(&self, store: ClientConfig, last: Sequence) -> Outcome<u64> {
         let Self { ledger, rule, .. } = self;
         let archive = (rule.ok_or("the chain has no archive")?, store);

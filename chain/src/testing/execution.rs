@@ -1,4 +1,4 @@
-//! Executing the blocks of an archive apart from everything else: for benchmarks.
+//! Executes archived blocks in isolation, for benchmarks.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -10,9 +10,10 @@ use wmall_ledger::{Block, Genesis, Key, Writes, execute, read_batch, split_batch
 use super::Outcome;
 use crate::signatures::check_each;
 
-/// Executes blocks from the first one on, over a state in memory. Each has to lead to its own header. Returns
-/// how many transactions had an effect, and how long it took. With `checks` all signatures are checked
-/// before, as a validator does that gets a batch from another one.
+/// Executes blocks from block 1 on an in-memory state, and checks that each reproduces its header. Returns
+/// the number of transactions that took effect, and the elapsed time.
+///
+/// With `checks`, all signatures are verified first, as a validator does for a batch from a peer.
 pub fn execute_blocks(genesis: &Genesis, blocks: &[StoredBlock], checks: bool) -> Outcome<(u64, Duration)> {
     let (chain, mut state) = (genesis.id(), BTreeMap::<Key, Vec<u8>>::new());
     let apply = |state: &mut BTreeMap<Key, Vec<u8>>, writes: Writes| {

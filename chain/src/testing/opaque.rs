@@ -1,8 +1,8 @@
-//! A validator that makes its own load of opaque transactions: for the benchmark of consensus and its logs.
+//! A validator that generates its own load of opaque transactions, to benchmark consensus and its logs.
 //!
-//! An opaque transaction is 512 bytes that are neither signed nor executed. Many travel in one envelope: a
-//! transaction for a module that does not exist. So pool, peers, consensus and all three logs run as they
-//! always do, fsync included. Deliberately absent: the interface for users.
+//! An opaque transaction is 512 bytes that are neither signed nor executed. Many are packed into one
+//! *envelope*: a real transaction for a module that does not exist. The mempool, the network, consensus and
+//! all three logs run as usual, including fsync. The load bypasses the RPC server.
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
@@ -19,14 +19,16 @@ use crate::node::parts::Parts;
 use crate::node::run::run_on;
 use crate::node::start::real_disks;
 
-/// Opaque transactions of an envelope.
+/// Number of opaque transactions in one envelope.
 pub const OPAQUE_AT_ONCE: usize = 126;
 const OPAQUE_BYTES: usize = 512;
-/// Envelopes that fill a batch. They are submitted together.
+/// Number of envelopes that fill a batch. They are submitted together.
 const OF_A_BATCH: usize = 4;
 
-/// Runs a validator until it fails, with so many envelopes in no block yet, and those of a batch at least.
-/// `ordered` hears of each how long it took from the pool into a durable block.
+/// Runs a validator until it fails, keeping up to `under_way` envelopes in flight. The limit is raised to one
+/// batch if it is lower.
+///
+/// Calls `ordered` with each envelope's latency from the mempool to a durable block.
 pub async fn run_with_opaque_load(config: Config, under_way: usize, ordered: fn(Duration)) -> Outcome<()> {
     let ((inside, parts), disks) = (oneshot::channel(), real_disks(&config.raw.data_dir));
     let running = run_on(config, disks, Shutdown::new(), inside);
@@ -62,7 +64,7 @@ async fn load(parts: &Parts, under_way: usize, ordered: fn(Duration)) -> Outcome
     }
 }
 
-/// Each envelope has a sender of its own, so none waits for the nonce of another.
+/// Builds an envelope. Each has its own sender, so that none waits for another's nonce.
 fn envelope(parts: &Parts) -> Outcome<Vec<u8>> {
     let body = Body { module: u16::MAX, payload: vec![7; OPAQUE_AT_ONCE * OPAQUE_BYTES] };
     let (key, until) = (KeyFile::generate()?, parts.clock.now().0 + 600_000);

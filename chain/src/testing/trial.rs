@@ -1,4 +1,4 @@
-//! A state of any size without a chain, and its snapshots: for benchmarks.
+//! Builds a state of any size without running a chain, to benchmark snapshots.
 
 use std::iter::Empty;
 use std::path::{Path, PathBuf};
@@ -16,10 +16,10 @@ use crate::storage::block_log::BlockLog;
 use crate::storage::snapshots::{Snapshots, take};
 use crate::storage::state::LedgerState;
 
-/// Leaves that are added at once.
+/// Number of leaves that are added in one write.
 const AT_ONCE: usize = 100_000;
 
-/// The state behind the first block of a chain that has only this one, and its snapshot.
+/// The state of a chain with a single block, for taking and restoring a snapshot.
 pub struct SnapshotTrial {
     genesis: Genesis,
     state: LedgerState,
@@ -28,8 +28,8 @@ pub struct SnapshotTrial {
 }
 
 impl SnapshotTrial {
-    /// Builds a state of these leaves, beside those of the genesis, in an empty folder. They are fastest to
-    /// add in the order of their keys.
+    /// Builds a state from `leaves` and the genesis in an empty directory. This is fastest if the leaves are
+    /// sorted by key.
     pub fn new(directory: &Path, genesis: Genesis, leaves: impl Iterator<Item = Leaf>) -> Outcome<Self> {
         let snapshots = Arc::new(Snapshots::open(&directory.join("snapshots"), 1)?);
         let disk = Arc::new(RealDisk::open(directory.join("blocks"))?);
@@ -63,7 +63,7 @@ impl SnapshotTrial {
         Ok(Self { genesis, state, blocks, snapshots })
     }
 
-    /// Takes the snapshot. Returns its files.
+    /// Takes the snapshot, and returns the ids and paths of its files.
     pub fn take(&self) -> Outcome<Vec<(FileId, PathBuf)>> {
         take(
             &self.snapshots,
@@ -74,7 +74,8 @@ impl SnapshotTrial {
         Ok(snapshot.files().map(|file| (file, self.snapshots.path(&file))).collect())
     }
 
-    /// Builds the state anew from its snapshot, of which every part has to prove itself.
+    /// Rebuilds the state from the snapshot in `directory`, which receives the new state database. Every part
+    /// is verified.
     pub fn restore(&self, directory: &Path) -> Outcome<()> {
         let store = Box::new(Buffered::new(LsmStore::create_anew(directory)?));
         let mut state = LedgerState::open(store, &self.genesis, |_| Ok(()))?;

@@ -1,4 +1,4 @@
-//! Validators that do not know their old votes: the log is gone, damaged, or from elsewhere.
+//! Tests of validators that have lost their votes: the vote log is missing, corrupt or copied from elsewhere.
 
 use wmall_chain_runtime::duties;
 use wmall_ledger::Transaction;
@@ -6,8 +6,8 @@ use wmall_rbft::Nonce;
 
 use super::*;
 
-/// A validator that has lost everything but its key votes again once an epoch has begun in which its old
-/// votes are void.
+/// A validator that has lost everything but its key votes again in a new epoch, in which its old votes are
+/// void.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_wiped_validator_rejoins() {
     let mut chain = Chain::new(4);
@@ -25,7 +25,8 @@ async fn a_wiped_validator_rejoins() {
     }
     for i in 0..4 {
         chain.stop(i).await;
-        // Views are built anew from the blocks, with the proof of who validates.
+        // The state database and the indexes are rebuilt from the blocks, including the proof of the
+        // validator set.
         for view in ["state", "index", "transactions"] {
             std::fs::remove_dir_all(chain.data(i).join(view)).unwrap();
         }
@@ -43,7 +44,7 @@ async fn a_wiped_validator_rejoins() {
     }
 }
 
-/// A log of votes with a rotten byte is as good as none: the validator has forgotten them, and rejoins.
+/// A vote log with a corrupt byte is treated as lost, so the validator rejoins.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_validator_with_a_damaged_log_of_votes_rejoins() {
     let mut chain = Chain::new(4);
@@ -84,7 +85,8 @@ fn a_log_of_votes_that_was_brought_from_elsewhere_is_as_good_as_none() {
     assert!(has_forgotten(2), "the log is a copy, in a new folder");
 }
 
-/// Only a process without the key's votes asks to rejoin, so there are two of them.
+/// Only a process that lacks the key's votes asks to rejoin, so such a request shows that a second process
+/// uses the key.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_validator_stops_when_another_process_rejoins_with_its_key() {
     let mut chain = Chain::new(4);

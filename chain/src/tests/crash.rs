@@ -1,5 +1,6 @@
-//! The power fails, or the disk does, at any operation of a validator's logs: it stops, and what the disk has
-//! then is enough to go on with. A vote that was sent and is not there would show, since the others have it.
+//! Injects power and disk failures at arbitrary operations of a validator's logs. The validator must stop,
+//! and recover from what is on disk. A vote that was sent but not logged would be detected, because the other
+//! validators have it.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -12,7 +13,7 @@ use super::*;
 use crate::network::lying;
 use crate::node::start::Disks;
 
-/// A log's folder on the disk that all logs share, so that they fail together.
+/// One log's directory on a simulated disk. All logs share the disk, so that they fail together.
 struct Folder(SimDisk, &'static str);
 
 impl Folder {
@@ -49,12 +50,12 @@ impl Disk for Folder {
 }
 
 impl Chain {
-    /// Waits until a validator votes, or has ended. Returns whether it votes.
+    /// Waits until validator `i` votes or exits. Returns true if it votes.
     async fn is_back(&self, i: usize) -> bool {
         let url = format!("ws://{}", self.rpc(i));
         let deadline = tokio::time::Instant::now() + LONG;
         while !self.running[i].as_ref().unwrap().task.is_finished() {
-            // One that ends meanwhile may leave a call unanswered.
+            // A validator that exits meanwhile may never respond, so use a short timeout.
             let client = WsClientBuilder::default().request_timeout(Duration::from_secs(1)).build(&url).await;
             if let Ok(client) = client
                 && client.status().await.is_ok_and(|status| status.state == "active")
@@ -80,7 +81,8 @@ async fn a_validator_comes_back_whenever_its_disk_fails() {
     chain.disks[3] = Some(disk.clone());
     (0..4).for_each(|i| chain.start(i));
     chain.put(0, 0..3).await;
-    // The others need not wait for it, and a disk that fails while its logs are opened is another test's.
+    // The others can make progress without validator 3, so wait for it. Another test covers disk failures
+    // while the logs are opened.
     chain.wait(3, "it has begun", |s| s.state == "active").await;
     let kinds =
         [(Fault::PowerCut, Crash::Tear), (Fault::IoError, Crash::Drop), (Fault::Full, Crash::Reorder)];
@@ -88,7 +90,8 @@ async fn a_validator_comes_back_whenever_its_disk_fails() {
     for round in 0..std::env::var("WMALL_ROUNDS").map_or(3, |n| n.parse::<u64>().unwrap()) {
         let (fault, crash) = kinds[round as usize % kinds.len()];
         while chain.running[3].as_ref().is_some_and(|running| !running.task.is_finished()) {
-            // Not always the same operation: marks are written again with the next batch, and fail unnoticed.
+            // Vary the failing operation: a failed sync marker goes unnoticed, since the marker is written
+            // again with the next batch.
             disk.fail_at(disk.operations() + 1 + nonce % 17, fault);
             chain.put(round as usize % 3, nonce..nonce + 2).await;
             nonce += 2;
@@ -98,7 +101,7 @@ async fn a_validator_comes_back_whenever_its_disk_fails() {
         disk = disk.crash(crash, round);
         chain.disks[3] = Some(disk.clone());
         if round % 2 == 0 {
-            // Views are built anew from the logs.
+            // The state database and the block index are rebuilt from the logs.
             std::fs::remove_dir_all(chain.data(3).join("state")).unwrap();
             std::fs::remove_dir_all(chain.data(3).join("index")).unwrap();
         }
@@ -106,7 +109,7 @@ async fn a_validator_comes_back_whenever_its_disk_fails() {
         chain.start(3);
         chain.wait(3, "it is back", |s| s.state == "active" && s.final_height >= height).await;
     }
-    // None of these was a loss of memory, after which it would have had to rejoin.
+    // No failure lost votes. Otherwise the validator would have had to rejoin in a new epoch.
     chain.wait(3, "it is in the first epoch", |s| s.epoch == 0).await;
     chain.put(3, nonce..nonce + 3).await;
     for i in 0..4 {
@@ -114,8 +117,8 @@ async fn a_validator_comes_back_whenever_its_disk_fails() {
     }
 }
 
-/// A validator that has lost everything takes the state and the blocks of the others, each of whom lies
-/// before telling the truth. The power fails at more and more operations on the way, until it votes again.
+/// A wiped validator fetches the state and the blocks from peers, each of which lies before it responds
+/// correctly. The power fails at a later operation in each round, until the validator votes again.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_recovery_goes_on_wherever_the_power_failed() {
     const SNAPSHOT: u64 = 20;

@@ -1,4 +1,4 @@
-//! Which peers without a seat may read the chain and relay transactions.
+//! Tests of which followers may read the chain and relay transactions.
 
 use super::*;
 

@@ -1,5 +1,6 @@
-//! The golden chain through a validator's own logs, pages and execution, with consensus left out. Nothing
-//! runs beside it, so the operations of the disk can be counted, and the power can fail at each of them.
+//! Runs the golden chain (a fixed reference chain) through a validator's logs, state database and execution,
+//! without consensus. Nothing runs concurrently, so disk operations can be counted and the power can be cut
+//! at each one.
 
 use std::ops::RangeInclusive;
 
@@ -13,10 +14,10 @@ use wmall_rbft::{
 use super::*;
 use crate::node::start::Opened;
 
-/// The digest of the checkpoint behind block 200. It covers the hash of every block.
+/// Digest of the checkpoint at block 200. It covers the hash of every block.
 const LAST_CHECKPOINT: &str = "8e1e9e399a043be0c4186c14cd7d44df340322c03b8714e953b4b451c508b561";
 
-/// The chain, and a validator's folder for it.
+/// The golden chain, with a data directory to run it in.
 struct Golden {
     genesis: Genesis,
     blocks: Vec<Vec<Transaction>>,
@@ -42,7 +43,7 @@ impl Golden {
         }
     }
 
-    /// Goes on to a block, and notes the digest of the state behind each one that is reported as executed.
+    /// Executes blocks up to `last`, and appends the state digest after each completed block to `executed`.
     fn run(&self, opened: &mut Opened, last: u64, executed: &mut Vec<Digest>) -> Result<(), RunError> {
         let first = opened.parts.ledger.state().head().sequence.next();
         for height in first.0..=last {
@@ -55,7 +56,8 @@ impl Golden {
         Ok(())
     }
 
-    /// Executes a block in two batches. Every seventh proposal has no time, as one that fills a gap.
+    /// Executes a block, split into two batches. Every seventh proposal has no time, like a null proposal
+    /// that fills a gap.
     fn execute(&self, opened: &Opened, sequence: Sequence) -> Result<Digest, RunError> {
         let (first, second) = self.blocks[sequence.0 as usize - 1].split_at(2);
         let batches = vec![([1; 32], first.to_vec()), ([2; 32], second.to_vec())];
@@ -72,7 +74,8 @@ impl Golden {
     }
 }
 
-/// Does as the engine when a checkpoint is stable. Signatures are checked before that, so these are blank.
+/// Does what the consensus engine does when a checkpoint becomes stable. The signatures are blank, because
+/// they are verified before this point.
 fn make_stable(opened: &mut Opened, sequence: Sequence, digest: Digest) -> Result<(), RunError> {
     let epoch = opened.votes.durable().set.epoch();
     let vote = Vote { epoch, kind: VoteKind::Checkpoint, view: View(0), sequence, digest };
@@ -100,12 +103,13 @@ fn a_validator_comes_to_the_golden_chains_last_checkpoint_and_again_without_its_
     assert_eq!(again.parts.ledger.state().stable().unwrap().checkpoint.digest(), executed[199]);
 }
 
-/// Cuts the power at one operation of a run to the last of `wanted`, and lets the validator go on.
+/// Cuts the power at one disk operation, restarts the validator, and checks that it reaches the state digests
+/// in `wanted`.
 fn cut_power_at(operation: u64, wanted: &[Digest]) {
     let (golden, disk, mut executed) = (Golden::new(), SimDisk::new(), Vec::new());
     let last = wanted.len() as u64;
     disk.fail_at(operation, Fault::PowerCut);
-    // The run ends with an error, unless the operation was one that nothing waits for.
+    // The run fails, unless nothing waits for the failed operation.
     let _ = golden.open(&disk).and_then(|mut opened| golden.run(&mut opened, last, &mut executed));
     let how = [Crash::Drop, Crash::Tear, Crash::Reorder][operation as usize % 3];
     if operation % 4 < 2 {
@@ -127,7 +131,7 @@ fn cut_power_at(operation: u64, wanted: &[Digest]) {
     assert_eq!(executed, wanted, "{place}");
 }
 
-/// Cuts the power at each operation of these blocks in turn. Block 0 stands for the first start.
+/// Cuts the power at each disk operation of these blocks in turn. Block 0 stands for the first start.
 fn cut_power_in(blocks: RangeInclusive<u64>) {
     let (golden, disk, mut wanted) = (Golden::new(), SimDisk::new(), Vec::new());
     let mut opened = golden.open(&disk).unwrap();

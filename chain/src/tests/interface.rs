@@ -1,4 +1,4 @@
-//! The answers to users at the bounds of a validator, and while its chain stands.
+//! Tests of the RPC server at its limits, and while the chain is stalled.
 
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use wmall_chain_api::{ChainApiServer, RefusalCode};
@@ -8,7 +8,7 @@ use super::*;
 use crate::network::Peers;
 use crate::rpc::Api;
 
-/// A WebSocket keeps its place for as long as it lives. Later users wait for one.
+/// A WebSocket holds its connection slot until it closes. Further clients wait for a free slot.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn connections_of_users_are_bounded() {
     let mut chain = Chain::new(4);
@@ -26,7 +26,8 @@ async fn connections_of_users_are_bounded() {
     chain.stop(0).await;
 }
 
-/// The status of the answer to a call by plain HTTP, which claims a body of so many bytes.
+/// Sends a call over plain HTTP and returns the response's status code. `length` overrides the
+/// `content-length` header.
 async fn status_of(address: SocketAddr, headers: &str, length: Option<usize>) -> String {
     let body = r#"{"jsonrpc": "2.0", "id": 1, "method": "chain_status"}"#;
     let length = length.unwrap_or(body.len());
@@ -76,7 +77,8 @@ async fn a_transaction_leaves_the_pool_once_its_nonce_is_used_or_its_key_is_repl
     let client = chain.client(0).await;
     let replaced = chain.act(1, Record { topic: "other".into(), data: Vec::new() }.body());
     assert_eq!(client.submit(vec![replaced.clone()]).await.unwrap()[0].code, None);
-    // Both in one batch of another validator, so that the first never has its turn here.
+    // Another validator puts both nonces in one batch, so the transaction above never becomes executable
+    // here.
     chain.client(1).await.submit(vec![chain.record(1), chain.record(0)]).await.unwrap();
     chain.wait(0, "the nonce is used", |s| s.pool == 0 && s.final_height > 0).await;
     assert_eq!(client.submit(vec![replaced]).await.unwrap()[0].code, Some(RefusalCode::NonceUsed));
@@ -101,7 +103,8 @@ async fn a_slow_reader_is_cut_off_with_the_height_to_resume_at() {
     }
     let readers = || parts.ledger.subscribers();
     wait_until("the validator's own tasks have ended", || readers() == 0).await;
-    // Without a socket, whose buffers would take thousands of blocks: this reader has room for two.
+    // Subscribe without a socket, whose buffers would hold thousands of blocks. This subscriber buffers only
+    // two.
     let peers = Peers::bind(
         free(1)[0],
         chain.user.clone(),

@@ -1,4 +1,4 @@
-//! The SDK against a validator that lies, and against retired validators.
+//! Tests of the SDK against a lying validator, and against retired validators.
 
 use jsonrpsee::core::client::{ClientT, Error as CallError};
 use jsonrpsee::server::{RpcModule, ServerHandle};
@@ -41,7 +41,7 @@ async fn one_liar_neither_hides_a_payment_nor_has_it_made_twice() {
     let mut chain = Chain::new(4);
     (0..4).for_each(|i| chain.start(i));
     chain.put(0, 0..1).await;
-    // It passes each transaction on, claims that its nonce is used, and denies all knowledge afterwards.
+    // The liar forwards each transaction, claims that its nonce is already used, and later denies knowing it.
     let (lying, _server) = liar(chain.rpc(0), |name, response| match name {
         "chain_submit" => Ok(json!([{ "refused": "nonce 0 is used", "code": "nonce_used" }])),
         "chain_lookup" => Ok(json!({ "state": "unknown" })),

@@ -1,4 +1,4 @@
-//! Fees, reservations, and the states of transactions that do not execute.
+//! Tests of fees, reservations, and the states of transactions that do not execute.
 
 use wmall_chain_api::{RefusalCode, TransactionState};
 use wmall_chain_runtime::assets::Act;

@@ -1,4 +1,4 @@
-//! The SDK's choice among validators: those that stall, and those whose index is short or lags.
+//! Tests of how the SDK chooses among validators that stall, or whose index is short or lags.
 
 use std::sync::atomic::{AtomicU32, Ordering};
 
@@ -23,7 +23,7 @@ pub(super) async fn serve<C: Send + Sync + 'static>(calls: RpcModule<C>) -> (Soc
     (server.local_addr().unwrap(), server.start(calls))
 }
 
-/// A validator that tells this status after so long, and answers no submission.
+/// Starts a mock validator that returns `status` after the delay `after`, and never responds to a submission.
 async fn stalled(status: &StatusView, after: Duration) -> (SocketAddr, ServerHandle) {
     let mut calls = RpcModule::new(json!(status));
     calls.register_async_method("chain_submit", |_, _, _| std::future::pending::<bool>()).unwrap();
@@ -35,7 +35,8 @@ async fn stalled(status: &StatusView, after: Duration) -> (SocketAddr, ServerHan
     serve(calls).await
 }
 
-/// A relay to a validator, whose index stands still for so many questions.
+/// Starts a proxy for a validator that simulates a lagging index: the first `questions` history requests
+/// return nothing.
 async fn lagging(validator: SocketAddr, questions: u32) -> (SocketAddr, ServerHandle) {
     let client = WsClientBuilder::default().build(format!("ws://{validator}")).await.unwrap();
     let mut calls = RpcModule::new((client, AtomicU32::new(0)));
@@ -70,7 +71,7 @@ async fn a_transaction_gets_past_validators_that_stall_and_is_never_said_to_have
     let status = chain.wait(0, "it votes", |s| s.state == "active").await;
     let (silent, _first) = stalled(&status, Duration::MAX).await;
     let (taking, _second) = stalled(&status, Duration::ZERO).await;
-    // Too slow for one of several, and waited for as the last one.
+    // Too slow if there are other validators to try, but the SDK waits for it if it is the last.
     let (slow, _third) = stalled(&status, Duration::from_secs(6)).await;
     let transaction: Transaction = decode(&chain.record(0).0).unwrap();
     let mut validators = [silent, taking, chain.rpc(0)];
@@ -114,7 +115,7 @@ async fn a_history_comes_from_an_index_that_has_all_of_it_and_a_short_one_does_f
     std::fs::write(&file, b"a file").unwrap();
     let progress: wmall_client::Progress = Arc::new(|_| {});
     assert_eq!(short.ingest(&chain.user, &file, &progress).await.unwrap().sent, 1);
-    // The first of these has no index, and the blocks that the second one names are not final there.
+    // The first validator has no index, and has not finalised the blocks that the second one's index reports.
     let earlier = StatusView { final_height: 1, ..chain.wait(0, "it votes", |s| s.state == "active").await };
     let (unproving, _server) = stalled(&earlier, Duration::ZERO).await;
     let reader = chain.sdk(&[unproving, chain.rpc(1)], LONG);

@@ -1,4 +1,4 @@
-//! The state through a snapshot and back, and blocks that are let go.
+//! Tests of taking and restoring snapshots, of successor chains, and of pruning.
 
 use std::sync::Arc;
 
@@ -13,8 +13,8 @@ use crate::storage::snapshots::{Fetching, Snapshots, SuccessionError, check_succ
 use crate::storage::state::LedgerState;
 use crate::take_snapshot;
 
-/// More validators than F have lost everything: their chain stands for good, and another one takes its last
-/// state.
+/// When more than F validators have lost everything, the chain halts permanently. A successor chain starts
+/// from its last state.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_successor_goes_on_with_the_last_state() {
     let mut chain = Chain::new(4);
@@ -28,7 +28,7 @@ async fn a_successor_goes_on_with_the_last_state() {
         chain.stop(i).await;
     }
     assert!(chain.parts_of(1).ledger.snapshots.at(running).is_some());
-    // The power fails when a snapshot has been fetched, and before its state is built.
+    // Simulate a power failure after a snapshot was fetched and before its state was built.
     let data = chain.data(1);
     for lost in ["state", "index", "blocks", "batches", crate::storage::vote_log::DIRECTORY] {
         std::fs::remove_dir_all(data.join(lost)).unwrap();
@@ -70,7 +70,7 @@ async fn a_successor_goes_on_with_the_last_state() {
     files.create(&file).unwrap();
     for config in &mut chain.configs {
         std::fs::remove_dir_all(&config.raw.data_dir).unwrap();
-        // Old keys would have to rejoin, and nobody is there to let them in.
+        // The old keys would have to rejoin, and there is no running quorum to admit them.
         std::fs::remove_file(&config.raw.key).unwrap();
         init(config, InitOptions::default()).unwrap();
         files.add(&KeyFile::load(&config.raw.key).unwrap(), &config.raw.listen.to_string()).unwrap();
@@ -85,7 +85,7 @@ async fn a_successor_goes_on_with_the_last_state() {
     let first = check_succession(&old, &directory, Some(&old));
     assert!(matches!(first, Err(SuccessionError::NoPredecessor)));
     (0..4).for_each(|i| chain.start(i));
-    // Its nonces go on as well.
+    // The account's nonces carry over to the successor.
     chain.put(1, 15..20).await;
     let height = chain.wait(1, "it answers", |_| true).await.final_height;
     chain.wait(2, "another one has come as far", |s| s.final_height >= height).await;
@@ -114,7 +114,7 @@ async fn a_state_comes_back_from_its_snapshot_and_proves_old_blocks() {
     take(&snapshots, frozen, &parts.ledger.blocks).unwrap();
     assert!(!snapshots.is_due(sequence));
 
-    // As another validator takes it.
+    // Fetch the snapshot as another validator would.
     let there = tempfile::tempdir().unwrap();
     let theirs = Arc::new(Snapshots::open(there.path(), 10).unwrap());
     let offered = (*snapshots.newest().unwrap()).clone();
@@ -131,7 +131,8 @@ async fn a_state_comes_back_from_its_snapshot_and_proves_old_blocks() {
         fetching.written().await.unwrap();
     }
     let snapshot = fetching.finish().await.unwrap();
-    // An index with true roots names files that are here for other content. It costs none of them.
+    // A forged index has valid roots, but swaps the ids of files that are already present. The valid files
+    // must survive.
     let mut forged = (*snapshot).clone();
     std::mem::swap(&mut forged.index.history, &mut forged.index.parts[0].file);
     let mut fetching = Fetching::begin(theirs.clone(), forged, parts.ledger.client.clone()).await.unwrap();
@@ -147,7 +148,7 @@ async fn a_state_comes_back_from_its_snapshot_and_proves_old_blocks() {
     let account = |state: &LedgerState| Reader(state).account(&user).unwrap();
     assert_eq!(account(&state), account(&parts.ledger.state()));
 
-    // A log that begins behind the snapshot knows all blocks before it.
+    // A block log that starts after the snapshot can still prove all earlier blocks.
     let (log, disk) = (tempfile::tempdir().unwrap(), Arc::new(SimDisk::new()));
     let blocks =
         BlockLog::open(log.path(), disk.clone(), &chain.genesis.id(), || None::<std::iter::Empty<_>>);

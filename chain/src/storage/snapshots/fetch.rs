@@ -1,9 +1,9 @@
-//! Fetching a snapshot, from the archive or from another validator.
+//! Tracks and verifies the download of a snapshot from the archive or from a peer.
 //!
-//! A source is believed in nothing: the checkpoint is signed by validators who are known from the genesis on,
-//! the roots of the parts lead to its state root, and each file is checked when it comes. Files that are here
-//! already, from an earlier attempt too, are checked alike and not fetched again: no quorum signs the names
-//! of files in an index.
+//! The source is not trusted. The checkpoint's signatures are verified from the genesis, the parts' roots
+//! must combine to its state root, and each file is verified on arrival. Files that are already present, such
+//! as those of an earlier attempt, are not fetched again. They are still verified, because the file ids in an
+//! index are not signed.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -18,27 +18,27 @@ use wmall_rbft::PublicKey;
 use super::{LocalSnapshot, MAX_PART, Open, SnapshotError, Snapshots};
 use crate::fault_point::FaultPoint;
 
-/// A snapshot of which files are still to come.
+/// A snapshot download in progress.
 pub(crate) struct Fetching {
     snapshots: Arc<Snapshots>,
     _open: Open,
     snapshot: Arc<LocalSnapshot>,
-    /// Numbers of files, the next one last.
+    /// Positions of the missing files in `LocalSnapshot::files`. The last one is fetched next.
     missing: Vec<usize>,
-    /// Peers that have failed to give a file of it. They are asked last for the others.
+    /// Peers that failed to deliver a file of this snapshot. They are tried last for the remaining files.
     pub(crate) set_aside: BTreeSet<PublicKey>,
 }
 
-/// The next file of a snapshot.
+/// The next snapshot file to download.
 pub(crate) struct NextFile {
     pub(crate) file: FileId,
-    /// Where it is to be written.
+    /// Temporary path to write the file to.
     pub(crate) path: PathBuf,
-    /// It has no more bytes than these.
+    /// Maximum size of the file, in bytes.
     pub(crate) max: u64,
 }
 
-/// Reads, checks and hashes on a thread for blocking work.
+/// Runs file I/O, verification or hashing on a blocking thread.
 async fn beside<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, String> + Send + 'static,
 ) -> Result<T, String> {
@@ -46,7 +46,8 @@ async fn beside<T: Send + 'static>(
 }
 
 impl Fetching {
-    /// Begins with a snapshot that leads to a checkpoint of the chain. `client` knows the genesis.
+    /// Verifies the offered index and checkpoint, and finds the files that are missing locally. `client` must
+    /// trust the genesis validators.
     pub(crate) async fn begin(
         snapshots: Arc<Snapshots>,
         offered: LocalSnapshot,
@@ -64,7 +65,7 @@ impl Fetching {
         .await
     }
 
-    /// The next file.
+    /// Returns the next file to download, or `None` if all are present.
     pub(crate) fn next(&self) -> Option<NextFile> {
         let number = *self.missing.last()?;
         let file = self.snapshot.files().nth(number)?;
@@ -79,7 +80,8 @@ impl Fetching {
         (all - self.missing.len() as u64, all)
     }
 
-    /// Checks the next file, which is written now. One that is wrong is removed.
+    /// Verifies and keeps the file that the caller has written for [`Self::next`]. Deletes it if it is
+    /// invalid.
     pub(crate) async fn written(&mut self) -> Result<(), String> {
         let (Some(next), Some(number)) = (self.next(), self.missing.last().copied()) else { return Ok(()) };
         let (snapshots, snapshot) = (self.snapshots.clone(), self.snapshot.clone());
@@ -94,7 +96,7 @@ impl Fetching {
         Ok(())
     }
 
-    /// Keeps the snapshot, whose files are all here.
+    /// Adds the completed snapshot to the local snapshots.
     pub(crate) async fn finish(self) -> Result<Arc<LocalSnapshot>, String> {
         let Self { snapshots, snapshot, _open, .. } = self;
         beside(move || {
@@ -108,7 +110,7 @@ impl Fetching {
     }
 }
 
-/// Keeps a file if it is the one that was asked for.
+/// Verifies that a downloaded file is the requested one, and moves it into place.
 fn keep(
     snapshots: &Snapshots,
     (snapshot, number): (&LocalSnapshot, usize),

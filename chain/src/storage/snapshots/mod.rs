@@ -1,8 +1,8 @@
-//! Snapshots of the state, in the validator's folder: the two newest.
+//! Manages the state snapshots in the data directory. The two newest are kept.
 //!
-//! A snapshot restores this validator's state, is archived, and is served to validators that come back. Files
-//! are named by their content, so snapshots share equal files. The index is written last, when all files are
-//! durable; a snapshot without an index is ignored.
+//! A snapshot is used to restore this validator's state, is written to the archive, and is served to peers
+//! that catch up. Files are named by their content, so snapshots share identical files. The index is written
+//! last, when all files are durable. A snapshot without an index is ignored.
 
 mod fetch;
 mod succeed;
@@ -34,29 +34,29 @@ pub(crate) use self::succeed::Inherited;
 pub use self::succeed::{SuccessionError, check_succession, succeed};
 pub(crate) use self::take::take;
 
-/// Snapshots that are kept.
+/// Number of snapshots that are kept.
 const KEPT: usize = 2;
 const INDEX: &str = "index";
-/// Leaves of the history that are read at once.
+/// Size of the read buffer for a history file, in leaves.
 const LEAVES: usize = 1 << 15;
 /// The largest part that is fetched from a peer or the archive. A part is loaded into memory whole. Version 1
 /// snapshots can have larger parts, which only the validator that wrote them can load.
 pub(crate) const MAX_PART: u64 = 512 << 20;
-/// Bytes of the volume that snapshots leave free: the logs need them.
+/// Free space, in bytes, that snapshots leave on the volume for the logs.
 pub(crate) const RESERVED: u64 = 2 << 30;
 
-/// A snapshot with all that leads to it from the genesis.
+/// A snapshot's index, with the certified checkpoints that prove it from the genesis.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct LocalSnapshot {
     pub(crate) index: SnapshotIndex,
-    /// Its checkpoint.
+    /// The checkpoint whose state the snapshot holds.
     pub(crate) checkpoint: CertifiedCheckpoint,
-    /// The ends of the epochs before, in order.
+    /// The last checkpoint of each earlier epoch, in order.
     pub(crate) ends: Vec<CertifiedCheckpoint>,
 }
 
 impl LocalSnapshot {
-    /// All its files: the parts in order, then the history.
+    /// Returns the ids of the snapshot's files: the parts in order, then the history.
     pub(crate) fn files(&self) -> impl Iterator<Item = FileId> + '_ {
         self.index.parts.iter().map(|part| part.file).chain([self.index.history])
     }
@@ -65,8 +65,8 @@ impl LocalSnapshot {
         format!("{:020}.{INDEX}", self.index.sequence.0)
     }
 
-    /// Holds the index against the signatures of validators, who are known from the genesis on: `client`
-    /// knows those of the genesis.
+    /// Verifies the index against its checkpoint, and the checkpoint's signatures by following the validator
+    /// sets from the genesis. `client` must trust the genesis validators.
     fn check(&self, mut client: LightClient) -> Result<(), String> {
         let wrong = |why: &dyn std::fmt::Display| format!("snapshot verification failed: {why}");
         for end in &self.ends {
@@ -79,7 +79,7 @@ impl LocalSnapshot {
         self.index.check(&self.checkpoint.checkpoint).map_err(|e| wrong(&e))
     }
 
-    /// Checks that a file has the content that the checkpoint wants of this one of [`Self::files`].
+    /// Verifies the file at `path` against the checkpoint. `number` is its position in [`Self::files`].
     fn check_file(&self, number: usize, path: &Path) -> Result<(), SnapshotError> {
         if number < self.index.parts.len() {
             return self.read_part(number, path).map(drop);
@@ -92,7 +92,7 @@ impl LocalSnapshot {
     }
 }
 
-/// The leaves in a file of the history.
+/// Streams the leaves of a history file.
 fn read_history(path: &Path) -> std::io::Result<impl Iterator<Item = Digest> + use<>> {
     let mut file = BufReader::with_capacity(32 * LEAVES, File::open(path)?);
     Ok(std::iter::from_fn(move || {
@@ -101,46 +101,46 @@ fn read_history(path: &Path) -> std::io::Result<impl Iterator<Item = Digest> + u
     }))
 }
 
-/// Why there is no snapshot, or why it can't be used.
+/// An error in taking, reading or verifying a snapshot.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum SnapshotError {
-    /// The folder.
+    /// An I/O error in the snapshot directory.
     #[error("I/O error in the snapshot directory: {0}")]
     Io(#[from] std::io::Error),
-    /// The state.
+    /// The state database failed.
     #[error(transparent)]
     State(#[from] StateError),
-    /// The index of the block log.
+    /// The block index failed.
     #[error(transparent)]
     Store(#[from] wmall_kv::StoreError),
-    /// The block log.
+    /// The block log failed.
     #[error("{0}")]
     Blocks(#[from] RunError),
-    /// It is not what its checkpoint says.
+    /// The snapshot does not match its checkpoint.
     #[error(transparent)]
     Bad(#[from] BadSnapshot),
 }
 
-/// The folder.
+/// The snapshot directory and the snapshots in it.
 pub(crate) struct Snapshots {
     directory: PathBuf,
-    /// Blocks from one to the next.
+    /// Interval between snapshots, in blocks.
     every: u64,
-    /// The size above which a part is split.
+    /// Size in bytes above which a part is split.
     pub(crate) part_bytes: usize,
-    /// The newest last.
+    /// The complete snapshots, oldest first.
     known: Mutex<Vec<Arc<LocalSnapshot>>>,
-    /// Snapshots that are being taken or fetched, whose files no index names yet.
+    /// Number of snapshots being taken or fetched. No index lists their files yet.
     open: AtomicUsize,
-    /// The thread that takes one.
+    /// The thread that is taking a snapshot, or that took the last one.
     taking: Mutex<Option<JoinHandle<()>>>,
-    /// That thread is to give up.
+    /// Tells the snapshot thread to abort.
     is_interrupted: AtomicBool,
-    /// The next one is not taken before this block, since the last one failed.
+    /// After a failure, the lowest height at which to try the next snapshot.
     not_before: AtomicU64,
 }
 
-/// Work on a snapshot whose files no index names yet. They stay as long as it is held.
+/// A guard that protects the files of an unfinished snapshot from cleanup, since no index lists them yet.
 pub(crate) struct Open(Arc<Snapshots>);
 
 impl Drop for Open {
@@ -150,13 +150,14 @@ impl Drop for Open {
 }
 
 impl Snapshots {
-    /// Opens the folder. Files of an unfinished fetch stay, so that it can go on.
+    /// Opens or creates the snapshot directory. Keeps the files of an unfinished fetch, so that it can
+    /// resume.
     pub(crate) fn open(directory: &Path, every: u64) -> Result<Self, SnapshotError> {
         fs::create_dir_all(directory)?;
         Self::read(directory, every)
     }
 
-    /// Reads a folder and changes nothing in it.
+    /// Loads the snapshot indexes in `directory` without modifying it.
     pub(crate) fn read(directory: &Path, every: u64) -> Result<Self, SnapshotError> {
         let mut known = Vec::new();
         for entry in fs::read_dir(directory)? {
@@ -187,17 +188,16 @@ impl Snapshots {
         self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// All of them, the newest last.
+    /// Returns all snapshots, oldest first.
     pub(crate) fn all(&self) -> Vec<Arc<LocalSnapshot>> {
         self.lock().clone()
     }
 
-    /// The newest one.
     pub(crate) fn newest(&self) -> Option<Arc<LocalSnapshot>> {
         self.lock().last().cloned()
     }
 
-    /// That of a checkpoint.
+    /// Returns the snapshot of the checkpoint at `sequence`.
     pub(crate) fn at(&self, sequence: Sequence) -> Option<Arc<LocalSnapshot>> {
         self.lock().iter().find(|snapshot| snapshot.index.sequence == sequence).cloned()
     }
@@ -213,32 +213,34 @@ impl Snapshots {
         self.oldest().filter(|_| are_usable).map(Sequence::next)
     }
 
-    /// The block of the oldest snapshot. None while there are fewer than [`KEPT`].
+    /// Returns the height of the oldest snapshot, or `None` while there are fewer than [`KEPT`].
     pub(crate) fn oldest(&self) -> Option<Sequence> {
         let known = self.lock();
         known.first().filter(|_| known.len() >= KEPT).map(|oldest| oldest.index.sequence)
     }
 
-    /// The first block whose snapshot spares a validator that is at `head` many blocks.
+    /// Returns the lowest snapshot height that is worth restoring for a validator at `head`: more than half a
+    /// snapshot interval ahead.
     pub(crate) fn first_of_use(&self, head: Sequence) -> Sequence {
         Sequence(head.0.saturating_add(self.every / 2).saturating_add(1))
     }
 
-    /// Whether one is to be taken at a stable checkpoint. Validators answer alike, so that they have the same
-    /// files, unless one of them has missed a checkpoint.
+    /// Whether a snapshot is due at the stable checkpoint `stable`. All validators choose the same
+    /// checkpoints, and so produce the same files, unless one has missed a checkpoint.
     pub(crate) fn is_due(&self, stable: Sequence) -> bool {
         let newest = self.newest().map_or(0, |newest| newest.index.sequence.0);
         let is_next = stable.0 > newest && stable.0 / self.every > newest / self.every;
         is_next && stable.0 >= self.not_before.load(Ordering::Relaxed) && !self.is_taking()
     }
 
-    /// Whether one is being taken.
+    /// Whether a snapshot is being taken.
     pub(crate) fn is_taking(&self) -> bool {
         let taking = self.taking.lock().unwrap_or_else(PoisonError::into_inner);
         taking.as_ref().is_some_and(|taking| !taking.is_finished())
     }
 
-    /// Takes one on a thread of its own. After a failure the next one waits for some blocks.
+    /// Runs `take` on a dedicated thread. If it fails, the next attempt waits a quarter of the snapshot
+    /// interval.
     pub(crate) fn take_beside(
         self: &Arc<Self>,
         at: Sequence,
@@ -257,17 +259,17 @@ impl Snapshots {
         Ok(())
     }
 
-    /// Has a snapshot that is being taken given up, and waits for that: the state that it reads is about to
-    /// go.
+    /// Aborts the snapshot in progress, if any, and waits for its thread. Call this before replacing or
+    /// closing the state that the thread reads.
     pub(crate) fn interrupt(&self) {
         let taking = self.taking.lock().unwrap_or_else(PoisonError::into_inner).take();
         self.is_interrupted.store(true, Ordering::Relaxed);
-        // A thread that has panicked has said so.
+        // A panic in the thread has already been reported.
         taking.into_iter().for_each(|taking| drop(taking.join()));
         self.is_interrupted.store(false, Ordering::Relaxed);
     }
 
-    /// Fails if nothing more is to be written: a snapshot is given up, or the volume is nearly full.
+    /// Fails if writing must stop, because the snapshot was interrupted or the volume is nearly full.
     pub(crate) fn check_room(&self) -> std::io::Result<()> {
         if self.is_interrupted.load(Ordering::Relaxed) {
             return Err(ErrorKind::Interrupted.into());
@@ -275,23 +277,23 @@ impl Snapshots {
         if free_bytes(&self.directory)? < RESERVED { Err(ErrorKind::StorageFull.into()) } else { Ok(()) }
     }
 
-    /// Begins work on a snapshot.
+    /// Registers an unfinished snapshot. Cleanup spares its files while the guard is held.
     pub(crate) fn begin(self: &Arc<Self>) -> Open {
         self.open.fetch_add(1, Ordering::Relaxed);
         Open(self.clone())
     }
 
-    /// The place of a file.
+    /// Returns the local path of a snapshot file.
     pub(crate) fn path(&self, file: &FileId) -> PathBuf {
         self.directory.join(file.to_string())
     }
 
-    /// Whether a file is part of a snapshot that is kept, and may be handed out.
+    /// Whether a file belongs to a retained snapshot, and so may be served to peers.
     pub(crate) fn has(&self, file: &FileId) -> bool {
         self.lock().iter().any(|snapshot| snapshot.files().any(|known| known == *file))
     }
 
-    /// Makes a written file durable, under the name of its content.
+    /// Syncs the file at `path` and renames it to its file id.
     fn keep(&self, path: &Path) -> Result<FileId, SnapshotError> {
         let file = File::open(path)?;
         file.sync_all()?;
@@ -300,7 +302,7 @@ impl Snapshots {
         Ok(id)
     }
 
-    /// Keeps a part. One that is there already is left as it is.
+    /// Writes and syncs a part, unless a file with its id already exists.
     fn keep_part(&self, bytes: &[u8]) -> Result<FileId, SnapshotError> {
         let id = file_id(bytes)?;
         if !self.path(&id).exists() {
@@ -314,9 +316,9 @@ impl Snapshots {
         Ok(id)
     }
 
-    /// Adds a snapshot whose files are all here, and lets go of the oldest.
+    /// Adds a snapshot whose files are all present, and deletes the oldest snapshots beyond [`KEPT`].
     pub(crate) fn add(&self, snapshot: LocalSnapshot) -> Result<(), SnapshotError> {
-        // The files were renamed: this syncs the folder, and so them as well.
+        // This also syncs the directory, which makes the renames of the snapshot's files durable.
         write_durably(&self.directory, &snapshot.name(), &encode(&snapshot), 0o644)?;
         {
             let mut known = self.lock();
@@ -329,7 +331,7 @@ impl Snapshots {
         Ok(self.tidy()?)
     }
 
-    /// Forgets a snapshot that can't be used.
+    /// Discards an unusable snapshot by deleting its index.
     pub(crate) fn forget(&self, sequence: Sequence) -> Result<(), SnapshotError> {
         self.lock().retain(|snapshot| snapshot.index.sequence != sequence);
         match fs::remove_file(self.directory.join(format!("{:020}.{INDEX}", sequence.0))) {
@@ -338,7 +340,8 @@ impl Snapshots {
         }
     }
 
-    /// Removes files that belong to no snapshot, unless others than the caller are at work on one.
+    /// Deletes the files that belong to no snapshot. Does nothing while a snapshot other than the caller's is
+    /// unfinished.
     fn tidy(&self) -> std::io::Result<()> {
         if self.open.load(Ordering::Relaxed) > 1 {
             return Ok(());
@@ -357,7 +360,7 @@ impl Snapshots {
         Ok(())
     }
 
-    /// Reads a part of a snapshot. One whose leaves are others is removed, so that it is fetched anew.
+    /// Reads and verifies a part. Deletes it if it is invalid, so that it can be fetched again.
     fn part(&self, snapshot: &LocalSnapshot, number: usize) -> Result<Vec<Leaf>, SnapshotError> {
         let part = snapshot.index.parts.get(number).ok_or(BadSnapshot::Part(number))?;
         let path = self.path(&part.file);
@@ -368,7 +371,7 @@ impl Snapshots {
         leaves
     }
 
-    /// Builds the state of a snapshot from its parts, each of which has to prove itself.
+    /// Verifies each part of a snapshot and adds its leaves to `state`.
     pub(crate) fn build(&self, snapshot: &LocalSnapshot, state: &NewState) -> Result<(), SnapshotError> {
         for number in 0..snapshot.index.parts.len() {
             state.add(self.part(snapshot, number)?)?;
@@ -376,7 +379,7 @@ impl Snapshots {
         Ok(())
     }
 
-    /// Puts the state of a snapshot in the place of another one, at a start.
+    /// Replaces `state` with the state of a snapshot. Used at start-up.
     pub(crate) fn load(
         &self,
         snapshot: &LocalSnapshot,
@@ -389,7 +392,7 @@ impl Snapshots {
         Ok(())
     }
 
-    /// The leaves of the history up to a snapshot.
+    /// Streams the leaves of a snapshot's history, without verifying them.
     fn history(
         &self,
         snapshot: &LocalSnapshot,
@@ -408,7 +411,7 @@ impl Snapshots {
         Ok(self.history(snapshot)?.nth(height.0 as usize) == Some(blocks.leaf(height)?))
     }
 
-    /// The leaves of the history up to the newest snapshot that has them all.
+    /// Streams the history leaves of the newest snapshot whose history file verifies.
     pub(crate) fn newest_history(&self) -> Option<impl Iterator<Item = Digest> + use<>> {
         self.all().into_iter().rev().find_map(|snapshot| {
             check_history(self.history(&snapshot).ok()?, &snapshot.checkpoint.checkpoint).ok()?;
@@ -416,7 +419,7 @@ impl Snapshots {
         })
     }
 
-    /// Has the block log go on behind a snapshot, with the proofs of all blocks before it.
+    /// Makes the block log continue after a snapshot, with the history needed to prove all earlier blocks.
     pub(crate) fn begin_log(&self, snapshot: &LocalSnapshot, blocks: &BlockLog) -> Result<(), SnapshotError> {
         check_history(self.history(snapshot)?, &snapshot.checkpoint.checkpoint)?;
         Ok(blocks.begin_behind(snapshot.index.sequence, self.history(snapshot)?)?)

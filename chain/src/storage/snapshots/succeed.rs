@@ -1,4 +1,4 @@
-//! The last state of a chain that has lost its quorum for good, with which a successor begins.
+//! Starts a successor chain from the last state of a chain that has permanently lost its quorum.
 
 use std::fs;
 use std::path::Path;
@@ -11,37 +11,37 @@ use wmall_runtime::folder::write_durably;
 use super::{LocalSnapshot, SnapshotError, Snapshots};
 use crate::storage::state::NewState;
 
-/// The folder of a genesis with that state.
+/// Subdirectory of the genesis directory that holds the predecessor's snapshot.
 const PREDECESSOR: &str = "predecessor";
 
-/// Why a chain has no successor yet.
+/// An error in creating or verifying the initial state of a successor chain.
 #[derive(Debug, thiserror::Error)]
 pub enum SuccessionError {
-    /// The folders.
+    /// A directory cannot be read or written, or its content is invalid.
     #[error("{path}: {why}")]
     Folder {
-        /// The folder.
+        /// Path of the directory.
         path: String,
-        /// The reason.
+        /// Description of the failure.
         why: String,
     },
-    /// None of the snapshots is one of the chain.
+    /// No snapshot in this directory is complete and verifies against the old chain's genesis.
     #[error("{0} has no complete snapshot that verifies against the old chain's genesis")]
     NoSnapshot(String),
-    /// The state is not there, or not whole.
+    /// The predecessor's snapshot is missing or incomplete.
     #[error("{path} does not contain the complete state of checkpoint {checkpoint}")]
     NoState {
-        /// The folder.
+        /// Path of the directory that should hold the snapshot.
         path: String,
-        /// The checkpoint's digest.
+        /// Digest of the checkpoint that the genesis names.
         checkpoint: Digest,
     },
-    /// It begins with nothing, though a chain before it was named.
+    /// An old chain was given, but the genesis names no predecessor.
     #[error(
         "chain.toml names no predecessor; create a successor with `wmall chain genesis new --successor-of`"
     )]
     NoPredecessor,
-    /// It is the successor of another chain.
+    /// The genesis names a predecessor other than the given old chain.
     #[error("the genesis names a different predecessor, chain {0}")]
     OtherChain(Digest),
 }
@@ -50,7 +50,7 @@ fn failed(path: &Path, why: &dyn std::fmt::Display) -> SuccessionError {
     SuccessionError::Folder { path: path.display().to_string(), why: why.to_string() }
 }
 
-/// Whether all parts are there, with the leaves that the index says.
+/// Whether all parts of a snapshot are present and match its index.
 fn is_whole(found: &Snapshots, snapshot: &LocalSnapshot) -> bool {
     snapshot.index.parts.iter().enumerate().all(|(number, part)| {
         let bytes = fs::read(found.path(&part.file));
@@ -58,8 +58,10 @@ fn is_whole(found: &Snapshots, snapshot: &LocalSnapshot) -> bool {
     })
 }
 
-/// Copies the newest snapshot that the old genesis proves to the successor's genesis folder. `snapshots` is
-/// the folder of that name in the data of one of the old validators.
+/// Copies the newest complete snapshot that verifies against the `old` genesis into the successor's `genesis`
+/// directory.
+///
+/// `snapshots` is the `snapshots` subdirectory in the data directory of one of the old validators.
 pub fn succeed(old: &Genesis, snapshots: &Path, genesis: &Path) -> Result<Predecessor, SuccessionError> {
     let first = LightClient::new(old).map_err(|e| failed(genesis, &e))?;
     let found = Snapshots::read(snapshots, u64::MAX).map_err(|e| failed(snapshots, &e))?;
@@ -82,9 +84,10 @@ pub fn succeed(old: &Genesis, snapshots: &Path, genesis: &Path) -> Result<Predec
     Ok(Predecessor { chain: old.id().0.0, checkpoint })
 }
 
-/// Checks the state that a successor begins with, beside its genesis: that it is whole, and with the genesis
-/// of the old chain also that the old validators signed it. Returns its block; none if the chain has no
-/// predecessor.
+/// Checks that the predecessor's snapshot in the genesis `directory` is complete. Given the `old` genesis,
+/// also checks that the old validators signed it.
+///
+/// Returns the snapshot's height, or `None` if the chain has no predecessor.
 pub fn check_succession(
     genesis: &Genesis,
     directory: &Path,
@@ -110,14 +113,15 @@ pub fn check_succession(
     Ok(Some(snapshot.index.sequence))
 }
 
-/// The state that a successor begins with.
+/// The predecessor's snapshot, which is the initial state of a successor chain.
 pub(crate) struct Inherited {
     snapshots: Snapshots,
     snapshot: Arc<LocalSnapshot>,
 }
 
 impl Inherited {
-    /// Looks for it beside the genesis. None if the chain has no predecessor.
+    /// Finds the predecessor's snapshot in the genesis directory. Returns `None` if the chain has no
+    /// predecessor.
     pub(crate) fn find(genesis: &Genesis, directory: &Path) -> Result<Option<Self>, SuccessionError> {
         let Some(predecessor) = genesis.predecessor else { return Ok(None) };
         let directory = directory.join(PREDECESSOR);
@@ -134,7 +138,7 @@ impl Inherited {
         Ok(Some(Self { snapshots, snapshot }))
     }
 
-    /// Fills a new state with it. Each part has to prove itself.
+    /// Verifies each part of the snapshot and adds its leaves to `state`.
     pub(crate) fn build(&self, state: &NewState) -> Result<(), StateError> {
         self.snapshots.build(&self.snapshot, state).map_err(|e| StateError(e.to_string()))
     }

@@ -1,4 +1,4 @@
-//! Taking a snapshot, while the chain goes on.
+//! Takes a state snapshot while the chain keeps running.
 
 use std::fs::File;
 use std::io::{BufWriter, Write};
@@ -12,8 +12,8 @@ use super::{LocalSnapshot, SnapshotError, Snapshots};
 use crate::storage::block_log::BlockLog;
 use crate::storage::state::FrozenState;
 
-/// Writes the state of a checkpoint to files, and keeps it. The roots are computed from the leaves: a damaged
-/// state makes no snapshot.
+/// Writes the state of a checkpoint to files and adds them as a snapshot. The roots are recomputed from the
+/// leaves, so a corrupt state cannot produce a snapshot.
 pub(crate) fn take(
     snapshots: &Arc<Snapshots>,
     FrozenState { checkpoint, ends, leaves }: FrozenState,
@@ -38,7 +38,8 @@ pub(crate) fn take(
     snapshots.add(LocalSnapshot { index, checkpoint, ends })
 }
 
-/// Writes the parts. One is hashed and written while the leaves of the next are read, so two are in memory.
+/// Writes the parts. Each is hashed and written while the leaves of the next are read, so two parts are in
+/// memory at a time.
 fn take_parts(
     snapshots: &Snapshots,
     mut cutter: PartCutter,
