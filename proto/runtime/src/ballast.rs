@@ -105,7 +105,7 @@ impl Ballast {
         }
         tracing::warn!(
             folder = %self.folder.display(),
-            "the file system is full; the ballast is given up so that room can be made"
+            "the file system is full; deleting the ballast file so that space can be reclaimed"
         );
         fs::remove_file(self.folder.join(FILE)).is_ok()
     }

@@ -103,7 +103,7 @@ impl axum::serve::Listener for Bounded {
                 }
                 // One that went away, or no file left for it: others may be had, or later.
                 Err(error) => {
-                    tracing::debug!(%error, "a connection was not taken in");
+                    tracing::debug!(%error, "failed to accept a connection");
                     tokio::time::sleep(RETRY).await;
                 }
             }

@@ -33,13 +33,13 @@ pub type Answering = Pin<Box<dyn Future<Output = Answer> + Send>>;
 #[derive(Debug, thiserror::Error)]
 pub enum ControlError {
     /// No process of this folder listens.
-    #[error("no process runs on {0}")]
+    #[error("no process is running in {0}")]
     NotRunning(String),
     /// The process did not do it.
     #[error("{0}")]
     Refused(String),
     /// The socket's error, or no answer in time.
-    #[error("the process does not answer: {0}")]
+    #[error("no response from the process: {0}")]
     Io(#[from] io::Error),
 }
 
@@ -96,7 +96,7 @@ impl Control {
             let stream = match self.0.accept().await {
                 Ok((stream, _)) => stream,
                 Err(error) => {
-                    tracing::warn!(%error, "a command could not be heard");
+                    tracing::warn!(%error, "failed to accept a connection on the control socket");
                     tokio::time::sleep(PATIENCE).await;
                     continue;
                 }

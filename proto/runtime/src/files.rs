@@ -13,7 +13,7 @@ pub fn raise_limit() -> u64 {
     if before.current != before.maximum
         && let Err(error) = setrlimit(Resource::Nofile, raised)
     {
-        tracing::warn!(%error, "the limit of open files can't be raised");
+        tracing::warn!(%error, "cannot raise the limit on open files");
     }
     getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX)
 }
@@ -23,7 +23,7 @@ const OF_ITS_OWN: u64 = 512;
 
 /// The process may not have as many files open as its disks take.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{needed} files may have to be open at a time, and the limit is {limit}")]
+#[error("the process may need {needed} open files, but the limit is {limit}")]
 pub struct TooFewFiles {
     /// Files that the disks take, and `OF_ITS_OWN`.
     pub needed: u64,
@@ -40,7 +40,8 @@ pub fn check_limit(limit: u64, of_disks: u64) -> Result<(), TooFewFiles> {
 
 /// Shows the limit among the metrics.
 pub fn show_limit(metrics: &Metrics, limit: u64) -> Result<(), MetricsError> {
-    let gauge = metrics.gauge("wmall_open_files_limit", "Files that the process may have open.")?;
+    let gauge =
+        metrics.gauge("wmall_open_files_limit", "Maximum number of files that the process may have open.")?;
     metrics::set(&gauge, limit);
     Ok(())
 }

@@ -90,21 +90,24 @@ pub fn offer<T: Serialize + DeserializeOwned>(
 pub fn change(key: &str, value: &str, by: &str) -> Result<(), RpcError> {
     let refused = |reason: String| RpcError::new(ErrorCode::BadRequest, reason);
     if value.len() > MOST_VALUE {
-        return Err(refused(format!("a value has at most {MOST_VALUE} bytes")));
+        return Err(refused(format!("a value must not exceed {MOST_VALUE} bytes")));
     }
     let mut sections = sections();
     let Some(section) = sections.iter_mut().find(|section| section.has(key)) else {
         let known: Vec<String> = sections.iter().flat_map(Section::full_keys).collect();
-        return Err(refused(format!("{key:?} can't be changed while the process runs")).hint(format!(
-            "write it into its file, and start it again; these count at once: {}",
-            known.join(", ")
-        )));
+        return Err(refused(format!("{key:?} cannot be changed while the process is running")).hint(
+            format!(
+                "set it in the configuration file and restart the process; these settings can be changed at \
+             runtime: {}",
+                known.join(", ")
+            ),
+        ));
     };
     let inner = key.rsplit('.').next().unwrap_or_default().to_string();
     section
         .set([(inner, typed(value))])
-        .map_err(|why| refused(format!("{key} can't be {value:?}: {why}")))?;
-    tracing::warn!(key, value, by, "a setting was changed by hand");
+        .map_err(|why| refused(format!("cannot set {key} to {value:?}: {why}")))?;
+    tracing::warn!(key, value, by, "a setting was changed manually");
     Ok(())
 }
 
@@ -120,9 +123,17 @@ pub(crate) fn take_file(file: &Table) {
         let values = changed.iter().filter_map(|key| Some((key.to_string(), new.get(*key)?.clone())));
         match section.set(values) {
             Ok(()) => {
-                tracing::info!(section = section.name, ?changed, "settings of the file count from now on")
+                tracing::info!(
+                    section = section.name,
+                    ?changed,
+                    "applied settings from the reloaded configuration file"
+                )
             }
-            Err(why) => tracing::error!(section = section.name, why, "settings of the file are refused"),
+            Err(why) => tracing::error!(
+                section = section.name,
+                why,
+                "rejected settings from the reloaded configuration file"
+            ),
         }
     }
 }
@@ -144,7 +155,7 @@ pub(crate) fn later_lines() -> String {
         let reloaded = section.unlike(&section.first).filter(|key| !by_hand.contains(key));
         let value = |key: &str| section.counts.get(key).map(Value::to_string).unwrap_or_default();
         let line = |key, origin| format!("{}.{key} = {}{origin}\n", section.name, value(key));
-        let reloaded = reloaded.map(|key| line(key, " # since the start"));
+        let reloaded = reloaded.map(|key| line(key, " # changed since startup"));
         reloaded.chain(by_hand.iter().map(|key| line(key, BY_HAND))).collect()
     };
     sections().iter().map(of).collect()

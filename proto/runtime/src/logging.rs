@@ -37,7 +37,8 @@ pub struct LogConfig {
 /// Refuses a filter that makes no sense where it is read, so that the error has its line.
 fn checked_filter<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {
     let text = String::deserialize(deserializer)?;
-    EnvFilter::try_new(&text).map_err(|error| D::Error::custom(format!("{text:?} is no filter: {error}")))?;
+    EnvFilter::try_new(&text)
+        .map_err(|error| D::Error::custom(format!("{text:?} is not a valid log filter: {error}")))?;
     Ok(text)
 }
 
@@ -97,6 +98,6 @@ fn start(config: &LogConfig, traces: Option<&TracesConfig>, role: &str, name: &s
 /// Has another filter count from now on. The error says what is wrong with it.
 fn set_filter(filter: &str) -> Result<(), String> {
     let filter = EnvFilter::try_new(filter).map_err(|error| error.to_string())?;
-    let handle = FILTER.get().ok_or("this process has no log of its own")?;
+    let handle = FILTER.get().ok_or("logging was not initialized by this process")?;
     handle.reload(filter).map_err(|error| error.to_string())
 }

@@ -7,6 +7,6 @@
 pub fn use_small_pages() {
     #[cfg(target_os = "linux")]
     if let Err(error) = rustix::thread::disable_transparent_huge_pages(true) {
-        tracing::info!(%error, "the kernel goes on with huge pages");
+        tracing::info!(%error, "cannot disable transparent huge pages");
     }
 }

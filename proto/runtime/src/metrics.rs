@@ -16,7 +16,7 @@ use crate::timed_disk::{self, SECONDS};
 
 /// A metric that can't be registered: its name is malformed, or taken.
 #[derive(Debug, thiserror::Error)]
-#[error("metric {name} can't be registered: {source}")]
+#[error("cannot register metric {name}: {source}")]
 pub struct MetricsError {
     name: String,
     source: prometheus::Error,
@@ -33,11 +33,14 @@ impl Metrics {
     pub fn of_process(role: &str) -> Result<Self, MetricsError> {
         let metrics = Self::default();
         let name = "wmall_build_info";
-        let build = IntGaugeVec::new(Opts::new(name, "1, with the build."), &["role", "version"]);
+        let build = IntGaugeVec::new(
+            Opts::new(name, "Always 1. The labels give the role and version of the process."),
+            &["role", "version"],
+        );
         let build = metrics.add(name, build)?;
         build.with_label_values(&[role, env!("CARGO_PKG_VERSION")]).set(1);
         let Release { oldest_level, newest_level, .. } = Release::own();
-        let help = "Feature levels at which this build runs: the oldest and the newest.";
+        let help = "Oldest and newest feature level that this build supports.";
         let levels = metrics.gauges("wmall_known_feature_level", help, "end", &["oldest", "newest"])?;
         set(&levels.with_label_values(&["oldest"]), oldest_level.into());
         set(&levels.with_label_values(&["newest"]), newest_level.into());
@@ -167,9 +170,12 @@ impl Metrics {
     /// Calls served, by kind: how many, how many failed, and how long they took.
     pub fn calls(&self, kinds: &[&str]) -> Result<CallMetrics, MetricsError> {
         let name = "wmall_calls_total";
-        let total = IntCounterVec::new(Opts::new(name, "Calls answered."), &["call", "outcome"]);
+        let total = IntCounterVec::new(
+            Opts::new(name, "Number of calls served, by kind and outcome."),
+            &["call", "outcome"],
+        );
         let total = self.add(name, total)?;
-        let seconds = self.times("wmall_call_seconds", "Time from request to answer.", "call", kinds)?;
+        let seconds = self.times("wmall_call_seconds", "Time from request to response.", "call", kinds)?;
         for kind in kinds {
             total.with_label_values(&[kind, "ok"]);
             total.with_label_values(&[kind, "error"]);
@@ -195,13 +201,22 @@ pub struct ServerMetrics {
 impl ServerMetrics {
     /// All at zero.
     pub fn new(metrics: &Metrics) -> Result<Self, MetricsError> {
-        let buffers = "Bytes that the system grants the UDP socket, in the smaller of its buffers.";
+        let buffers = "Size in bytes of the smaller of the UDP socket's send and receive buffers, as granted by the \
+             kernel.";
         Ok(Self {
             certificate: metrics
-                .ratio("wmall_certificate_seconds", "Until the process's certificate ends.")?,
+                .ratio("wmall_certificate_seconds", "Seconds until the process's certificate expires.")?,
             buffers: metrics.gauge("wmall_udp_buffer_bytes", buffers)?,
-            taken: metrics.named("wmall_queue", "How much is taken of what peers share.", &["queue"])?,
-            bounds: metrics.named("wmall_queue_bound", "How much of it there is.", &["queue"])?,
+            taken: metrics.named(
+                "wmall_queue",
+                "Current usage of each queue or budget that peers share.",
+                &["queue"],
+            )?,
+            bounds: metrics.named(
+                "wmall_queue_bound",
+                "Capacity of each queue or budget that peers share.",
+                &["queue"],
+            )?,
         })
     }
 

@@ -69,7 +69,7 @@ impl OpsConfig {
 
 /// The endpoint can't be served: its address, its certificate or its token's file.
 #[derive(Debug, thiserror::Error)]
-#[error("cannot listen on {address} for operations: {source}")]
+#[error("cannot start the operations endpoint on {address}: {source}")]
 pub struct OpsError {
     address: SocketAddr,
     source: std::io::Error,
@@ -171,7 +171,10 @@ async fn admit(State(token): State<Arc<Option<PathBuf>>>, request: Request, next
         // Compares hashes, so that the time taken does not show how much of a token is right.
         let hash = |text: &str| xxhash_rust::xxh3::xxh3_128(text.as_bytes());
         if known.is_empty() || shown.map(hash) != Some(hash(known)) {
-            return (StatusCode::UNAUTHORIZED, "a token is needed: `authorization: Bearer TOKEN`\n")
+            return (
+                StatusCode::UNAUTHORIZED,
+                "a token is required: send the header `authorization: Bearer TOKEN`\n",
+            )
                 .into_response();
         }
     }
@@ -192,7 +195,8 @@ async fn healthz(State(telemetry): State<Arc<Telemetry>>, RawQuery(query): RawQu
         return match telemetry.ops.may_stop(nodes) {
             Some(Ok(())) => "ok to stop\n".into_response(),
             Some(Err(why)) => (StatusCode::PRECONDITION_FAILED, format!("{why}\n")).into_response(),
-            None => (StatusCode::MISDIRECTED_REQUEST, "ask the metadata node that leads\n").into_response(),
+            None => (StatusCode::MISDIRECTED_REQUEST, "send this request to the metadata leader\n")
+                .into_response(),
         };
     }
     match telemetry.ops.readiness() {

@@ -23,14 +23,14 @@ pub fn on_hangup<T: Serialize + Send + 'static>(
             let new = match load() {
                 Ok(new) => table(&new),
                 Err(error) => {
-                    tracing::error!(%error, "the configuration is refused; all goes on as it was");
+                    tracing::error!(%error, "the reloaded configuration is invalid; keeping the current settings");
                     continue;
                 }
             };
             live::take_file(&new);
             let new = flat(&new);
             for key in changes(&taken, &new).into_iter().filter(|key| !live::is_live(key)) {
-                tracing::warn!(key, "this setting has changed, and counts from the next start on");
+                tracing::warn!(key, "this setting has changed, but takes effect only after a restart");
             }
             taken = new;
         }

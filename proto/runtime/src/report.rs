@@ -48,7 +48,7 @@ pub fn report(telemetry: &Telemetry) -> ProcessReport {
 /// Lists the threads, each with its state, the place in the kernel where it waits, and the ticks that it has
 /// had of the processor (`proc(5)`). It shows where a process hangs.
 fn threads() -> String {
-    let mut lines = String::from("--- threads: state, waiting in, ticks\n");
+    let mut lines = String::from("--- threads: state, wait channel, user + system CPU ticks\n");
     for thread in std::fs::read_dir("/proc/self/task").into_iter().flatten().flatten() {
         let read = |name| std::fs::read_to_string(thread.path().join(name)).unwrap_or_default();
         let (name, stat, place) = (read("comm"), read("stat"), read("wchan"));

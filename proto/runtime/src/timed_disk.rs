@@ -20,7 +20,7 @@ pub(crate) const SECONDS: &[f64] =
 pub(crate) const NAME: &str = "wmall_disk_seconds";
 
 static TIMES: LazyLock<prometheus::Result<HistogramVec>> = LazyLock::new(|| {
-    let options = HistogramOpts::new(NAME, "Time of one read, write or sync of a log, by disk.");
+    let options = HistogramOpts::new(NAME, "Latency of journal reads, writes and syncs, by disk.");
     HistogramVec::new(options.buckets(SECONDS.to_vec()), &["disk", "operation"])
 });
 
@@ -33,7 +33,7 @@ pub(crate) fn times() -> prometheus::Result<HistogramVec> {
 pub(crate) const ERRORS: &str = "wmall_disk_errors_total";
 
 static FAILED: LazyLock<prometheus::Result<IntCounterVec>> = LazyLock::new(|| {
-    let options = Opts::new(ERRORS, "Reads, writes and syncs of a log that failed, by disk.");
+    let options = Opts::new(ERRORS, "Number of failed journal reads, writes and syncs, by disk.");
     IntCounterVec::new(options, &["disk", "operation"])
 });
 

@@ -94,7 +94,9 @@ impl Tls {
             self.read_at = now;
             match self.files.acceptor() {
                 Ok(acceptor) => self.acceptor = acceptor,
-                Err(error) => tracing::error!(%error, "the new certificate can't be used; the old one stays"),
+                Err(error) => {
+                    tracing::error!(%error, "cannot load the new TLS certificate; keeping the previous one")
+                }
             }
         }
         &self.acceptor

@@ -67,7 +67,7 @@ impl Repeats {
     /// Says how many lines are missing here. A log event made while another one is handled would be dropped,
     /// so this goes out by itself.
     fn say(&self, count: u64, of: &Metadata<'_>) {
-        let text = "lines of the kind of the next one are left out";
+        let text = "log lines similar to the next one were suppressed";
         let line = match &self.json {
             None => {
                 let mut time = String::new();

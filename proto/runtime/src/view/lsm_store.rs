@@ -58,7 +58,8 @@ fn check_list(folder: &Path) -> std::io::Result<()> {
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(()),
         current => current?,
     };
-    let damaged = || std::io::Error::new(std::io::ErrorKind::InvalidData, "the list of tables is damaged");
+    let damaged =
+        || std::io::Error::new(std::io::ErrorKind::InvalidData, "the database's table list is corrupt");
     let (number, rest) = current.split_first_chunk().ok_or_else(damaged)?;
     let checksum = rest.first_chunk().ok_or_else(damaged)?;
     let list = fs::read(folder.join(format!("v{}", u64::from_le_bytes(*number))))?;
@@ -227,7 +228,7 @@ impl Store for LsmStore {
 
     /// One table decides which tree is the map, so a crash leaves either of them.
     fn swap_in(&self) -> Result<(), StoreError> {
-        let nothing = || StoreError("there is nothing to swap in".into());
+        let nothing = || StoreError("there is no replacement database to swap in".into());
         let tree = self.beside().take().ok_or_else(nothing)?;
         self.trust.guard("swapping", || {
             tree.apply(&turn_is(self.map().turn()?.unwrap_or_default() + 1))?;
@@ -243,7 +244,7 @@ impl Store for LsmStore {
         *self.beside() = None;
         match fs::remove_dir_all(self.folder.join(self.other())) {
             Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
-                tracing::warn!(%error, "a tree that is no longer used could not be removed");
+                tracing::warn!(%error, "cannot remove an unused database tree");
             }
             _ => {}
         }

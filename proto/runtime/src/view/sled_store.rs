@@ -190,7 +190,7 @@ impl Store for SledStore {
 
     fn flush(&self) {
         if let Err(error) = self.trust.guard("flushing", || self.db.flush()) {
-            tracing::warn!(%error, "the view could not be flushed; the next start replays more");
+            tracing::warn!(%error, "cannot flush the database; the next start will replay more of the log");
         }
     }
 }

@@ -23,18 +23,21 @@ pub trait OnDisk: Store + Sized {
     fn open_trusted(folder: &Path) -> Option<Self> {
         let boot = boot_id();
         if boot.is_empty() || suspect_mark(folder).exists() {
-            tracing::warn!("a view failed before, or the boot cannot be told; it is built anew");
+            tracing::warn!(
+                "rebuilding a database: it failed earlier, or the machine's boot ID is unavailable"
+            );
             return None;
         }
         let trust = Trust::new(folder);
         trust.distrust();
-        let store = Self::open(folder).inspect_err(|e| tracing::warn!(%e, "a view does not open")).ok()?;
-        let stored = store.get(BOOT_KEY).inspect_err(|e| tracing::warn!(%e, "a view can't be read")).ok()?;
+        let store = Self::open(folder).inspect_err(|e| tracing::warn!(%e, "cannot open a database")).ok()?;
+        let stored =
+            store.get(BOOT_KEY).inspect_err(|e| tracing::warn!(%e, "cannot read a database")).ok()?;
         // Without a mark it was never written whole, unless it is new.
         let same = stored.as_deref().map(|b| b == boot.as_bytes());
         let is_new = || store.scan(b"", None, 1).is_ok_and(|pairs| pairs.is_empty());
         if !same.unwrap_or_else(is_new) {
-            tracing::info!("the machine was started anew since the view was written");
+            tracing::info!("the machine has rebooted since the database was written");
             return None;
         }
         store.mark_boot(&boot).ok()?;
@@ -45,7 +48,7 @@ pub trait OnDisk: Store + Sized {
     /// Makes an empty view. The one that is there is moved aside for inquiry and not deleted. One such is
     /// kept.
     fn create_anew(folder: &Path) -> Result<Self, StoreError> {
-        let failed = |e: std::io::Error| StoreError(format!("its folder cannot be changed: {e}"));
+        let failed = |e: std::io::Error| StoreError(format!("cannot replace the database directory: {e}"));
         if folder.exists() {
             let aside = folder.with_extension("broken");
             if aside.exists() {
@@ -95,7 +98,7 @@ impl Trust {
     ) -> Result<T, StoreError> {
         catching(what, step).inspect_err(|error| {
             if self.failed.set(error.clone()).is_ok() {
-                tracing::error!(%error, what, "a view failed; it is built anew at the next start");
+                tracing::error!(%error, what, "a database operation failed; the database will be rebuilt at the next start");
                 self.distrust();
             }
         })
@@ -107,7 +110,7 @@ impl Trust {
 
     pub(super) fn distrust(&self) {
         if let Err(error) = fs::write(suspect_mark(&self.folder), b"") {
-            tracing::error!(%error, "a view could not be marked; remove its folder before the next start");
+            tracing::error!(%error, "cannot mark a database as suspect; remove its directory before the next start");
         }
     }
 
@@ -115,7 +118,7 @@ impl Trust {
         if let Err(error) = fs::remove_file(suspect_mark(&self.folder))
             && error.kind() != std::io::ErrorKind::NotFound
         {
-            tracing::warn!(%error, "a view's mark stays; the next start builds it anew");
+            tracing::warn!(%error, "cannot remove a database's suspect marker; the database will be rebuilt at the next start");
         }
     }
 
@@ -143,6 +146,6 @@ pub(super) fn catching<T, E: std::fmt::Display>(
 ) -> Result<T, StoreError> {
     match std::panic::catch_unwind(std::panic::AssertUnwindSafe(step)) {
         Ok(outcome) => outcome.map_err(|e| StoreError(e.to_string())),
-        Err(_) => Err(StoreError(format!("the engine panicked on {what}"))),
+        Err(_) => Err(StoreError(format!("the database engine panicked while {what}"))),
     }
 }
