@@ -1,5 +1,5 @@
-//! A file that is given up when its file system is full, so that deleting and starting, which write before
-//! they free, still work.
+//! A ballast file: reserved disk space that is released when the file system fills up. Deleting data and
+//! starting a node both write before they free anything, so they need this space.
 
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -13,16 +13,16 @@ use crate::volume;
 
 const FILE: &str = "ballast";
 
-/// The file, there or given up.
+/// Manages the ballast file of one directory, whether or not the file currently exists.
 pub struct Ballast {
     folder: PathBuf,
     bytes: u64,
-    /// With less than this free it is given up.
+    /// The ballast is released when fewer than this many bytes are free.
     low: u64,
     there: Mutex<bool>,
 }
 
-/// Bytes that the ballast of a folder takes now.
+/// Returns the number of bytes that the ballast file in `folder` currently occupies.
 pub fn held_in(folder: &Path) -> u64 {
     fs::metadata(folder.join(FILE)).map_or(0, |meta| reserved(&meta))
 }
@@ -33,10 +33,10 @@ fn reserved(meta: &fs::Metadata) -> u64 {
     if meta.blocks() * 512 >= meta.len() / 2 { meta.len() } else { 0 }
 }
 
-/// Makes an empty file occupy `bytes`, if a call of `fallocate` has not done so.
+/// Makes an empty file occupy `bytes` on disk, unless `fallocate` has already done so.
 ///
-/// Some file systems lack that call, and on ZFS it succeeds and reserves nothing. The bytes are random, because
-/// zeros or a repeated block would be compressed or deduplicated.
+/// Some file systems lack that call, and on ZFS it succeeds but reserves nothing. The bytes are random,
+/// because zeros or a repeated block would be compressed or deduplicated.
 fn fill(mut file: &File, bytes: u64) -> io::Result<()> {
     if reserved(&file.metadata()?) == bytes {
         return Ok(());
@@ -49,8 +49,10 @@ fn fill(mut file: &File, bytes: u64) -> io::Result<()> {
 }
 
 impl Ballast {
-    /// Of so many bytes, given up when less than `low` is free. Made if there is room; one that is there from
-    /// before is given up at once if there is none.
+    /// Sets up a ballast of `bytes` bytes, to be released when fewer than `low` bytes are free.
+    ///
+    /// Creates the file if there is enough free space. A file left by an earlier run is released immediately
+    /// if space is already low.
     pub fn new(folder: PathBuf, bytes: u64, low: u64) -> Self {
         let there = Mutex::new(bytes > 0 && held_in(&folder) == bytes);
         let ballast = Self { folder, bytes, low, there };
@@ -63,7 +65,8 @@ impl Ballast {
         self.there.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Makes the file again, if it is not there and there is room for twice as much.
+    /// Recreates the file if it is missing and the free space is at least twice its size plus four times
+    /// `low`.
     pub fn restore(&self) {
         let mut there = self.there();
         if *there || self.bytes == 0 {
@@ -73,13 +76,13 @@ impl Ballast {
             return;
         }
         let made = File::create(self.folder.join(FILE)).and_then(|file| {
-            // `fill` checks the outcome.
+            // Ignore the error: `fill` checks whether the space was reserved.
             let _ = fallocate(&file, FallocateFlags::empty(), 0, self.bytes);
             fill(&file, self.bytes)
         });
         *there = made.is_ok();
         if !*there {
-            // A half-made file would keep the room that it could not get.
+            // A partly written file would keep occupying scarce space.
             let _ = fs::remove_file(self.folder.join(FILE));
         }
     }
@@ -88,7 +91,7 @@ impl Ballast {
         volume::free_bytes(&self.folder).ok()
     }
 
-    /// Gives the room up if others have eaten what is to stay free. Whether so little is free.
+    /// Releases the ballast if free space is below the threshold. Returns whether it was below.
     pub fn relieve(&self) -> bool {
         let low = self.free().is_some_and(|free| free < self.low);
         if low {
@@ -97,7 +100,7 @@ impl Ballast {
         low
     }
 
-    /// Gives the room up. False if there was none to give.
+    /// Deletes the ballast file to free its space. Returns false if no file was deleted.
     pub fn drop_it(&self) -> bool {
         let mut there = self.there();
         if !std::mem::take(&mut *there) {
@@ -147,7 +150,7 @@ mod tests {
         assert!(held_in(&path) == 0 && !ballast.drop_it());
         ballast.restore();
         assert_eq!(held_in(&path), 1 << 20);
-        // The next start finds no room at all.
+        // Restart with free space far below the threshold.
         let ballast = Ballast::new(path.clone(), 1 << 20, u64::MAX / 8);
         assert!(held_in(&path) == 0 && ballast.relieve());
         ballast.restore();

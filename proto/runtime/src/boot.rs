@@ -1,7 +1,8 @@
-//! Identifies the boot of the machine. A view that was written in an earlier boot may have lost what the
-//! kernel had not written back, in any order, and is rebuilt.
+//! Identifies the machine's current boot. A database written during an earlier boot may have lost any of the
+//! pages that the kernel had not written back, so it is rebuilt.
 
-/// The kernel's id of this boot; empty where the kernel gives none, and then no view is trusted.
+/// Returns the kernel's boot ID, or an empty string if there is none. Without a boot ID, no existing database
+/// is trusted.
 pub fn boot_id() -> String {
     std::fs::read_to_string("/proc/sys/kernel/random/boot_id")
         .map(|id| id.trim().to_string())

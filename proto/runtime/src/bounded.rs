@@ -1,5 +1,5 @@
-//! A listener for HTTP with so many connections at once, each for so long: more of them have the oldest
-//! closed, and don't run the process out of files.
+//! An HTTP listener that limits the number and the lifetime of its connections. At the limit it closes the
+//! oldest connection, so that clients cannot exhaust the process's file descriptors.
 
 use std::collections::VecDeque;
 use std::io;
@@ -17,30 +17,32 @@ use tokio_util::sync::{CancellationToken, WaitForCancellationFutureOwned};
 
 use crate::tls::{Stream, Tls, TlsFiles};
 
-/// Before the next try, when no connection could be taken in.
+/// Delay before retrying after a failed `accept`.
 const RETRY: Duration = Duration::from_millis(200);
 
-/// Accepts connections.
+/// A TCP listener, with optional TLS, that limits the number and the lifetime of its connections.
 pub struct Bounded {
     listener: TcpListener,
     tls: Option<Tls>,
     most: usize,
     life: Duration,
-    /// The connections there are, the oldest first.
+    /// Open connections, oldest first.
     open: VecDeque<Weak<CancellationToken>>,
 }
 
-/// The other end of a connection.
+/// The remote peer of a connection.
 #[derive(Debug, Clone)]
 pub struct Caller {
-    /// Where it calls from.
+    /// The peer's socket address.
     pub address: SocketAddr,
     certificate: Arc<OnceLock<Vec<u8>>>,
 }
 
 impl Caller {
-    /// The certificate that it has shown, in DER, if TLS has asked for one: its authority and its time are
-    /// checked. None before the handshake, which any request comes behind.
+    /// Returns the peer's client certificate in DER, if TLS requested one and the peer presented it. Its
+    /// issuer and validity period have been verified.
+    ///
+    /// Returns `None` until the handshake completes, which is always before the first request.
     pub fn certificate(&self) -> Option<&[u8]> {
         self.certificate.get().map(Vec::as_slice)
     }
@@ -52,17 +54,17 @@ impl Connected<IncomingStream<'_, Bounded>> for Caller {
     }
 }
 
-/// One of them. It ends with an error once its time is over.
+/// An accepted connection. Reads and writes fail with `TimedOut` once it expires or is evicted.
 pub struct Connection {
     stream: Stream,
     over: Pin<Box<WaitForCancellationFutureOwned>>,
     late: Pin<Box<tokio::time::Sleep>>,
-    /// Held as long as the connection is.
+    /// Keeps the listener's weak reference alive for as long as the connection exists.
     _open: Arc<CancellationToken>,
 }
 
 impl Bounded {
-    /// Binds an address, for at most so many connections, none for longer than this.
+    /// Binds `address`, allowing at most `most` concurrent connections, each open for at most `life`.
     pub async fn bind(
         address: SocketAddr,
         tls: Option<&TlsFiles>,
@@ -101,7 +103,7 @@ impl axum::serve::Listener for Bounded {
                     let caller = Caller { address, certificate: Arc::default() };
                     return (self.admit(stream, &caller), caller);
                 }
-                // One that went away, or no file left for it: others may be had, or later.
+                // The peer disconnected, or file descriptors ran out. A later `accept` may succeed.
                 Err(error) => {
                     tracing::debug!(%error, "failed to accept a connection");
                     tokio::time::sleep(RETRY).await;
@@ -169,7 +171,7 @@ mod tests {
             clients[i].write_u8(7).await.unwrap();
             assert_eq!(served[i].read_u8().await.unwrap(), 7);
         }
-        // One that has ended makes room by itself.
+        // A closed connection frees its slot, so nothing is evicted.
         served.remove(1);
         clients.push(TcpStream::connect(address).await.unwrap());
         let (mut last, _) = bounded.accept().await;

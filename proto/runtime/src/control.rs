@@ -1,7 +1,7 @@
-//! Commands to a process that runs, by a socket in its folder. The right to write there is the right to
-//! command.
+//! Sends commands to a running process through a Unix socket in its data directory. File permissions on the
+//! socket decide who may send them.
 //!
-//! A command is a line of text. The answer begins with `ok` or `failed`, and the rest of it is for people.
+//! A command is one line of text. The response starts with `ok` or `failed`, followed by human-readable text.
 
 use std::fs::{File, Permissions};
 use std::io::{self, ErrorKind, Read, Write};
@@ -18,39 +18,40 @@ use tokio::net::UnixListener;
 use tokio::sync::Semaphore;
 
 const SOCKET: &str = "control";
-/// Commands that are answered at once, and the longest one.
+/// Maximum number of commands handled concurrently, and maximum length of a command in bytes.
 const AT_ONCE: usize = 4;
 const MOST_BYTES: u64 = 4096;
-/// A caller has so long to say its command.
+/// Time limit for a caller to send its command. Also the delay after a failed `accept`.
 const PATIENCE: Duration = Duration::from_secs(5);
 
-/// A text for the operator, or why nothing was done.
+/// The result of a command: text for the operator, or the reason it failed.
 pub type Answer = Result<String, String>;
-/// An answer to come.
+/// A future that resolves to the result of a command.
 pub type Answering = Pin<Box<dyn Future<Output = Answer> + Send>>;
 
-/// Why a command has no answer.
+/// An error from sending a command to a running process.
 #[derive(Debug, thiserror::Error)]
 pub enum ControlError {
-    /// No process of this folder listens.
+    /// No process is listening on this directory's control socket.
     #[error("no process is running in {0}")]
     NotRunning(String),
-    /// The process did not do it.
+    /// The process rejected the command, or the command failed.
     #[error("{0}")]
     Refused(String),
-    /// The socket's error, or no answer in time.
+    /// A socket error or a timeout.
     #[error("no response from the process: {0}")]
     Io(#[from] io::Error),
 }
 
-/// Opens the folder and names the socket by that: a socket's path may have 108 bytes, and a folder's more.
+/// Opens the directory and returns a socket path through its descriptor in `/proc/self/fd`. A socket path is
+/// limited to 108 bytes, and the directory's own path may be longer.
 fn place(folder: &Path) -> io::Result<(File, PathBuf)> {
     let folder = File::open(folder)?;
     let path = format!("/proc/self/fd/{}/{SOCKET}", folder.as_raw_fd());
     Ok((folder, path.into()))
 }
 
-/// Sends a command to the process that holds a folder, and waits for the answer.
+/// Sends a command to the process that has locked `folder`, and waits up to `limit` for the response.
 pub fn command(folder: &Path, line: &str, limit: Duration) -> Result<String, ControlError> {
     let (_open, path) = place(folder)?;
     let mut stream = UnixStream::connect(path).map_err(|error| match error.kind() {
@@ -70,14 +71,14 @@ pub fn command(folder: &Path, line: &str, limit: Duration) -> Result<String, Con
     }
 }
 
-/// The socket of a process that holds the lock on its folder.
+/// The control socket of a process that holds the lock on its data directory.
 pub struct Control(UnixListener);
 
 impl Control {
-    /// Listens, for the owner of the folder alone.
+    /// Creates the control socket in `folder`, accessible only to its owner.
     pub fn bind(folder: &Path) -> io::Result<Self> {
         let (_open, path) = place(folder)?;
-        // The process before this one has left it.
+        // Remove the socket left by the previous process.
         match std::fs::remove_file(&path) {
             Err(error) if error.kind() != ErrorKind::NotFound => return Err(error),
             _ => {}
@@ -87,7 +88,7 @@ impl Control {
         Ok(Self(listener))
     }
 
-    /// Answers for as long as the future is held.
+    /// Serves commands with `answer` until the returned future is dropped.
     pub async fn serve(self, answer: impl Fn(String) -> Answering + Send + Sync + 'static) {
         let (places, answer) = (Arc::new(Semaphore::new(AT_ONCE)), Arc::new(answer));
         let mut answering = tokio::task::JoinSet::new();
@@ -113,7 +114,7 @@ impl Control {
                         Ok(text) => format!("ok {text}"),
                         Err(why) => format!("failed {why}"),
                     };
-                    // A caller that is gone has no use for the answer.
+                    // A write error means that the caller has disconnected.
                     let _ = write.write_all(text.as_bytes()).await;
                 }
                 drop(place);

@@ -1,12 +1,12 @@
-//! The limit of open files. The soft one is a relic of `select`, and often 1,024; the hard one is the limit
-//! that the operator or the distribution means.
+//! Raises and checks the limit on open files. The soft limit is a relic of `select`, and often 1,024; the
+//! hard limit is the one that the operator or the distribution intends.
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use crate::metrics::{self, Metrics, MetricsError};
 
-/// Raises the soft limit of open files to the hard one and returns what holds now; the largest number if
-/// there is none.
+/// Raises the soft limit on open files to the hard limit. Returns the limit now in effect, or `u64::MAX` if
+/// unlimited.
 pub fn raise_limit() -> u64 {
     let before = getrlimit(Resource::Nofile);
     let raised = Rlimit { current: before.maximum, maximum: before.maximum };
@@ -18,27 +18,28 @@ pub fn raise_limit() -> u64 {
     getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX)
 }
 
-/// Files of a process beside those of its disks: sockets, connections of the operations port, logs, folders.
+/// File descriptors reserved for everything other than disks: sockets, connections to the operations
+/// endpoint, logs and directories.
 const OF_ITS_OWN: u64 = 512;
 
-/// The process may not have as many files open as its disks take.
+/// The limit on open files is too low for the configured disks.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the process may need {needed} open files, but the limit is {limit}")]
 pub struct TooFewFiles {
-    /// Files that the disks take, and `OF_ITS_OWN`.
+    /// File descriptors required: those for the disks plus `OF_ITS_OWN`.
     pub needed: u64,
-    /// The hard limit.
+    /// The hard limit on open files.
     pub limit: u64,
 }
 
-/// Refuses a limit that would be reached in operation: an index that can't open a file is lost until the next
-/// start.
+/// Rejects an open-file limit that normal operation would reach, given that the disks need `of_disks`
+/// descriptors. An index that fails to open a file is unusable until the next start.
 pub fn check_limit(limit: u64, of_disks: u64) -> Result<(), TooFewFiles> {
     let needed = of_disks.saturating_add(OF_ITS_OWN);
     if limit < needed { Err(TooFewFiles { needed, limit }) } else { Ok(()) }
 }
 
-/// Shows the limit among the metrics.
+/// Exports the limit as the `wmall_open_files_limit` metric.
 pub fn show_limit(metrics: &Metrics, limit: u64) -> Result<(), MetricsError> {
     let gauge =
         metrics.gauge("wmall_open_files_limit", "Maximum number of files that the process may have open.")?;

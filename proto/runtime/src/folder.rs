@@ -1,5 +1,5 @@
-//! The lock on a process's folder, since two processes on one folder would destroy it; the durable write of a
-//! small file; and a way to have one folder take the place of another.
+//! Data directory helpers: an exclusive lock (two processes sharing a directory would corrupt it), durable
+//! replacement of a small file, and an atomic swap of two directories.
 
 use std::fs::{File, OpenOptions};
 use std::io::Write;
@@ -7,28 +7,28 @@ use std::path::Path;
 
 use fs4::fs_std::FileExt;
 
-/// Why the folder can't be had.
+/// An error from locking a data directory.
 #[derive(Debug, thiserror::Error)]
 pub enum FolderError {
-    /// Another process has it.
+    /// Another process holds the lock.
     #[error("{0} is in use by another process")]
     Locked(String),
-    /// The disk's error.
+    /// The lock file could not be opened, locked or written.
     #[error("cannot open {path}: {source}")]
     Io {
-        /// The folder.
+        /// Path of the directory.
         path: String,
-        /// The system's error.
+        /// The underlying I/O error.
         source: std::io::Error,
     },
 }
 
-/// Held as long as the process uses the folder; the kernel releases it with the process.
+/// An exclusive lock on a data directory. Released on drop, or by the kernel when the process exits.
 #[derive(Debug)]
 pub struct FolderLock(File);
 
 impl FolderLock {
-    /// Locks the folder, which must exist.
+    /// Locks the directory, which must exist.
     pub fn acquire(folder: &Path) -> Result<Self, FolderError> {
         let failed = |source| FolderError::Io { path: folder.display().to_string(), source };
         let path = folder.join("LOCK");
@@ -49,18 +49,20 @@ impl FolderLock {
 
 impl Drop for FolderLock {
     fn drop(&mut self) {
-        // Closing is not enough: a child of this process has a copy of the descriptor until its `exec`.
+        // Closing is not enough: a forked child holds a copy of the descriptor until it calls `exec`.
         let _ = FileExt::unlock(&self.0);
     }
 }
 
-/// Writes a small file durably, over the one of before: aside, fsync'ed, renamed, the folder fsync'ed. After
-/// a crash the file is the one of before or the new one, and `NAME.new` may be left, which the next write
-/// replaces. `mode` is that of a file which is made.
+/// Atomically and durably replaces a small file: writes `NAME.new`, syncs it, renames it and syncs the
+/// directory.
+///
+/// After a crash the file has either its old or its new contents. `NAME.new` may be left behind; the next
+/// write replaces it. `mode` gives the permissions of the new file.
 pub fn write_durably(folder: &Path, name: &str, bytes: &[u8], mode: u32) -> std::io::Result<()> {
     use std::os::unix::fs::OpenOptionsExt;
     let temporary = folder.join(format!("{name}.new"));
-    // A file left by an earlier try may have another mode.
+    // A file left by an earlier attempt may have different permissions.
     match std::fs::remove_file(&temporary) {
         Err(error) if error.kind() != std::io::ErrorKind::NotFound => return Err(error),
         _ => {}
@@ -72,8 +74,8 @@ pub fn write_durably(folder: &Path, name: &str, bytes: &[u8], mode: u32) -> std:
     File::open(folder)?.sync_all()
 }
 
-/// Has two folders of one file system change places, in one step: at no moment is a name without a folder.
-/// Durable once their parents are synced.
+/// Atomically swaps two directories on the same file system, so that both paths exist at all times. The swap
+/// is durable once the parent directories are synced.
 pub fn exchange(one: &Path, other: &Path) -> std::io::Result<()> {
     use rustix::fs::{CWD, RenameFlags, renameat_with};
     Ok(renameat_with(CWD, one, CWD, other, RenameFlags::EXCHANGE)?)

@@ -1,13 +1,14 @@
-//! Checks the addresses that a configuration binds, without taking them from a running node.
+//! Validates the listen addresses of a configuration without binding their ports, which a running node may
+//! hold.
 
 use std::net::{SocketAddr, UdpSocket};
 
-/// Checks listeners of one protocol, each given with its configuration key.
+/// Checks the listen addresses of one protocol, each paired with its configuration key.
 ///
 /// # Errors
 ///
-/// Fails if an IP address does not belong to this machine, or if two listeners would share a port. A port that
-/// is in use is no error: the node itself may be running.
+/// Fails if an IP address does not belong to this machine, or if two listeners would share a port. A port
+/// that is already in use is not an error, because the node itself may be running.
 pub fn check<'a>(listeners: impl IntoIterator<Item = (&'a str, Option<SocketAddr>)>) -> Result<(), String> {
     let mut seen: Vec<(&str, SocketAddr)> = Vec::new();
     for (key, address) in listeners.into_iter().filter_map(|(key, address)| Some((key, address?))) {

@@ -1,8 +1,8 @@
-//! Settings that count at once: a process takes them from its file at SIGHUP, and from `wmall node set`,
-//! until it ends or reads its file again.
+//! Settings that can change without a restart. They are reloaded from the configuration file on SIGHUP, or
+//! overridden with `wmall node set`. An override lasts until the process exits or reloads its file.
 //!
-//! One list for the process, which runs one role. Deliberately absent: settings by which the parts of a role
-//! are built. They count from the next start on.
+//! The registry is process-wide, since a process runs one role. Settings that are used to construct a role's
+//! components are not registered here; they take effect at the next start.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
@@ -13,35 +13,35 @@ use wmall_proto::{ErrorCode, RpcError};
 
 use crate::config::typed;
 
-/// The most bytes of a value that is sent.
+/// Maximum length of a value passed to `change`, in bytes.
 const MOST_VALUE: usize = 1024;
 
-/// Ends the line of a setting that differs from the file, in the report of a process.
+/// Suffix that marks a manually overridden setting in a process report.
 pub const BY_HAND: &str = " # by hand";
 
-/// Takes a section, and returns it as it counts then.
+/// Applies a section's new values and returns the values now in effect.
 type Take = Box<dyn Fn(Table) -> Result<Table, String> + Send>;
 
 struct Section {
     name: &'static str,
-    /// The keys that count at once.
+    /// Keys that can change without a restart.
     keys: &'static [&'static str],
-    /// As it was when the process began.
+    /// Values at process start.
     first: Table,
-    /// As the file has it.
+    /// Values in the configuration file when it was last loaded.
     file: Table,
-    /// As it counts.
+    /// Values currently in effect.
     counts: Table,
     take: Take,
 }
 
 impl Section {
-    /// Its keys, each behind the section's name.
+    /// Returns the live keys in the form `section.key`.
     fn full_keys(&self) -> impl Iterator<Item = String> {
         self.keys.iter().map(|key| format!("{}.{key}", self.name))
     }
 
-    /// Has values count from now on.
+    /// Applies `values` on top of the current ones.
     fn set(&mut self, values: impl IntoIterator<Item = (String, Value)>) -> Result<(), String> {
         let mut wanted = self.counts.clone();
         wanted.extend(values);
@@ -53,7 +53,7 @@ impl Section {
         self.full_keys().any(|known| known == full_key)
     }
 
-    /// The keys that count otherwise than this has them.
+    /// Returns the live keys whose current value differs from the one in `other`.
     fn unlike(&self, other: &Table) -> impl Iterator<Item = &'static str> {
         self.keys.iter().copied().filter(|key| self.counts.get(*key) != other.get(*key))
     }
@@ -65,8 +65,8 @@ fn sections() -> MutexGuard<'static, Vec<Section>> {
     SECTIONS.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// From now on these keys of a section count at once. `take` is given the whole section when one of them
-/// changes, and says why it refuses it.
+/// Registers `keys` of section `name` as changeable at runtime. When one of them changes, `take` receives the
+/// whole section and either applies it or returns the reason for rejecting it.
 pub fn offer<T: Serialize + DeserializeOwned>(
     name: &'static str,
     keys: &'static [&'static str],
@@ -86,7 +86,7 @@ pub fn offer<T: Serialize + DeserializeOwned>(
     sections.push(Section { name, keys, first, counts: file.clone(), file, take: Box::new(take) });
 }
 
-/// Changes a setting for an operator, until the process ends or reads its file again.
+/// Overrides a setting on behalf of operator `by`, until the process exits or reloads its configuration file.
 pub fn change(key: &str, value: &str, by: &str) -> Result<(), RpcError> {
     let refused = |reason: String| RpcError::new(ErrorCode::BadRequest, reason);
     if value.len() > MOST_VALUE {
@@ -111,7 +111,7 @@ pub fn change(key: &str, value: &str, by: &str) -> Result<(), RpcError> {
     Ok(())
 }
 
-/// Has the values of a file count that was read again, also in place of those that an operator changed.
+/// Applies the live settings of a reloaded configuration file, replacing any operator overrides.
 pub(crate) fn take_file(file: &Table) {
     for section in sections().iter_mut() {
         let Some(Value::Table(new)) = file.get(section.name) else { continue };
@@ -138,17 +138,17 @@ pub(crate) fn take_file(file: &Table) {
     }
 }
 
-/// Whether a setting counts at once.
+/// Returns whether a setting can change without a restart.
 pub(crate) fn is_live(key: &str) -> bool {
     sections().iter().any(|section| section.has(key))
 }
 
-/// How many settings count otherwise than the file has them.
+/// Returns the number of settings whose current value differs from the configuration file.
 pub fn changed() -> u32 {
     sections().iter().map(|section| section.unlike(&section.file).count() as u32).sum()
 }
 
-/// Settings that count otherwise than when the process began, or than its file has them, a line each.
+/// Formats one line for each setting that differs from its value at startup or from the configuration file.
 pub(crate) fn later_lines() -> String {
     let of = |section: &Section| -> String {
         let by_hand: Vec<&str> = section.unlike(&section.file).collect();

@@ -1,4 +1,4 @@
-//! Logs on stderr: for people, or as JSON lines for machines.
+//! Logging to stderr, as human-readable text or as JSON lines.
 
 mod format;
 mod json;
@@ -27,14 +27,14 @@ use crate::report::KeptLog;
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct LogConfig {
-    /// How lines look.
+    /// Output format: human-readable text or JSON.
     pub format: LogFormat,
-    /// The filter, as `tracing-subscriber` reads it: `info`, or `wmall_data_node=debug,info`.
+    /// Log filter in `tracing-subscriber` syntax, such as `info` or `wmall_data_node=debug,info`.
     #[serde(deserialize_with = "checked_filter")]
     pub filter: String,
 }
 
-/// Refuses a filter that makes no sense where it is read, so that the error has its line.
+/// Validates the filter during deserialization, so that the error includes its line number.
 fn checked_filter<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {
     let text = String::deserialize(deserializer)?;
     EnvFilter::try_new(&text)
@@ -48,19 +48,19 @@ impl Default for LogConfig {
     }
 }
 
-/// The variable whose filter counts in place of the file's.
+/// Environment variable that overrides the log filter in the configuration file.
 const VARIABLE: &str = "WMALL_LOG";
 
-/// The filter of this process, which can be changed.
+/// Handle for replacing the process's log filter at runtime.
 static FILTER: OnceLock<reload::Handle<EnvFilter, Registry>> = OnceLock::new();
 
-/// Starts the log of a command, and the collection of its traces where the environment names a collector.
+/// Initializes logging for a CLI command, and trace export if the environment specifies a collector.
 pub fn init(config: &LogConfig) {
     start(config, None, "client", "client");
 }
 
-/// Starts the log of a node and the collection of its traces. Lines for machines and spans have its role and
-/// its name. A second start, as in a process that runs several nodes, changes nothing.
+/// Initializes logging and trace export for a node. JSON lines and spans are labelled with the node's
+/// identity. Later calls, as in a process that runs several nodes, have no effect.
 pub fn init_node(config: &LogConfig, traces: &TracesConfig, role: &str, name: &str) {
     start(config, Some(traces), role, name);
 }
@@ -81,9 +81,9 @@ fn start(config: &LogConfig, traces: Option<&TracesConfig>, role: &str, name: &s
     let spans = wmall_traces::layer(name, traces);
     let started = registry().with(lines.with_filter(filter)).with(spans).try_init();
     if started.is_ok() {
-        // It is set once.
+        // Cannot fail: `try_init` succeeds only once.
         let _ = FILTER.set(handle);
-        // The environment lies over the file, but not over an operator's word.
+        // The environment variable overrides the file, and an operator's runtime change overrides both.
         let (file, over) = (config.filter.clone(), std::env::var(VARIABLE).ok());
         live::offer("log", &["filter"], config, move |new: &LogConfig| match &over {
             Some(over) if new.filter == file => set_filter(over),
@@ -95,7 +95,7 @@ fn start(config: &LogConfig, traces: Option<&TracesConfig>, role: &str, name: &s
     }
 }
 
-/// Has another filter count from now on. The error says what is wrong with it.
+/// Replaces the log filter. The error explains why the filter was not applied.
 fn set_filter(filter: &str) -> Result<(), String> {
     let filter = EnvFilter::try_new(filter).map_err(|error| error.to_string())?;
     let handle = FILTER.get().ok_or("logging was not initialized by this process")?;

@@ -1,9 +1,10 @@
-//! How the kernel backs this process's memory.
+//! Controls the page size that the kernel uses for this process's memory.
 
-/// Has memory backed by small pages from now on. Huge pages make what is allocated in bits and pieces by a
-/// dozen threads resident two mebibytes at a time: measured, an idle metadata node took 73 MiB with them and
-/// 20 without, and a validator under load twice as much with them. Where the kernel refuses, nothing is lost
-/// but memory.
+/// Disables transparent huge pages for this process.
+///
+/// With huge pages, small allocations scattered over many threads become resident 2 MiB at a time. In
+/// measurements, an idle metadata node used 73 MiB with them and 20 MiB without, and a loaded validator used
+/// twice as much with them. If the kernel rejects the call, the only cost is higher memory use.
 pub fn use_small_pages() {
     #[cfg(target_os = "linux")]
     if let Err(error) = rustix::thread::disable_transparent_huge_pages(true) {

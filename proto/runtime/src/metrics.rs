@@ -1,5 +1,5 @@
-//! A registry for one process and the ways to fill it. Names are `wmall_…`, in base units; every label
-//! takes values of a small fixed set and is there from the start, at zero.
+//! The Prometheus registry of a process, with helpers that create metrics. Names start with `wmall_` and use
+//! base units. Labels with a fixed set of values are exported from startup, at zero.
 
 use std::time::{Duration, Instant};
 
@@ -14,7 +14,7 @@ use wmall_proto::Release;
 
 use crate::timed_disk::{self, SECONDS};
 
-/// A metric that can't be registered: its name is malformed, or taken.
+/// A metric could not be registered, because its name is malformed or already in use.
 #[derive(Debug, thiserror::Error)]
 #[error("cannot register metric {name}: {source}")]
 pub struct MetricsError {
@@ -22,14 +22,15 @@ pub struct MetricsError {
     source: prometheus::Error,
 }
 
-/// A registry whose collectors are made by name.
+/// A Prometheus registry with helpers that create and register metrics.
 #[derive(Debug, Clone, Default)]
 pub struct Metrics {
     registry: Registry,
 }
 
 impl Metrics {
-    /// The registry of a process, with its build, its processor time, memory and files.
+    /// Creates a registry with the standard process metrics: build information, feature levels, disk I/O, CPU
+    /// time, memory and open files.
     pub fn of_process(role: &str) -> Result<Self, MetricsError> {
         let metrics = Self::default();
         let name = "wmall_build_info";
@@ -52,7 +53,7 @@ impl Metrics {
         Ok(metrics)
     }
 
-    /// All values, for the exposition.
+    /// Returns the current values of all registered metrics.
     pub fn gather(&self) -> Vec<MetricFamily> {
         self.registry.gather()
     }
@@ -66,17 +67,17 @@ impl Metrics {
         added.map_err(|source| MetricsError { name: name.into(), source })
     }
 
-    /// A counter.
+    /// Registers a counter without labels.
     pub fn counter(&self, name: &str, help: &str) -> Result<IntCounter, MetricsError> {
         self.add(name, IntCounter::new(name, help))
     }
 
-    /// A gauge.
+    /// Registers an integer gauge without labels.
     pub fn gauge(&self, name: &str, help: &str) -> Result<IntGauge, MetricsError> {
         self.add(name, IntGauge::new(name, help))
     }
 
-    /// Gauges with one label that takes these values.
+    /// Registers integer gauges with one label, and initializes each of `values` to zero.
     pub fn gauges(
         &self,
         name: &str,
@@ -91,7 +92,7 @@ impl Metrics {
         Ok(gauges)
     }
 
-    /// Gauges with two labels that take these pairs of values.
+    /// Registers integer gauges with two labels, and initializes each pair in `values` to zero.
     pub fn pairs(
         &self,
         name: &str,
@@ -106,7 +107,7 @@ impl Metrics {
         Ok(gauges)
     }
 
-    /// Counters with one label that takes these values.
+    /// Registers counters with one label, and initializes each of `values` to zero.
     pub fn counters(
         &self,
         name: &str,
@@ -121,7 +122,7 @@ impl Metrics {
         Ok(counters)
     }
 
-    /// Histograms of seconds with one label that takes these values.
+    /// Registers latency histograms, in seconds, with one label and one series for each of `values`.
     pub fn times(
         &self,
         name: &str,
@@ -137,22 +138,23 @@ impl Metrics {
         Ok(times)
     }
 
-    /// Gauges whose labels name parts of the cluster, which come and go: who sets them resets them first.
+    /// Registers integer gauges whose labels name parts of the cluster. Those parts come and go, so reset the
+    /// gauges before setting them.
     pub fn named(&self, name: &str, help: &str, labels: &[&str]) -> Result<IntGaugeVec, MetricsError> {
         self.add(name, IntGaugeVec::new(Opts::new(name, help), labels))
     }
 
-    /// Gauges of ratios or seconds, with labels of that kind.
+    /// Like [`Self::named`], for floating-point gauges such as ratios or seconds.
     pub fn named_ratios(&self, name: &str, help: &str, labels: &[&str]) -> Result<GaugeVec, MetricsError> {
         self.add(name, GaugeVec::new(Opts::new(name, help), labels))
     }
 
-    /// A gauge of a ratio, or of seconds.
+    /// Registers a floating-point gauge, for a ratio or a number of seconds.
     pub fn ratio(&self, name: &str, help: &str) -> Result<Gauge, MetricsError> {
         self.add(name, Gauge::new(name, help))
     }
 
-    /// Ratios that stay as they are, in millionths, by label.
+    /// Registers constant ratios. Each entry of `values` is a label value and a ratio in parts per million.
     pub fn ratios(
         &self,
         name: &str,
@@ -167,7 +169,7 @@ impl Metrics {
         Ok(())
     }
 
-    /// Calls served, by kind: how many, how many failed, and how long they took.
+    /// Registers metrics for served calls: the count by kind and outcome, and the latency by kind.
     pub fn calls(&self, kinds: &[&str]) -> Result<CallMetrics, MetricsError> {
         let name = "wmall_calls_total";
         let total = IntCounterVec::new(
@@ -184,12 +186,12 @@ impl Metrics {
     }
 }
 
-/// Sets a gauge to a count. One beyond `i64` counts as the largest.
+/// Sets a gauge to `value`, saturating at `i64::MAX`.
 pub fn set(gauge: &IntGauge, value: u64) {
     gauge.set(i64::try_from(value).unwrap_or(i64::MAX));
 }
 
-/// A server's certificate, socket buffers and queues.
+/// Gauges for a server's certificate expiry, socket buffers and queues.
 #[derive(Debug, Clone)]
 pub struct ServerMetrics {
     certificate: Gauge,
@@ -199,7 +201,7 @@ pub struct ServerMetrics {
 }
 
 impl ServerMetrics {
-    /// All at zero.
+    /// Registers the gauges, all at zero.
     pub fn new(metrics: &Metrics) -> Result<Self, MetricsError> {
         let buffers = "Size in bytes of the smaller of the UDP socket's send and receive buffers, as granted by the \
              kernel.";
@@ -220,8 +222,8 @@ impl ServerMetrics {
         })
     }
 
-    /// Shows how long the certificate lasts, for ever where there is none; what the socket has; and each
-    /// queue: its name, how much of it is taken, and how much there is.
+    /// Updates the gauges. `certificate` is the time until expiry, exported as infinity if `None`. Each queue
+    /// is given as its name, usage and capacity.
     pub fn show(
         &self,
         certificate: Option<Duration>,
@@ -237,7 +239,7 @@ impl ServerMetrics {
     }
 }
 
-/// Counts and times calls.
+/// Counts served calls and measures their latency.
 #[derive(Debug, Clone)]
 pub struct CallMetrics {
     total: IntCounterVec,
@@ -245,7 +247,7 @@ pub struct CallMetrics {
 }
 
 impl CallMetrics {
-    /// A call that started then has ended.
+    /// Records a completed call that began at `started`.
     pub fn record(&self, kind: &str, ok: bool, started: Instant) {
         self.total.with_label_values(&[kind, if ok { "ok" } else { "error" }]).inc();
         let histogram: Histogram = self.seconds.with_label_values(&[kind]);

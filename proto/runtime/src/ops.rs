@@ -1,11 +1,11 @@
-//! The operations' HTTP endpoint of every role: `/metrics /healthz /livez /readyz /version`. On the metadata
-//! node that leads, `/healthz?stop=NODE,NODE` answers with 412 if these data nodes must not be stopped now.
+//! The HTTP operations endpoint of every role: `/metrics /healthz /livez /readyz /version`. On the metadata
+//! leader, `/healthz?stop=NODE,NODE` returns 412 if those data nodes cannot safely be stopped now.
 //!
-//! Liveness answers as long as the process can answer at all and never looks at a peer: a supervisor
-//! that restarts nodes because *others* are down makes an outage out of a hiccup.
+//! The liveness probe succeeds whenever the process can respond, and never depends on a peer: a supervisor
+//! that restarts nodes because *others* are down turns a hiccup into an outage.
 //!
-//! Bounds: `CONNECTIONS` at once, the oldest of which make room for new ones, and none for longer than
-//! `LIFE`.
+//! At most `CONNECTIONS` connections are open, each for at most `LIFE`. At the limit, a new connection evicts
+//! the oldest.
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -25,33 +25,35 @@ use crate::metrics::Metrics;
 use crate::shutdown::Shutdown;
 use crate::tls::{Tls, TlsFiles};
 
-/// Connections at once.
+/// Maximum number of concurrent connections.
 const CONNECTIONS: usize = 64;
-/// The longest life of a connection, idle or not.
+/// Maximum lifetime of a connection, idle or not.
 const LIFE: Duration = Duration::from_secs(10);
 
 /// The `[ops]` section.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct OpsConfig {
-    /// Where to listen for HTTP. Without a token, keep it inside: it tells all who ask.
+    /// Address to listen on for HTTP. Without a token the endpoint is unauthenticated, so keep it on a
+    /// private network.
     pub listen: SocketAddr,
-    /// The certificate for HTTPS; none for HTTP in the clear.
+    /// Certificate and key for HTTPS. If unset, the endpoint serves plain HTTP.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tls: Option<TlsFiles>,
-    /// A file whose first line is asked of all who call, as `Authorization: Bearer`, but not for `/livez` and
-    /// `/readyz`. It is read for each call.
+    /// File whose first line is the token that callers must send as `Authorization: Bearer`. `/livez` and
+    /// `/readyz` need no token. The file is read again for each request.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub token: Option<PathBuf>,
 }
 
 impl OpsConfig {
-    /// HTTP in the clear, for all who reach this address.
+    /// Returns a configuration for unauthenticated plain HTTP on `listen`.
     pub fn at(listen: SocketAddr) -> Self {
         Self { listen, tls: None, token: None }
     }
 
-    /// Reads the certificate and the token, and describes what would keep the endpoint from starting.
+    /// Checks that the TLS files load and that the token file exists. The error explains why the endpoint
+    /// would not start.
     pub fn check_files(&self) -> Result<(), String> {
         self.tls.clone().map(Tls::new).transpose().map_err(|why| format!("`ops.tls`: {why}"))?;
         let Some(token) = &self.token else { return Ok(()) };
@@ -60,14 +62,14 @@ impl OpsConfig {
             .map_err(|error| format!("`ops.token`: {}: {error}", token.display()))
     }
 
-    /// Takes paths as relative to the folder of the configuration that names them.
+    /// Resolves relative paths against the directory of the configuration file `file`.
     pub fn beside(&mut self, file: &Path) {
         self.tls.iter_mut().for_each(|tls| tls.beside(file));
         self.token.iter_mut().for_each(|token| crate::config::beside(file, token));
     }
 }
 
-/// The endpoint can't be served: its address, its certificate or its token's file.
+/// The operations endpoint failed to start because of its address, certificate or token file.
 #[derive(Debug, thiserror::Error)]
 #[error("cannot start the operations endpoint on {address}: {source}")]
 pub struct OpsError {
@@ -75,50 +77,50 @@ pub struct OpsError {
     source: std::io::Error,
 }
 
-/// Whether a process is ready to serve, and why not.
+/// Whether a process is ready to serve requests, and if not, why.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Readiness {
-    /// It serves.
+    /// The process is serving requests.
     Ready,
-    /// It serves, and something needs attention.
+    /// The process is serving requests, but something needs attention.
     Degraded(String),
-    /// It does not serve yet, or not any more.
+    /// The process is not serving requests yet, or has stopped serving them.
     NotReady(String),
 }
 
-/// The endpoint's questions to the role.
+/// Status that each role provides to the operations endpoint.
 pub trait Ops: Send + Sync + 'static {
-    /// `metadata-node`, `data-node`.
+    /// Returns the name of the role, such as `metadata-node` or `data-node`.
     fn role(&self) -> &'static str;
-    /// How it is, now.
+    /// Returns the current readiness of the process.
     fn readiness(&self) -> Readiness;
-    /// Whether data nodes may be stopped, by their names, with commas between them. None if this process
-    /// can't tell.
+    /// Checks whether the data nodes in a comma-separated list of names can safely be stopped. Returns `None`
+    /// if this process cannot decide.
     fn may_stop(&self, _nodes: &str) -> Option<Result<(), String>> {
         None
     }
-    /// Brings gauges up to date before they are read. Returns the metrics that this process has only at
-    /// times, if it has them now.
+    /// Updates gauges before a scrape. Returns any additional metrics that the process exports only at
+    /// certain times.
     fn refresh(&self) -> Option<&Metrics> {
         None
     }
 }
 
-/// Describes a process to its operators, over HTTP and in support bundles.
+/// Exposes a process's status and metrics to operators, over HTTP and in support bundles.
 pub struct Telemetry {
     ops: Arc<dyn Ops>,
     metrics: Metrics,
-    /// Held while metrics are brought up to date and read: some series are made anew each time.
+    /// Serializes scrapes, because each refresh resets and recreates some series.
     gathering: Mutex<()>,
 }
 
 impl Telemetry {
-    /// Of a role with these metrics.
+    /// Creates the telemetry for a role and its metrics.
     pub fn new(ops: impl Ops, metrics: Metrics) -> Arc<Self> {
         Arc::new(Self { ops: Arc::new(ops), metrics, gathering: Mutex::default() })
     }
 
-    /// All metrics as they are now, as Prometheus reads them.
+    /// Refreshes all metrics and returns them in the Prometheus text format.
     pub fn metrics_text(&self) -> Result<String, prometheus::Error> {
         let _one = self.gathering.lock().unwrap_or_else(PoisonError::into_inner);
         let more = self.ops.refresh().map(Metrics::gather);
@@ -126,7 +128,8 @@ impl Telemetry {
         TextEncoder::new().encode_to_string(&all)
     }
 
-    /// Serves it until shutdown, if the configuration has a place for it.
+    /// Starts the operations endpoint in a background task that runs until shutdown. Does nothing if `config`
+    /// is `None`.
     pub async fn serve(
         self: Arc<Self>,
         config: Option<OpsConfig>,
@@ -140,7 +143,7 @@ impl Telemetry {
 
 async fn serve(config: OpsConfig, telemetry: Arc<Telemetry>, shutdown: Shutdown) -> std::io::Result<()> {
     let listener = Bounded::bind(config.listen, config.tls.as_ref(), (CONNECTIONS, LIFE)).await?;
-    // Fails at the start if the token's file is missing: every later call would be refused.
+    // Fail at startup if the token file is missing, since every later request would be rejected.
     config.token.as_ref().map(std::fs::metadata).transpose()?;
     let token = Arc::new(config.token);
     let app = axum::Router::new()
@@ -148,7 +151,7 @@ async fn serve(config: OpsConfig, telemetry: Arc<Telemetry>, shutdown: Shutdown)
         .route("/metrics", get(metrics_text))
         .route("/version", get(version))
         .layer(middleware::from_fn_with_state(token, admit))
-        // Supervisors ask these, and learn nothing by them.
+        // These probes need no token: supervisors call them, and they reveal nothing sensitive.
         .route("/livez", get(|| async { "live\n" }))
         .route("/readyz", get(readyz))
         .with_state(telemetry);
@@ -161,14 +164,14 @@ async fn serve(config: OpsConfig, telemetry: Arc<Telemetry>, shutdown: Shutdown)
     Ok(())
 }
 
-/// Refuses requests without the configured token. All requests pass if none is configured.
+/// Rejects requests that lack the configured token. All requests pass if no token is configured.
 async fn admit(State(token): State<Arc<Option<PathBuf>>>, request: Request, next: Next) -> Response {
     if let Some(path) = &*token {
         let shown = request.headers().get(header::AUTHORIZATION).and_then(|value| value.to_str().ok());
         let shown = shown.and_then(|value| value.strip_prefix("Bearer ")).map(str::trim);
         let known = crate::text::decode(&tokio::fs::read(path).await.unwrap_or_default()).unwrap_or_default();
         let known = known.lines().next().unwrap_or_default().trim();
-        // Compares hashes, so that the time taken does not show how much of a token is right.
+        // Compare hashes, so that timing does not reveal how much of a token is correct.
         let hash = |text: &str| xxhash_rust::xxh3::xxh3_128(text.as_bytes());
         if known.is_empty() || shown.map(hash) != Some(hash(known)) {
             return (

@@ -1,9 +1,11 @@
-//! Free ports for processes that one program starts on one machine: a devnet's nodes, and those of tests.
+//! Allocates free ports for the processes that one program starts on one machine, such as devnet nodes and
+//! test clusters.
 //!
-//! They lie below those that the system gives to clients: else a client could take the port of a node that is
-//! off for a moment. A port that is free stays so until its node runs. So programs that start at the same
-//! time choose in different places: each keeps its own by the lock of a file, until it ends. Nodes of a
-//! devnet outlive the program, and may all be off for a moment: a place rests before another takes it.
+//! Ports lie below the ephemeral range, so that a client socket cannot take the port of a node that is
+//! briefly down. A chosen port stays unbound until its node starts, so concurrent programs allocate from
+//! different blocks of ports. Each program reserves its blocks with file locks until it exits. Devnet nodes
+//! outlive that program and may all be down briefly, so a block has a cooldown before another program reuses
+//! it.
 
 use std::fs::{File, TryLockError};
 use std::io;
@@ -11,37 +13,37 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, SystemTime};
 
-/// The first port, and how many there are. Linux gives clients those from 32,768 on.
+/// First port and size of the allocatable range. Linux's ephemeral ports start at 32,768.
 const FIRST: u16 = 10_000;
 const COUNT: u16 = 20_480;
-/// Ports of one place.
+/// Number of ports in one block.
 const EACH: u16 = 64;
 const PLACES: u16 = COUNT / EACH;
-/// How long a place rests, unless there is no other.
+/// Cooldown before a block is reused, unless no other block is available.
 const REST: Duration = Duration::from_secs(600);
 
-/// Numbers that this process alone hands out, each once.
+/// A block of ports reserved by this process. Each port is handed out once.
 struct Place {
     number: u16,
     next: u16,
     end: u16,
-    /// Held until the process ends.
+    /// Held until the process exits.
     _lock: Option<File>,
 }
 
-/// The places of this process; it takes from the last one.
+/// Blocks reserved by this process. Ports are allocated from the last one.
 static KEPT: Mutex<Vec<Place>> = Mutex::new(Vec::new());
 
 impl Place {
-    /// Keeps a place from other processes. Returns none if one of them has it, or had it a while ago, or
-    /// anything listens there.
+    /// Reserves block `number`. Returns `None` if another process holds it or, unless `rest` is zero, if it
+    /// was reserved within the last `rest` or one of its ports is in use.
     fn keep(number: u16, rest: Duration) -> Option<Self> {
         let path = std::env::temp_dir().join(format!("wmall-ports-{number}"));
         let used = std::fs::metadata(&path).and_then(|meta| meta.modified());
         if used.is_ok_and(|used| used.elapsed().is_ok_and(|since| since < rest)) {
             return None;
         }
-        // That of another user can be locked as well. Where there can be none, chance has to do.
+        // Another user's file can be locked read-only. If there can be no lock file, proceed without a lock.
         let made = File::options().create(true).truncate(false).write(true).open(&path);
         let lock = made.or_else(|_| File::open(&path)).ok();
         if matches!(lock.as_ref().map(File::try_lock), Some(Err(TryLockError::WouldBlock))) {
@@ -53,15 +55,15 @@ impl Place {
             return None;
         }
         if let Some(file) = &lock {
-            // Another user's says when that one had it.
+            // This fails on another user's file, which then keeps the time of that user's reservation.
             let _ = file.set_modified(SystemTime::now());
         }
         Some(Self { number, next, end: next + EACH, _lock: lock })
     }
 
-    /// One that this process does not have yet.
+    /// Reserves a block that this process does not hold yet.
     fn find(kept: &[Self]) -> io::Result<Self> {
-        // Far apart, so that the nodes of a program that has ended are met late.
+        // Use a large stride, to make an early collision with nodes left by an exited program unlikely.
         let first = (std::process::id() % u32::from(PLACES)) as u16;
         let all = (0..PLACES).map(|n| (first + n * 101) % PLACES);
         let all = all.filter(|number| kept.iter().all(|place| place.number != *number));
@@ -70,7 +72,7 @@ impl Place {
     }
 }
 
-/// The next number that may be tried.
+/// Returns the next candidate port.
 fn next() -> io::Result<u16> {
     let mut kept = KEPT.lock().unwrap_or_else(PoisonError::into_inner);
     if kept.last().is_none_or(|place| place.next == place.end) {
@@ -82,22 +84,22 @@ fn next() -> io::Result<u16> {
     Ok(place.next - 1)
 }
 
-/// Hands out addresses, each once. Their ports are held until all are chosen, that is, until this is dropped.
+/// Allocates unique socket addresses. Their ports stay bound until this value is dropped.
 pub struct Ports {
     ip: IpAddr,
     held: Vec<(UdpSocket, TcpListener)>,
 }
 
 impl Ports {
-    /// Ports of an address of this machine.
+    /// Creates an allocator for `ip`, which must be an address of this machine.
     pub fn new(ip: IpAddr) -> Self {
         Self { ip, held: Vec::new() }
     }
 
-    /// A port that is free for UDP and TCP.
+    /// Returns an address whose port is free for both UDP and TCP.
     ///
     /// # Errors
-    /// `AddrInUse` if there is none, or the system's error if the address is none of this machine.
+    /// `AddrInUse` if no port is free, or the operating system's error if the IP address is not local.
     pub fn take(&mut self) -> io::Result<SocketAddr> {
         loop {
             let at = SocketAddr::new(self.ip, next()?);
@@ -113,10 +115,10 @@ impl Ports {
     }
 }
 
-/// An address of this machine alone that is free for UDP and TCP.
+/// Returns a loopback address whose port is free for both UDP and TCP.
 ///
 /// # Errors
-/// As [`Ports::take`].
+/// See [`Ports::take`].
 pub fn free() -> io::Result<SocketAddr> {
     Ports::new(Ipv4Addr::LOCALHOST.into()).take()
 }

@@ -1,5 +1,5 @@
-//! A configuration that is read again: SIGHUP has a role take the settings that can change while it runs, and
-//! name those that count from the next start on. A file that is refused changes nothing.
+//! Reloads the configuration on SIGHUP. Applies the settings that can change at runtime, and logs the changed
+//! settings that need a restart. An invalid file changes nothing.
 
 use std::collections::BTreeSet;
 
@@ -10,7 +10,8 @@ use toml::Table;
 use crate::config::{ConfigError, flat};
 use crate::live;
 
-/// Listens for SIGHUP from now on. `load` reads and checks the file that `running` came from.
+/// Spawns a task that reloads the configuration on each SIGHUP. `load` reads and validates the file that
+/// `running` came from.
 pub fn on_hangup<T: Serialize + Send + 'static>(
     running: T,
     load: impl Fn() -> Result<T, ConfigError> + Send + 'static,
@@ -38,10 +39,10 @@ pub fn on_hangup<T: Serialize + Send + 'static>(
     Ok(())
 }
 
-/// A setting's key and its value.
+/// Settings as pairs of dotted key and value.
 type Flat = Vec<(String, String)>;
 
-/// Keys whose values differ, and those that only one of the two has.
+/// Returns the keys that were changed, added or removed.
 fn changes(old: &Flat, new: &Flat) -> Vec<String> {
     let only = |one: &Flat, other: &Flat| -> Vec<String> {
         one.iter().filter(|pair| !other.contains(pair)).map(|(key, _)| key.clone()).collect()

@@ -1,5 +1,5 @@
-//! Diagnostics of a process, for support bundles: its settings, its metrics, the end of its log, and where
-//! its tasks and threads wait.
+//! Diagnostics of a process for support bundles: its settings, its metrics, the tail of its log, and where
+//! its tasks and threads are waiting.
 
 use std::collections::VecDeque;
 use std::fs::File;
@@ -16,43 +16,43 @@ use crate::config::Setting;
 use crate::live;
 use crate::ops::Telemetry;
 
-/// Bytes of the log that are kept.
+/// Maximum size of the log tail kept in memory, in bytes.
 const MOST_LOG: usize = 256 << 10;
 
 static SETTINGS: OnceLock<String> = OnceLock::new();
 static LOG: Mutex<(VecDeque<String>, usize)> = Mutex::new((VecDeque::new(), 0));
 
-/// Keeps the settings with which this process began.
+/// Records the settings that this process started with, for later reports.
 pub fn keep_settings(settings: &[Setting]) {
     let origin = |setting: &Setting| format!("{:?}", setting.origin).to_lowercase();
     let line = |s: &Setting| format!("{} = {} # {}\n", s.key, s.value, origin(s));
-    // The first call counts: a process starts one role.
+    // Only the first call has an effect: a process starts one role.
     let _ = SETTINGS.set(settings.iter().map(line).collect());
 }
 
-/// The end of the log.
+/// Returns the tail of the log.
 fn log() -> String {
     LOG.lock().unwrap_or_else(PoisonError::into_inner).0.iter().map(String::as_str).collect()
 }
 
-/// The report, with the metrics as they are.
+/// Builds the diagnostic report of this process, with current metrics.
 pub fn report(telemetry: &Telemetry) -> ProcessReport {
     ProcessReport {
         settings: SETTINGS.get().cloned().unwrap_or_default() + &live::later_lines(),
-        // A bundle without them is better than none.
+        // A bundle without metrics is better than no bundle.
         metrics: telemetry.metrics_text().unwrap_or_else(|error| format!("# {error}\n")),
         log: log() + &wmall_traces::stacks() + &threads(),
     }
 }
 
-/// Lists the threads, each with its state, the place in the kernel where it waits, and the ticks that it has
-/// had of the processor (`proc(5)`). It shows where a process hangs.
+/// Lists each thread with its state, its kernel wait channel and its CPU time in ticks (see `proc(5)`). This
+/// shows where a process hangs.
 fn threads() -> String {
     let mut lines = String::from("--- threads: state, wait channel, user + system CPU ticks\n");
     for thread in std::fs::read_dir("/proc/self/task").into_iter().flatten().flatten() {
         let read = |name| std::fs::read_to_string(thread.path().join(name)).unwrap_or_default();
         let (name, stat, place) = (read("comm"), read("stat"), read("wchan"));
-        // The name in front of these may have blanks.
+        // The thread name before these fields may contain spaces.
         let rest: Vec<&str> = stat.rsplit(')').next().unwrap_or_default().split_whitespace().collect();
         let [state, user, system] = [0, 11, 12].map(|at| rest.get(at).copied().unwrap_or("?"));
         let place = if matches!(place.as_str(), "" | "0") { "-" } else { &place };
@@ -61,17 +61,17 @@ fn threads() -> String {
     lines
 }
 
-/// Writes lines to stderr, and keeps the last of them.
+/// A log writer that writes to stderr and keeps the most recent lines in memory.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct KeptLog(Level);
 
 impl KeptLog {
-    /// For lines that say nothing of their level.
+    /// Creates a writer for lines without a level, which are treated as `INFO`.
     pub(crate) const fn new() -> Self {
         Self(Level::INFO)
     }
 
-    /// The priority before a line, which journald strips and stores: see `sd-daemon(3)`.
+    /// Returns the priority prefix for a line, which journald strips and stores: see `sd-daemon(3)`.
     fn priority(self) -> &'static [u8] {
         match self.0 {
             Level::ERROR => b"<3>",
@@ -82,7 +82,7 @@ impl KeptLog {
     }
 }
 
-/// Whether stderr still leads to journald: see `systemd.exec(5)`.
+/// Whether stderr is connected to journald: see `systemd.exec(5)`.
 static TO_JOURNAL: LazyLock<bool> = LazyLock::new(|| {
     let stream = std::env::var("JOURNAL_STREAM").unwrap_or_default();
     let stderr = io::stderr().as_fd().try_clone_to_owned().and_then(|fd| File::from(fd).metadata());

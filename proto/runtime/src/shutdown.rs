@@ -1,5 +1,5 @@
-//! Stopping: one token that every task listens to. A signal sets it, the end of the parent, or the process
-//! that runs the role inside itself.
+//! Graceful shutdown through one cancellation token that every task watches. It is triggered by a signal, by
+//! the exit of the parent process, or by the program that embeds the role.
 
 use std::pin::Pin;
 use std::time::Duration;
@@ -9,43 +9,43 @@ use tokio_util::sync::CancellationToken;
 
 use crate::supervisor;
 
-/// A role that runs in the caller's task until it is asked to stop, or can't go on.
+/// A role that runs in the caller's task until shutdown is requested or a fatal error occurs.
 pub type Running<E> = Pin<Box<dyn Future<Output = Result<(), E>> + Send>>;
 
-/// How long tasks may take to finish once a stop is asked for.
+/// Time that tasks may take to finish after shutdown is requested.
 pub const GRACE: Duration = Duration::from_secs(10);
 
-/// Shared by all tasks of a role.
+/// A shutdown token, shared by all tasks of a role.
 #[derive(Debug, Clone, Default)]
 pub struct Shutdown(CancellationToken);
 
 impl Shutdown {
-    /// One that is not asked for yet.
+    /// Creates a token that has not been triggered.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Asks everybody to stop.
+    /// Asks all tasks to stop.
     pub fn request(&self) {
         self.0.cancel();
     }
 
-    /// Whether a stop has been asked for.
+    /// Returns whether shutdown has been requested.
     pub fn is_requested(&self) -> bool {
         self.0.is_cancelled()
     }
 
-    /// Waits until a stop is asked for.
+    /// Waits until shutdown is requested.
     pub async fn requested(&self) {
         self.0.cancelled().await;
     }
 
-    /// Runs until the work is done or a stop is asked for; none in the latter case.
+    /// Runs `work` to completion, or returns `None` if shutdown is requested first.
     pub async fn or<T>(&self, work: impl Future<Output = T>) -> Option<T> {
         self.0.run_until_cancelled(work).await
     }
 
-    /// Turns SIGTERM and SIGINT into a request.
+    /// Requests shutdown on SIGTERM or SIGINT.
     pub fn on_signals(&self) -> std::io::Result<()> {
         let (mut term, mut interrupt) = (signal(SignalKind::terminate())?, signal(SignalKind::interrupt())?);
         let token = self.clone();
@@ -60,8 +60,8 @@ impl Shutdown {
         Ok(())
     }
 
-    /// Turns the end of standard input into a request: a parent that is gone, however it went, has
-    /// closed its end of the pipe.
+    /// Requests shutdown when standard input reaches end of file. This detects the exit of the parent
+    /// process, which closes its end of the pipe however it dies.
     pub fn on_stdin_closed(&self) {
         let token = self.clone();
         std::thread::spawn(move || {

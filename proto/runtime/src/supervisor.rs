@@ -1,16 +1,18 @@
-//! Tells systemd that a process of a unit with `Type=notify` serves, that its work goes on, and that it
-//! stops. Does nothing elsewhere.
+//! Sends readiness, watchdog and stopping notifications to systemd for units with `Type=notify`. Does nothing
+//! elsewhere.
 
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
 use sd_notify::NotifyState;
 
-/// The watchdog is fed no more often than this. Its own time is a minute (`deploy/systemd`).
+/// Minimum interval between watchdog notifications. The watchdog timeout is one minute (`deploy/systemd`).
 const PACE: Duration = Duration::from_secs(1);
 
-/// A service counts as started once it takes part in its cluster, so that the next one may be stopped. Its
-/// start is not held up for longer than this: those that it waits for may be started after it.
+/// Maximum delay before a service reports that it has started.
+///
+/// A service normally reports this once it has joined its cluster, so that a rolling restart can move on to
+/// the next node. The wait is limited because the peers that it needs may be started after it.
 pub const STARTS_WITHIN: Duration = Duration::from_secs(30);
 
 static FED: Mutex<Option<Instant>> = Mutex::new(None);
@@ -21,20 +23,20 @@ fn say(state: NotifyState<'_>) {
     }
 }
 
-/// Says that the process serves.
+/// Notifies systemd that the process is ready.
 pub fn ready() {
     say(NotifyState::Ready);
 }
 
-/// Says that the process has been asked to stop.
+/// Notifies systemd that the process is shutting down.
 pub fn stopping() {
     say(NotifyState::Stopping);
 }
 
-/// Feeds the watchdog. The loop that does a role's work calls it on each turn, so that a process whose work
-/// hangs is started again.
+/// Resets the systemd watchdog. A role's main loop calls this on each iteration, so that a hung process is
+/// restarted.
 pub fn alive() {
-    // A panic elsewhere does no harm to an instant.
+    // Poisoning is harmless: a panic cannot leave the timestamp inconsistent.
     let mut fed = FED.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
     if fed.is_none_or(|at| at.elapsed() >= PACE) {
         *fed = Some(Instant::now());

@@ -1,8 +1,8 @@
-//! How long a process's disks take: each read, write and sync of its logs, as a histogram by disk; and those
-//! that failed.
+//! Disk I/O metrics: latency histograms and error counters, per disk, for each read, write and sync of a
+//! journal.
 //!
-//! The histograms are the process's own, as its processor time is: a process has one role. Deliberately
-//! absent: the files of views, which their engines read and write.
+//! The metrics are process-wide, since a process runs one role. They do not cover database files, which the
+//! key-value engines access directly.
 
 use std::io;
 use std::sync::{Arc, LazyLock};
@@ -12,11 +12,11 @@ use bytes::Bytes;
 use prometheus::{Histogram, HistogramOpts, HistogramVec, IntCounter, IntCounterVec, Opts};
 use wmall_journal::{Disk, DiskFile};
 
-/// Upper bounds in seconds of what a call may take: 100 µs to 10 s.
+/// Bucket bounds of latency histograms, in seconds: 100 µs to 10 s.
 pub(crate) const SECONDS: &[f64] =
     &[1e-4, 2.5e-4, 5e-4, 1e-3, 2.5e-3, 5e-3, 1e-2, 2.5e-2, 5e-2, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0];
 
-/// The name of the histograms.
+/// Metric name of the latency histograms.
 pub(crate) const NAME: &str = "wmall_disk_seconds";
 
 static TIMES: LazyLock<prometheus::Result<HistogramVec>> = LazyLock::new(|| {
@@ -24,12 +24,12 @@ static TIMES: LazyLock<prometheus::Result<HistogramVec>> = LazyLock::new(|| {
     HistogramVec::new(options.buckets(SECONDS.to_vec()), &["disk", "operation"])
 });
 
-/// The histograms, to be registered.
+/// Returns the latency histograms, for registration.
 pub(crate) fn times() -> prometheus::Result<HistogramVec> {
     TIMES.as_ref().map(Clone::clone).map_err(|error| prometheus::Error::Msg(error.to_string()))
 }
 
-/// The name of the counters.
+/// Metric name of the error counters.
 pub(crate) const ERRORS: &str = "wmall_disk_errors_total";
 
 static FAILED: LazyLock<prometheus::Result<IntCounterVec>> = LazyLock::new(|| {
@@ -37,19 +37,19 @@ static FAILED: LazyLock<prometheus::Result<IntCounterVec>> = LazyLock::new(|| {
     IntCounterVec::new(options, &["disk", "operation"])
 });
 
-/// The counters, to be registered.
+/// Returns the error counters, for registration.
 pub(crate) fn errors() -> prometheus::Result<IntCounterVec> {
     FAILED.as_ref().map(Clone::clone).map_err(|error| prometheus::Error::Msg(error.to_string()))
 }
 
-/// One kind of operation on one disk.
+/// Metrics for one kind of operation on one disk.
 #[derive(Clone)]
 struct Operation {
     times: Histogram,
     errors: IntCounter,
 }
 
-/// The operations on one disk.
+/// Metrics for all operations on one disk.
 #[derive(Clone)]
 struct Times {
     read: Operation,
@@ -67,16 +67,16 @@ fn timed<T>(operation: Option<&Operation>, work: impl FnOnce() -> io::Result<T>)
     done
 }
 
-/// A disk whose work is timed.
+/// A disk wrapper that records the latency and errors of reads, writes and syncs.
 pub struct TimedDisk {
     disk: Arc<dyn Disk>,
     times: Option<Times>,
 }
 
 impl TimedDisk {
-    /// Times a disk under this name.
+    /// Wraps `disk`, using `name` as the `disk` label of its metrics.
     pub fn new(disk: impl Disk, name: &str) -> Self {
-        // Histograms that can't be made are an error when they are registered.
+        // A failure to create the metrics is reported when they are registered.
         let made = TIMES.as_ref().ok().zip(FAILED.as_ref().ok());
         let times = made.map(|(times, errors)| {
             let of = |operation| {
@@ -144,7 +144,7 @@ impl DiskFile for TimedFile {
         timed(self.times.as_ref().map(|times| &times.read), || self.file.read_vec(offset, length))
     }
 
-    /// Such a read says nothing of the disk, and is not timed.
+    /// Not timed: a read from the page cache does not reach the disk.
     fn read_cached(&self, buffer: &mut [u8], offset: u64) -> bool {
         self.file.read_cached(buffer, offset)
     }

@@ -1,5 +1,5 @@
-//! TLS for HTTP endpoints, with a certificate from files. A new certificate in their place counts from the
-//! next connection on.
+//! TLS for HTTP endpoints, with the certificate loaded from files. If the files are replaced, the next
+//! connection uses the new certificate.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -17,28 +17,28 @@ use tokio::net::TcpStream;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 
-/// The files, both PEM.
+/// Paths of a TLS certificate and its key, both in PEM format.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct TlsFiles {
-    /// The certificate, with those that lead to its authority behind it.
+    /// The server certificate, followed by any intermediate certificates.
     pub certificate: PathBuf,
-    /// Its key.
+    /// The certificate's private key.
     pub key: PathBuf,
-    /// The authority of certificates that callers may show, if there is one: not a setting, but for the
-    /// endpoint to say.
+    /// The CA that verifies optional client certificates. Set by the endpoint's code, not by the
+    /// configuration.
     #[serde(skip)]
     pub callers: Option<PathBuf>,
 }
 
 impl TlsFiles {
-    /// Takes paths as relative to the folder of the configuration that names them.
+    /// Resolves relative paths against the directory of the configuration file `file`.
     pub fn beside(&mut self, file: &Path) {
         crate::config::beside(file, &mut self.certificate);
         crate::config::beside(file, &mut self.key);
     }
 
-    /// Reads them. The error is for the operator.
+    /// Loads the files and builds a TLS acceptor. The error is a message for the operator.
     fn acceptor(&self) -> Result<TlsAcceptor, String> {
         let at = |path: &Path, why: &dyn std::fmt::Display| format!("{}: {why}", path.display());
         let pem = |path: &Path| crate::text::read_trimmed(path).map_err(|e| at(path, &e));
@@ -66,7 +66,7 @@ impl TlsFiles {
         let server = server.with_single_cert(certificates, key);
         let mut server = server.map_err(|e| at(&self.certificate, &e))?;
         if self.callers.is_some() {
-            // A resumed session would bring a certificate back that is not checked again.
+            // Disable session resumption, which would accept a client certificate without verifying it again.
             server.session_storage = Arc::new(NoServerSessionStorage {});
             server.send_tls13_tickets = 0;
         }
@@ -74,7 +74,7 @@ impl TlsFiles {
     }
 }
 
-/// The present certificate.
+/// A TLS acceptor that reloads its certificate when the files change.
 pub struct Tls {
     files: TlsFiles,
     read_at: [Option<SystemTime>; 2],
@@ -82,12 +82,13 @@ pub struct Tls {
 }
 
 impl Tls {
-    /// Reads the files. The error is for the operator.
+    /// Loads the certificate and key. The error is a message for the operator.
     pub fn new(files: TlsFiles) -> Result<Self, String> {
         Ok(Self { read_at: modified(&files), acceptor: files.acceptor()?, files })
     }
 
-    /// For the next connection. Files that can't be used leave the certificate of before in force.
+    /// Returns the acceptor for the next connection, reloading the files if they have changed. If the new
+    /// files are invalid, the previous certificate stays in use.
     pub fn acceptor(&mut self) -> &TlsAcceptor {
         let now = modified(&self.files);
         if now != self.read_at {
@@ -102,27 +103,28 @@ impl Tls {
         &self.acceptor
     }
 
-    /// Begins the handshake. It goes on with the first read, so that one who is slow is in nobody's way. Then
-    /// `shown` is set, if the caller shows a certificate.
+    /// Starts the handshake. The connection's first read drives it, so a slow client does not block other
+    /// connections. When it completes, `shown` is set to the client certificate, if any.
     pub(crate) fn accept(&mut self, stream: TcpStream, shown: Arc<OnceLock<Vec<u8>>>) -> Stream {
         Stream::Handshake(Box::new(self.acceptor().accept(stream)), shown)
     }
 }
 
-/// When each of the two files was written: one of them may come later, with an older time.
+/// Returns the modification times of both files. They are tracked separately, because one file may be
+/// replaced later but carry an older timestamp.
 fn modified(files: &TlsFiles) -> [Option<SystemTime>; 2] {
     let of = |path: &Path| std::fs::metadata(path).and_then(|meta| meta.modified()).ok();
     [of(&files.certificate), of(&files.key)]
 }
 
-/// A connection in the clear, or under TLS.
+/// A plain TCP or TLS connection.
 pub(crate) enum Stream {
     Plain(TcpStream),
     Handshake(Box<tokio_rustls::Accept<TcpStream>>, Arc<OnceLock<Vec<u8>>>),
     Tls(Box<TlsStream<TcpStream>>),
 }
 
-/// A stream that bytes go through.
+/// A stream that is ready for reading and writing.
 trait Open: AsyncRead + AsyncWrite + Unpin {}
 impl<T: AsyncRead + AsyncWrite + Unpin> Open for T {}
 
@@ -131,7 +133,7 @@ impl Stream {
         if let Self::Handshake(accept, shown) = self {
             let stream = ready!(Pin::new(&mut **accept).poll(cx))?;
             if let Some([certificate, ..]) = stream.get_ref().1.peer_certificates() {
-                // It is set once.
+                // Cannot fail: the handshake completes only once.
                 let _ = shown.set(certificate.to_vec());
             }
             *self = Self::Tls(Box::new(stream));

@@ -1,14 +1,14 @@
-//! How lines of the log look.
+//! Log output formats.
 
 use serde::{Deserialize, Serialize};
 
-/// How log lines look.
+/// Output format of the log.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum LogFormat {
-    /// For people.
+    /// Human-readable text.
     #[default]
     Pretty,
-    /// One JSON object a line.
+    /// One JSON object per line.
     Json,
 }

@@ -1,5 +1,4 @@
-//! Lines of the log for machines: one JSON object each, in the form of [`LogLine`], which docs/schemas.json
-//! has.
+//! JSON log output: one [`LogLine`] object per line. Its schema is in docs/schemas.json.
 
 use std::fmt;
 
@@ -14,27 +13,27 @@ use tracing_subscriber::fmt::{FmtContext, FormatEvent, FormatFields};
 use tracing_subscriber::registry::LookupSpan;
 use wmall_traces::{RequestTag, Task};
 
-/// A line.
+/// One line of the JSON log.
 #[derive(Debug, Serialize, JsonSchema)]
 pub struct LogLine {
-    /// RFC 3339, in UTC, to the microsecond.
+    /// Time of the event: RFC 3339, in UTC, with microsecond precision.
     time: String,
-    /// `ERROR`, `WARN`, `INFO`, `DEBUG` or `TRACE`.
+    /// Severity: `ERROR`, `WARN`, `INFO`, `DEBUG` or `TRACE`.
     level: String,
-    /// `metadata-node`, `data-node`, `validator`, or `client` for a command.
+    /// Role of the process: `metadata-node`, `data-node`, `validator`, or `client` for a CLI command.
     role: String,
-    /// The process, as the cluster knows it.
+    /// Name of the node in the cluster.
     node: String,
-    /// The part of the program that speaks.
+    /// Module that logged the event.
     source: String,
-    /// The event, for labels and alarms: its words in lower case, joined by `_`.
+    /// Event identifier for labels and alerts: the words of `text` in lower case, joined by `_`.
     code: String,
-    /// The event in words. They stay the same whatever the values are.
+    /// The log message. It is constant for each kind of event; variable data is in `values`.
     text: String,
-    /// The request that it happened for, as the command's error names it. It is the trace's id as well.
+    /// ID of the request that caused the event, as printed in a command's error message. Also the trace ID.
     request: Option<String>,
-    /// Names and values. What a process does by itself has its name in `task`, as `backfill`, and where it
-    /// is about one, its `disk` and its `group`.
+    /// Structured fields of the event. Background work adds its name as `task` (such as `backfill`) and,
+    /// where applicable, its `disk` and its placement `group`.
     values: Map<String, Value>,
 }
 
@@ -43,7 +42,7 @@ fn code_of(text: &str) -> String {
     words.map(str::to_ascii_lowercase).collect::<Vec<_>>().join("_")
 }
 
-/// Writes such lines for one process.
+/// Formats one process's log events as JSON lines.
 #[derive(Debug, Clone)]
 pub(super) struct JsonLines {
     pub(super) role: String,
@@ -51,7 +50,7 @@ pub(super) struct JsonLines {
 }
 
 impl JsonLines {
-    /// A line of now.
+    /// Formats one line, stamped with the current time.
     pub(super) fn line(
         &self,
         of: &Metadata<'_>,
@@ -59,7 +58,7 @@ impl JsonLines {
         mut values: Map<String, Value>,
     ) -> String {
         let mut time = String::new();
-        // It is written into memory.
+        // Writing to a `String` cannot fail.
         let _ = SystemTime.format_time(&mut Writer::new(&mut time));
         let text = values.remove("message").and_then(|text| text.as_str().map(String::from));
         let text = text.unwrap_or_default();
@@ -100,7 +99,7 @@ where
     }
 }
 
-/// Gathers the values of an event.
+/// Collects the fields of an event.
 struct Values(Map<String, Value>);
 
 impl Values {

@@ -1,8 +1,8 @@
-//! Holds log lines back that come from one place in the code again and again: a node that is down must not
-//! fill the volume of its neighbours.
+//! Rate-limits log lines per call site, so that one dead node cannot fill its peers' disks with logs.
 //!
-//! A place may write [`BURST`] lines at once, and one a second from then on. How many were held back is said
-//! before the next one that comes through. Lines of debugging are asked for, and so never held back.
+//! A call site may log a burst of [`BURST`] lines, then one per second. The number of suppressed lines is
+//! reported before the next line that passes. Debug and trace lines are enabled on purpose, so they are never
+//! suppressed.
 
 use std::collections::HashMap;
 use std::io::Write;
@@ -19,16 +19,16 @@ use tracing_subscriber::layer::{Context, Filter};
 
 use super::json::JsonLines;
 
-/// Lines of one place that may come at once.
+/// Maximum number of lines that one call site may log in a burst.
 const BURST: u32 = 10;
-/// Time after which a place may write one more.
+/// Interval at which a call site earns one more line.
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// The lines that one place in the code may still write.
+/// The token bucket of one call site.
 #[derive(Debug)]
 struct CallSite {
     left: u32,
-    /// Until when pauses have been counted.
+    /// Time up to which tokens have been credited.
     since: Instant,
     held_back: u64,
 }
@@ -38,7 +38,8 @@ impl CallSite {
         Self { left: BURST, since: now, held_back: 0 }
     }
 
-    /// Judges a line of now. Some if it may be written, with the number of lines held back before it.
+    /// Decides whether a line may be logged at `now`. If so, returns the number of lines suppressed before
+    /// it.
     fn admit(&mut self, now: Instant) -> Option<u64> {
         let pauses = now.saturating_duration_since(self.since).as_secs() / PAUSE.as_secs();
         self.left = self.left.saturating_add(pauses.min(u64::from(BURST)) as u32).min(BURST);
@@ -52,9 +53,9 @@ impl CallSite {
     }
 }
 
-/// The filter. Its map has one entry for each place in the code that has written a line.
+/// The rate-limiting filter. Keeps one entry for each call site that has logged.
 pub(super) struct Repeats {
-    /// None where lines are for people.
+    /// `None` if the log format is human-readable text.
     json: Option<JsonLines>,
     places: Mutex<HashMap<Identifier, CallSite>>,
 }
@@ -64,8 +65,8 @@ impl Repeats {
         Self { json, places: Mutex::default() }
     }
 
-    /// Says how many lines are missing here. A log event made while another one is handled would be dropped,
-    /// so this goes out by itself.
+    /// Reports the number of suppressed lines. Writes directly to stderr, because `tracing` drops an event
+    /// that is emitted while another is being handled.
     fn say(&self, count: u64, of: &Metadata<'_>) {
         let text = "log lines similar to the next one were suppressed";
         let line = match &self.json {
@@ -88,7 +89,7 @@ impl<S> Filter<S> for Repeats {
         true
     }
 
-    /// Without this hint the records of other crates are looked at whatever their level is.
+    /// Without this hint, log records of other crates are processed regardless of their level.
     fn max_level_hint(&self) -> Option<LevelFilter> {
         Some(LevelFilter::TRACE)
     }
@@ -119,14 +120,14 @@ mod tests {
         let at = |ms| begun + Duration::from_millis(ms);
         let mut place = CallSite::new(begun);
         let mut written = Vec::new();
-        // Ten lines a second, for five seconds.
+        // Ten lines per second, for five seconds.
         for n in 0..50 {
             written.extend(place.admit(at(n * 100)).map(|held_back| (n, held_back)));
         }
         let burst = (0..10).map(|n| (n, 0));
         let later = [(10, 0), (20, 9), (30, 9), (40, 9)];
         assert_eq!(written, burst.chain(later).collect::<Vec<_>>());
-        // After a rest it has its burst again, and says what is missing.
+        // After an idle period the full burst is available again, and the suppressed lines are reported.
         assert_eq!(place.admit(at(60_000)), Some(9));
         assert_eq!((0..20).filter(|_| place.admit(at(60_001)).is_some()).count(), BURST as usize - 1);
     }

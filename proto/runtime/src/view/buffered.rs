@@ -1,9 +1,10 @@
-//! Writes go to memory first and to disk in large batches, by a thread of its own: an engine's cost is by the
-//! batch and by the key, and keys such as counters are written again with every entry.
+//! A write buffer for a view. Writes go to memory, and a background thread passes them to the engine in large
+//! batches. Engines have a cost per batch and per key, and keys such as counters are rewritten by every log
+//! entry.
 //!
-//! The view loses no more than it would without the buffer: a view is believed only as far as the position in
-//! it says, and the position travels with the changes that it covers. [`Bounds`] say how much waits in
-//! memory; then writers wait for the thread.
+//! Buffering does not weaken recovery: the log is replayed from the position stored in the view, and that
+//! position is written together with the changes that it covers. [`Bounds`] limits the buffered bytes; at the
+//! limit, writers block until the thread catches up.
 
 use std::sync::{Arc, Condvar, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::sync::{Mutex, MutexGuard};
@@ -14,17 +15,17 @@ use wmall_kv::{Changes, Freeze, Pair, Pairs, Store, StoreError, length};
 
 use super::OnDisk;
 
-/// Between two looks of a writer that waits for room.
+/// Polling interval of a writer that is waiting for buffer space.
 const LOOK: Duration = Duration::from_millis(250);
 
-/// How much waits in memory, and how long. A key that is written again counts once.
+/// Size and time limits of the buffer. A key that is overwritten counts once.
 #[derive(Clone, Copy)]
 struct Bounds {
-    /// Bytes that are written out without waiting for the next round.
+    /// Buffered bytes that trigger a flush before the interval elapses.
     enough: usize,
-    /// Bytes with which writers wait, those on their way to the engine among them.
+    /// Buffered bytes, including those being flushed, at which writers block.
     most: usize,
-    /// Between rounds.
+    /// Interval between flushes.
     round: Duration,
 }
 
@@ -35,7 +36,7 @@ const LONG: Bounds = Bounds { enough: 128 << 20, most: 160 << 20, round: Duratio
 struct Tables {
     active: Changes,
     bytes: usize,
-    /// On their way to the engine; read before it until they are there.
+    /// Changes being written to the engine. Reads check them before the engine until the write completes.
     frozen: Arc<Changes>,
     frozen_bytes: usize,
 }
@@ -43,7 +44,7 @@ struct Tables {
 impl Tables {
     fn add(&mut self, mut changes: Changes) {
         let bytes = |value: &Option<Vec<u8>>| value.as_ref().map_or(0, Vec::len);
-        // Joining two maps costs as much as both are long.
+        // `append` is linear in the size of both maps, so use it only for a batch larger than the buffer.
         if changes.len() > self.active.len() {
             self.active.append(&mut changes);
             self.bytes = self.active.iter().map(|(key, value)| key.len() + bytes(value)).sum();
@@ -69,11 +70,11 @@ struct Shared<S> {
     tables: RwLock<Tables>,
     signal: Mutex<Signal>,
     changed: Condvar,
-    /// Held while something is written to `below`, so that batches go in one after another.
+    /// Held while writing to `below`, so that batches are applied in order.
     writing: Mutex<()>,
 }
 
-/// A view with a write buffer.
+/// A view with an in-memory write buffer.
 pub struct Buffered<S> {
     shared: Arc<Shared<S>>,
     thread: Option<JoinHandle<()>>,
@@ -92,11 +93,10 @@ impl<S: OnDisk> Shared<S> {
         self.signal.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Writes out what waits now.
+    /// Writes all buffered changes to the engine.
     fn drain(&self) -> Result<(), StoreError> {
         let _one = self.writing.lock().unwrap_or_else(PoisonError::into_inner);
-        // Changes that could not be written stay where readers find them, and no later ones are written
-        // behind them.
+        // After a failed write, keep its changes readable and write no later ones.
         if let Some(error) = self.signal().failed.clone() {
             return Err(error);
         }
@@ -117,7 +117,7 @@ impl<S: OnDisk> Shared<S> {
         outcome
     }
 
-    /// The thread: a round whenever there is enough, or time.
+    /// Runs the background thread, which flushes when the buffer is large enough or the interval elapses.
     fn run(&self) {
         loop {
             let closed = {
@@ -134,13 +134,13 @@ impl<S: OnDisk> Shared<S> {
 }
 
 impl<S: OnDisk> Buffered<S> {
-    /// A buffer of a few mebibytes before this view.
+    /// Wraps `below` in a buffer of up to 6 MiB, flushed at least every 250 ms.
     pub fn new(below: S) -> Self {
         Self::within(below, SHORT)
     }
 
-    /// A buffer that holds up to 160 MiB for up to a minute: for long values that change again and again, of
-    /// which the disk then sees the last alone.
+    /// Wraps `below` in a buffer that holds up to 160 MiB for up to a minute. Suits large values that are
+    /// overwritten often, since only the latest version reaches the disk.
     pub fn write_back(below: S) -> Self {
         Self::within(below, LONG)
     }
@@ -156,11 +156,11 @@ impl<S: OnDisk> Buffered<S> {
         });
         let worker = shared.clone();
         let thread = std::thread::Builder::new().name("view".into()).spawn(move || worker.run());
-        // Without a thread every write goes through at once: slow, and as good.
+        // If the thread cannot be spawned, writers flush a full buffer themselves: slower, but correct.
         Self { shared, thread: thread.ok() }
     }
 
-    /// Waits until there is room, unless the view has failed.
+    /// Blocks until the buffer has free space. Returns an error if a flush has failed.
     fn wait_for_room(&self) -> Result<(), StoreError> {
         loop {
             let signal = self.shared.signal();
@@ -189,7 +189,7 @@ impl<S: OnDisk> Store for Buffered<S> {
                 return Ok(value.clone());
             }
         }
-        // A key that is in neither table is below by now, or nowhere.
+        // A key that is in neither table is already in the engine, or does not exist.
         self.shared.below.get(key)
     }
 
@@ -199,9 +199,9 @@ impl<S: OnDisk> Store for Buffered<S> {
         after: Option<&[u8]>,
         (limit, bytes): (usize, usize),
     ) -> Result<Vec<Pair>, StoreError> {
-        // Held to the end, so that no batch moves from the tables to the engine between the looks at both. A
-        // batch that the engine is taking in is in `frozen` too, which goes first, so a half-applied one is
-        // never seen.
+        // Hold the lock throughout, so that no batch moves from the tables to the engine during the scan. A
+        // batch that the engine is applying is also in `frozen`, which takes precedence, so a half-applied
+        // batch is never visible.
         let tables = self.shared.read();
         let range = wmall_kv::range_of(prefix, after);
         let mut active = tables.active.range::<Vec<u8>, _>(range.clone()).peekable();
@@ -238,7 +238,8 @@ impl<S: OnDisk> Store for Buffered<S> {
         let enough = tables.bytes >= self.shared.bounds.enough;
         drop(tables);
         if enough {
-            // The thread has either seen the new bytes, or waits by now.
+            // Taking the lock prevents a lost wakeup: the thread has seen the new bytes or is already
+            // waiting.
             drop(self.shared.signal());
             self.shared.changed.notify_all();
         }
@@ -257,7 +258,7 @@ impl<S: OnDisk> Store for Buffered<S> {
     }
 
     fn swap_in(&self) -> Result<(), StoreError> {
-        // No batch is on its way to the tree that goes.
+        // Ensure that no batch is being written to the tree that is being replaced.
         let _one = self.shared.writing.lock().unwrap_or_else(PoisonError::into_inner);
         let mut tables = self.shared.write();
         *tables = Tables::default();
@@ -289,13 +290,13 @@ impl<S: OnDisk> Store for Buffered<S> {
 
 impl<S: OnDisk + Freeze> Freeze for Buffered<S> {
     fn freeze(&self, prefix: &[u8]) -> Result<Pairs, StoreError> {
-        // Readers go on meanwhile.
+        // Flush most of the buffer first, without blocking readers.
         self.shared.drain()?;
         let _one = self.shared.writing.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(error) = self.shared.signal().failed.clone() {
             return Err(error);
         }
-        // Held to the end, so that nothing is added between what waits and the map below.
+        // Hold the lock throughout, so that no write lands between the final flush and the snapshot.
         let mut tables = self.shared.write();
         self.shared.below.apply(&tables.active)?;
         *tables = Tables::default();
@@ -313,13 +314,13 @@ impl<S> Drop for Buffered<S> {
     }
 }
 
-/// Stored pairs under a prefix, read a page at a time.
+/// A cursor over the engine's pairs under a prefix, fetched one page at a time.
 struct Pages<'a, S> {
     below: &'a S,
     prefix: &'a [u8],
     after: Option<Vec<u8>>,
     page: std::collections::VecDeque<Pair>,
-    /// Pairs and bytes of a page.
+    /// Maximum pairs and bytes per page.
     bounds: (usize, usize),
     ended: bool,
 }
@@ -383,7 +384,8 @@ mod tests {
         assert_eq!(buffered.scan(b"", None, 3000).unwrap().len(), 2000);
     }
 
-    /// One random history on both, with the buffer written out at random moments.
+    /// Applies the same random operations to a buffered view and an in-memory store, flushing at random
+    /// points.
     fn compare_with_memory<S: OnDisk>() {
         let folder = tempfile::tempdir().unwrap();
         let buffered = Buffered::new(S::create_anew(&folder.path().join("view")).unwrap());

@@ -1,7 +1,7 @@
-//! The view as a log-structured tree, whose cost by the key stays small at tens of millions of them.
+//! A view backed by an LSM tree, whose cost per key stays low at tens of millions of keys.
 //!
-//! The tree has no log. The owner's log is one: after a kill it is replayed from the position at which
-//! changes were last written out as a table ([`Tree::write_out`]).
+//! The tree has no write-ahead log of its own. After a crash, the owner replays its log from the position of
+//! the last memtable flush ([`Tree::write_out`]).
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -16,26 +16,27 @@ use super::merger::Merger;
 use super::trust::{OnDisk, Trust, catching};
 use crate::boot::boot_id;
 
-/// Bytes of blocks, indexes and filters that are kept in memory.
+/// Size of the cache for blocks, indexes and filters, in bytes.
 const CACHE_BYTES: u64 = 24 << 20;
-/// Bytes of changes in memory that are written out as a table. So much is replayed after a kill.
+/// Memtable size in bytes that triggers a flush. This bounds the replay after a crash.
 const ENOUGH: u64 = 8 << 20;
-/// Changes are written out after so long at the latest, so that a quiet view stays near the end of its log.
+/// A write flushes the memtable if the last flush is this old, so that a lightly used view stays near the end
+/// of its log.
 const WRITTEN_EVERY: Duration = Duration::from_secs(60);
-/// Tables that may wait to be merged; with more of them writers merge as well.
+/// Maximum number of level-0 runs awaiting compaction. Beyond this, writers help to compact.
 const MAX_UNMERGED: usize = 16;
 
-/// The trees that take turns at being the map.
+/// Names of the two trees, which take turns as the active one.
 const NAMES: [&str; 2] = ["tree", "tree-2"];
-/// How many swaps had been made when a tree became the map: the higher number is the map.
+/// Key of a tree's generation, which each swap increments. The tree with the higher generation is active.
 const TURN: &[u8] = b"\0turn";
 
-/// The map in one of two trees.
+/// A view stored in one of two LSM trees. The other tree is used to build a replacement.
 pub struct LsmStore {
     folder: PathBuf,
     cache: Arc<Cache>,
     map: RwLock<Arc<Tree>>,
-    /// The tree that [`Store::beside`] made.
+    /// The replacement tree created by [`Store::beside`].
     beside: Mutex<Option<Arc<Tree>>>,
     trust: Trust,
 }
@@ -44,15 +45,15 @@ struct Tree {
     name: &'static str,
     tree: AnyTree,
     seqno: SequenceNumberCounter,
-    /// When changes were last written out. Held while some are applied.
+    /// Time of the last memtable flush. The lock is held while changes are applied.
     written: Mutex<Instant>,
     merger: Merger,
 }
 
-/// Holds the list of the tree's tables against the checksum beside it, which the engine writes and does not
-/// read.
+/// Verifies the tree's table list against its checksum, which the engine writes but never checks.
 ///
-/// `current`: number of the list 8, XXH3-128 of the file `v` and that number 16, all little-endian.
+/// The file `current` holds the list's version N (8 bytes), then the XXH3-128 of the file `vN` (16 bytes),
+/// both little-endian.
 fn check_list(folder: &Path) -> std::io::Result<()> {
     let current = match fs::read(folder.join("current")) {
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(()),
@@ -71,7 +72,7 @@ impl Tree {
         check_list(&folder.join(name))?;
         let (seqno, visible) = (SequenceNumberCounter::default(), SequenceNumberCounter::default());
         let config = Config::new(folder.join(name), seqno.clone(), visible.clone());
-        // A whole filter or index that has left the cache would be read again for one key.
+        // Partition filters and indexes: otherwise one lookup would reload a whole one after cache eviction.
         let in_parts = || PinningPolicy::new([false, true]);
         let config =
             config.filter_block_partitioning_policy(in_parts()).index_block_partitioning_policy(in_parts());
@@ -87,12 +88,12 @@ impl Tree {
         Ok(self.tree.get(key, SeqNo::MAX)?.map(|value| value.to_vec()))
     }
 
-    /// None if the tree never became the map.
+    /// Returns the tree's generation, or `None` if it has never been active.
     fn turn(&self) -> lsm_tree::Result<Option<u64>> {
         Ok(self.get(TURN)?.and_then(|bytes| bytes.try_into().ok()).map(u64::from_le_bytes))
     }
 
-    /// Changes reach the disk together, or not at all.
+    /// Applies a batch atomically: either all of its changes reach the disk or none do.
     fn apply(&self, changes: &Changes) -> lsm_tree::Result<()> {
         let mut written = self.written.lock().unwrap_or_else(PoisonError::into_inner);
         let bytes = changes.values().flatten().map(|value| value.len() as u64).sum();
@@ -115,8 +116,8 @@ impl Tree {
         Ok(())
     }
 
-    /// Writes changes as tables of their own, without a copy of them in memory. The engine writes earlier
-    /// changes out first.
+    /// Writes changes directly as new tables, without copying them to the memtable. The engine flushes
+    /// earlier changes first.
     fn ingest(&self, changes: &Changes) -> lsm_tree::Result<()> {
         let mut tables = self.tree.ingestion()?;
         for (key, value) in changes {
@@ -128,7 +129,7 @@ impl Tree {
         tables.finish()
     }
 
-    /// Writes what is in memory as a table, durably.
+    /// Durably flushes the memtable to a new table.
     fn write_out(&self, written: &mut MutexGuard<'_, Instant>) -> lsm_tree::Result<()> {
         self.tree.flush_active_memtable(self.seqno.get())?;
         **written = Instant::now();
@@ -180,7 +181,7 @@ impl LsmStore {
         self.beside.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The tree whose turn is next.
+    /// Returns the name of the inactive tree.
     fn other(&self) -> &'static str {
         if self.map().name == NAMES[0] { NAMES[1] } else { NAMES[0] }
     }
@@ -226,7 +227,7 @@ impl Store for LsmStore {
         Ok(Box::new(beside))
     }
 
-    /// One table decides which tree is the map, so a crash leaves either of them.
+    /// Flushing one table commits the swap, so after a crash either the old or the new tree is active.
     fn swap_in(&self) -> Result<(), StoreError> {
         let nothing = || StoreError("there is no replacement database to swap in".into());
         let tree = self.beside().take().ok_or_else(nothing)?;
@@ -235,7 +236,7 @@ impl Store for LsmStore {
             tree.flush()
         })?;
         let former = std::mem::replace(&mut *self.map.write().unwrap_or_else(PoisonError::into_inner), tree);
-        // This waits for a merge of it, so the lock is not held any more.
+        // Dropping waits for a running compaction, so do it after releasing the lock.
         drop(former);
         Ok(())
     }
@@ -251,7 +252,7 @@ impl Store for LsmStore {
     }
 
     fn flush(&self) {
-        // A failure is the view's, and its owner hears of it.
+        // `guard` records any failure, and the owner sees it through `failed`.
         let _ = self.trust.guard("writing", || self.map().flush());
     }
 
@@ -272,8 +273,8 @@ impl Freeze for LsmStore {
     fn freeze(&self, prefix: &[u8]) -> Result<Pairs, StoreError> {
         let (tree, trust) = (self.map(), self.trust.clone());
         let pairs = trust.guard("listing", || {
-            // No change is half applied meanwhile. The engine's iterator keeps the tables and the memory that
-            // it began with, whatever is merged or written out later.
+            // The lock keeps out half-applied batches. The engine's iterator pins the tables and memtable
+            // that it started with, regardless of later compactions and flushes.
             let _written = tree.written.lock().unwrap_or_else(PoisonError::into_inner);
             Ok::<_, StoreError>(tree.tree.range(wmall_kv::range_of(prefix, None), tree.seqno.get(), None))
         })?;
@@ -349,7 +350,7 @@ mod tests {
         assert_ne!(all().map(Result::unwrap).collect::<Vec<_>>(), before);
     }
 
-    /// Keys that are written again and again, and removed, leave nothing behind: neither tables nor memory.
+    /// Keys that are repeatedly overwritten and then deleted leave nothing behind, in tables or in memory.
     #[test]
     fn former_values_go() {
         let folder = tempfile::tempdir().unwrap();
@@ -361,7 +362,7 @@ mod tests {
         }
         let (map, deadline) = (store.map(), Instant::now() + Duration::from_secs(60));
         assert!(store.scan(b"", None, 10).unwrap().is_empty());
-        // One round has 200 kB.
+        // One round writes 200 kB.
         while map.tree.disk_space() >= 4 * 200_000 {
             assert!(Instant::now() < deadline, "{} bytes are not merged", map.tree.disk_space());
             std::thread::sleep(Duration::from_millis(10));

@@ -1,7 +1,7 @@
-//! Merges the tables of a log-structured tree, on a thread of its own. The tree owns it.
+//! Compacts an LSM tree on a background thread, which the tree owns.
 //!
-//! New tables wait until they are about as large as the first level, which is then written anew with them. So
-//! the size of that level follows the size of the writes (docs/adr/0051).
+//! New tables accumulate until they are about as large as the first level, which is then rewritten together
+//! with them. The size of that level therefore adapts to the size of the writes (docs/adr/0035).
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
@@ -14,16 +14,18 @@ use lsm_tree::{AbstractTree, AnyTree, SequenceNumberCounter};
 use super::trust::Trust;
 use crate::volume::free_bytes;
 
-/// Merges that one new table can give rise to: into the first level, and from there downwards.
+/// Compactions that one new table can trigger: into the first level, and from there downwards.
 const MERGES: usize = 3;
-/// Bytes of a write from which on it is a bulk write.
+/// Minimum size of a bulk write, in bytes.
 const BULK_BYTES: u64 = 64 << 20;
-/// Smaller writes in a row after which the first level shrinks again, which takes a merge of all of it.
+/// Number of consecutive smaller writes after which the first level shrinks again. Shrinking compacts the
+/// whole level.
 const PATIENCE: u8 = 16;
-/// Free bytes that a large first level needs: its merge writes up to half of them before any table goes.
+/// Free bytes required for a large first level. Compacting it writes up to half of this before any table is
+/// deleted.
 const BULK_ROOM: u64 = 4 << 30;
 
-/// The first level has room for as many tables as may wait for it.
+/// Size of the first level. `tables` is also the number of level-0 tables that triggers a compaction.
 #[derive(Debug, PartialEq, Eq)]
 struct FirstLevel {
     tables: u8,
@@ -39,7 +41,7 @@ impl FirstLevel {
     }
 }
 
-/// Writes for which the last bulk write counts, after one of so many bytes.
+/// Returns the number of writes for which bulk mode remains on, after a write of `bytes` bytes.
 fn count_write(bulk_for: u8, bytes: u64) -> u8 {
     if bytes >= BULK_BYTES { PATIENCE } else { bulk_for.saturating_sub(1) }
 }
@@ -47,12 +49,12 @@ fn count_write(bulk_for: u8, bytes: u64) -> u8 {
 struct Levels {
     tree: AnyTree,
     seqno: SequenceNumberCounter,
-    /// Writes for which the last bulk write still counts.
+    /// Number of further writes for which bulk mode remains on.
     bulk_for: AtomicU8,
 }
 
 impl Levels {
-    /// Merges tables. Former versions of a key are never read, so none is kept.
+    /// Runs one compaction pass. Old versions of a key are never read, so none are kept.
     fn merge(&self) -> lsm_tree::Result<()> {
         let free = || free_bytes(&self.tree.tree_config().path).unwrap_or(0);
         let FirstLevel { tables, table_bytes } = FirstLevel::of(self.bulk_for.load(Ordering::Relaxed), free);
@@ -61,7 +63,8 @@ impl Levels {
         (0..MERGES).try_for_each(|_| self.tree.compact(strategy.clone(), self.seqno.get()))
     }
 
-    /// One large batch gives rise to many merges, so the thread rests only when a pass changes nothing.
+    /// Runs the compaction thread. One large batch can trigger many compactions, so the thread sleeps only
+    /// after a pass that changes nothing.
     fn run(&self, woken: &Receiver<()>, trust: &Trust) {
         let mut has_merged = true;
         let is_open = || woken.try_recv() != Err(TryRecvError::Disconnected);
@@ -75,7 +78,7 @@ impl Levels {
     }
 }
 
-/// The thread. It ends when this is dropped.
+/// Handle to the compaction thread. Dropping it stops and joins the thread.
 pub(super) struct Merger {
     levels: Arc<Levels>,
     wake: Option<SyncSender<()>>,
@@ -83,7 +86,7 @@ pub(super) struct Merger {
 }
 
 impl Merger {
-    /// Starts with the tables that an earlier process has left.
+    /// Spawns the thread, which first compacts any tables left by an earlier process.
     pub(super) fn start(tree: AnyTree, seqno: SequenceNumberCounter, trust: Trust) -> std::io::Result<Self> {
         let levels = Arc::new(Levels { tree, seqno, bulk_for: AtomicU8::new(0) });
         let ((wake, woken), own) = (sync_channel(1), levels.clone());
@@ -92,22 +95,22 @@ impl Merger {
         Ok(Self { levels, wake: Some(wake), thread: Some(thread) })
     }
 
-    /// Takes a write of so many bytes as the measure of those to come.
+    /// Records a write of `bytes` bytes, which predicts the size of the next writes.
     pub(super) fn expect(&self, bytes: u64) {
-        // The tree has one writer at a time.
+        // Load and store do not race: the tree has one writer at a time.
         let bulk_for = &self.levels.bulk_for;
         bulk_for.store(count_write(bulk_for.load(Ordering::Relaxed), bytes), Ordering::Relaxed);
     }
 
-    /// Tells the thread of a new table.
+    /// Notifies the thread of a new table.
     pub(super) fn wake(&self) {
-        // A full channel has woken it already.
+        // A full channel means that a wakeup is already pending.
         if let Some(wake) = &self.wake {
             let _ = wake.try_send(());
         }
     }
 
-    /// Merges on the caller's thread: for a writer that outruns the merger.
+    /// Compacts on the caller's thread. Used by a writer that outpaces the background thread.
     pub(super) fn help(&self) -> lsm_tree::Result<()> {
         self.levels.merge()
     }

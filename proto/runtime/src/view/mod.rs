@@ -1,11 +1,11 @@
-//! Views: ordered maps that can always be rebuilt from something durable, and are never believed further
-//! than that.
+//! Views: ordered key-value databases that can always be rebuilt from a durable log, such as the state
+//! database of a metadata node or validator, and the index of a data node's disk.
 //!
-//! Two engines are kept behind this narrow door, and written in large batches (`buffered.rs`): lsm-tree for
-//! the metadata nodes (`lsm_store.rs`), sled for the disks of data nodes (`sled_store.rs`). Their writes are
-//! no fsync and a tail may be gone after a kill, so nothing is acknowledged on their word: every batch
-//! carries the position of the log that it belongs to, and the owner replays from there. A view that was
-//! written in an earlier boot of the machine, or that its engine can't open, is moved aside and built anew
+//! Two engines implement the same narrow interface, and both are written in large batches (`buffered.rs`):
+//! lsm-tree on metadata nodes and validators (`lsm_store.rs`), and sled on data nodes (`sled_store.rs`).
+//! Writes are not synced and the latest ones may be lost in a crash, so no acknowledgement relies on a view.
+//! Every batch records its log position, and the owner replays the log from there. A view that was written
+//! during an earlier boot of the machine, or that its engine cannot open, is moved aside and rebuilt
 //! (`trust.rs`).
 
 mod buffered;
@@ -38,7 +38,7 @@ mod tests {
         assert_eq!(keys(store.scan(b"a", None, 10).unwrap()), ["a1", "a2", "a3"]);
         assert_eq!(keys(store.scan(b"a", Some(b"a1"), 1).unwrap()), ["a2"]);
         assert_eq!(keys(store.scan(b"b", Some(b"a9"), 10).unwrap()), ["b1"]);
-        // A pair has six bytes.
+        // Each key-value pair is six bytes long.
         let within = |after: &[u8], bounds| keys(store.scan_within(b"a", Some(after), bounds).unwrap());
         assert_eq!(within(b"a0", (10, 6)), ["a1"]);
         assert_eq!(within(b"a0", (10, 7)), ["a1", "a2"]);
@@ -52,7 +52,7 @@ mod tests {
         assert_eq!(store.get(b"c1").unwrap(), None, "not yet");
         assert_eq!(store.get(b"a1").unwrap().unwrap(), b"v-a1");
         drop(beside);
-        // One that was begun and left leaves nothing to the next.
+        // An abandoned replacement leaves no data in the next one.
         let beside = store.beside().unwrap();
         assert!(beside.scan(b"", None, 10).unwrap().is_empty());
         beside.apply(&Changes::from([(b"d1".to_vec(), Some(b"new".to_vec()))])).unwrap();
@@ -127,7 +127,7 @@ mod tests {
         assert!(folder.path().join("view.broken").exists());
     }
 
-    /// The view's contents after so many batches, each of which says how many there were.
+    /// Returns the expected contents after `batches` batches. Each batch stores its number under `position`.
     fn after(batches: u32) -> Vec<Pair> {
         let mut map = std::collections::BTreeMap::new();
         for batch in 1..=batches {
@@ -146,7 +146,7 @@ mod tests {
         changes
     }
 
-    /// Copies a folder with all below it, and notes the files.
+    /// Copies a directory recursively, and appends the paths of the copied files to `files`.
     fn copy_folder(from: &std::path::Path, to: &std::path::Path, files: &mut Vec<std::path::PathBuf>) {
         fs::create_dir(to).unwrap();
         for entry in fs::read_dir(from).unwrap() {
@@ -163,11 +163,11 @@ mod tests {
 
     const BATCHES: u32 = 150;
     const FLIPS: usize = 1000;
-    /// Names the flip that a process of this test begins with.
+    /// Environment variable that tells a child process of this test which flip to start with.
     const FIRST_FLIP: &str = "WMALL_FIRST_FLIP";
 
-    /// An engine may end the process over a damaged length. So the flips are made in processes of their own,
-    /// and each that ends early is followed by another, which must find that view distrusted.
+    /// A corrupt length field can make an engine abort the process, so the flips run in child processes.
+    /// After an abort the view must be marked suspect, and a new child continues with the next flip.
     #[test]
     fn a_flipped_byte_in_a_view_is_never_read_as_something_else() {
         let Ok(first) = std::env::var(FIRST_FLIP) else {
@@ -203,7 +203,7 @@ mod tests {
         flip_bytes::<LsmStore>(first.max(FLIPS)..2 * FLIPS);
     }
 
-    /// Writes a view and returns its folder.
+    /// Writes a view and returns its directory.
     fn written<S: OnDisk>(folder: &std::path::Path) -> std::path::PathBuf {
         let whole = folder.join("whole");
         let store = S::create_anew(&whole).unwrap();
@@ -216,8 +216,8 @@ mod tests {
         whole
     }
 
-    /// Flips a byte at a time in an engine's files: what is read is what was written, up to the batch that
-    /// the view says it stands at, or it is an error and the view is built anew.
+    /// Flips one bit at a time in an engine's files. Reads must either return exactly what was written up to
+    /// the view's recorded position, or fail and cause a rebuild.
     fn flip_bytes<S: OnDisk>(flips: std::ops::Range<usize>) {
         let folder = tempfile::tempdir().unwrap();
         let whole = written::<S>(folder.path());
@@ -236,10 +236,10 @@ mod tests {
                 state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
                 (state >> 33) as usize % sides
             };
-            // Half of them in the first file, which is short and says how to read the rest.
+            // Half of the flips hit the first file, which is short and describes how to read the others.
             let file = &files[if flip % 2 == 0 { 0 } else { rng(files.len()) }];
             let mut bytes = fs::read(file).unwrap();
-            // Where something is written: the rest of the log is zeros that are never read.
+            // Flip only written bytes: the rest of the log is zeros that are never read.
             let written = bytes.iter().rposition(|&b| b != 0).map_or(0, |at| at + 1);
             if written == 0 {
                 continue;

@@ -1,4 +1,4 @@
-//! The view on sled.
+//! A view backed by sled.
 
 use std::path::Path;
 use std::sync::{PoisonError, RwLock};
@@ -9,23 +9,23 @@ use wmall_kv::{Changes, Pair, Store, StoreError};
 use super::trust::{OnDisk, Trust, catching};
 use crate::boot::boot_id;
 
-/// sled's page cache; unbounded it takes gigabytes at a few million keys.
+/// Size of sled's page cache, in bytes. Unbounded, it grows to gigabytes at a few million keys.
 const CACHE_BYTES: u64 = 16 << 20;
 
-/// The trees that take turns at being the map, and the key that says which one is it, beside both.
+/// The two trees that take turns as the active one, and the key, stored outside both, that names it.
 const TREES: [&str; 2] = ["view", "view-2"];
 const CURRENT: &[u8] = b"current";
 
-/// Keys in one batch of a tree's removal.
+/// Keys deleted per batch when a tree is removed.
 const REMOVED_AT_ONCE: usize = 1000;
 
-/// How long the lock of a database that was just closed is waited for, and the pause between tries.
+/// How long to wait for the lock of a recently closed database, and the delay between attempts.
 const RELEASE: Duration = Duration::from_secs(2);
 const PAUSE: Duration = Duration::from_millis(10);
 
-/// The map on sled.
+/// A view stored in a sled database.
 pub struct SledStore {
-    // Declared before the database: a tree must go first.
+    // Declared before `db`, because a tree must be dropped before its database.
     tree: RwLock<sled::Tree>,
     db: sled::Db,
     trust: Trust,
@@ -49,7 +49,8 @@ impl OnDisk for SledStore {
     }
 }
 
-/// Opens a database. A thread of sled's pool can hold its lock for a moment after the last handle is dropped.
+/// Opens a database, retrying while it is locked. A thread in sled's pool can hold the lock briefly after the
+/// last handle is dropped.
 fn open_once_released(config: &sled::Config) -> Result<sled::Db, sled::Error> {
     let deadline = Instant::now() + RELEASE;
     loop {
@@ -60,7 +61,7 @@ fn open_once_released(config: &sled::Config) -> Result<sled::Db, sled::Error> {
     }
 }
 
-/// sled names this cause in its text alone.
+/// Returns whether `error` is a lock conflict, which sled reports only in the message text.
 fn is_locked(error: &sled::Error) -> bool {
     error.to_string().contains("could not acquire lock")
 }
@@ -70,13 +71,13 @@ impl SledStore {
         self.tree.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// The tree whose turn is next.
+    /// Returns the name of the inactive tree.
     fn other(&self) -> &'static str {
         if self.tree().name() == TREES[0].as_bytes() { TREES[1] } else { TREES[0] }
     }
 
-    /// sled drops a tree under one pin of the epoch, and frees nothing before its end: a tree of millions of
-    /// keys would be in memory as a whole. So it is emptied first, in batches.
+    /// Removes a tree, emptying it in batches first. sled drops a tree under a single epoch pin and frees
+    /// nothing until it finishes, so a tree with millions of keys would otherwise be held entirely in memory.
     fn remove_tree(&self, name: &str) -> Result<(), sled::Error> {
         use std::ops::Bound;
         if !self.db.tree_names().iter().any(|there| there == name.as_bytes()) {
@@ -102,12 +103,12 @@ impl SledStore {
     }
 }
 
-/// Has what a batch left behind freed.
+/// Frees the garbage left by a batch of `changes` changes.
 ///
-/// sled pins the epoch once for a whole batch, each change of which leaves a former version of a page; and a
-/// pin frees at most eight bags of 64 such. Batches of thousands make garbage faster than that: measured, 13
-/// KiB stayed for each key, 2.6 GiB after 600,000 keys, whatever the cache's bound. With this it is 0.15 GiB,
-/// and as fast.
+/// sled pins the epoch once per batch, and each change leaves an old version of a page, but one pin frees at
+/// most eight bags of 64 objects. Batches of thousands of keys create garbage faster than that. In
+/// measurements, 13 KiB remained per key (2.6 GiB after 600,000 keys) regardless of the cache limit. This
+/// function reduces that to 0.15 GiB at the same speed.
 fn collect_garbage(changes: usize) {
     const FREED_BY_A_FLUSH: usize = 128;
     for _ in 0..changes / FREED_BY_A_FLUSH + 1 {
@@ -157,7 +158,8 @@ impl Store for SledStore {
         Ok(Box::new(beside))
     }
 
-    /// A crash on the way leaves the view distrusted, since sled does not say what of it is on disk.
+    /// A crash during the swap leaves the view marked suspect, since sled does not guarantee how much is on
+    /// disk.
     fn swap_in(&self) -> Result<(), StoreError> {
         self.distrust();
         let name = self.other();
@@ -172,7 +174,7 @@ impl Store for SledStore {
     }
 
     fn tidy(&self) {
-        // A failure is the view's, and its owner hears of it.
+        // `guard` records any failure, and the owner sees it through `failed`.
         let _ = self.trust.guard("removing a tree", || self.remove_tree(self.other()));
     }
 

@@ -1,4 +1,5 @@
-//! Whether a view on disk may be believed: the marks beside it, and the rules that both engines share.
+//! Decides whether a view on disk can be trusted, using its boot ID and a `.suspect` marker file. Both
+//! engines share these rules.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -8,18 +9,20 @@ use wmall_kv::{Changes, Store, StoreError};
 
 use crate::boot::boot_id;
 
-/// In which boot a view was last written.
+/// Key that stores the ID of the boot during which the view was last written.
 const BOOT_KEY: &[u8] = b"\0boot";
 
-/// A view in a folder of its own.
+/// A view (a rebuildable database) stored in its own directory.
 pub trait OnDisk: Store + Sized {
-    /// Opens the folder, or makes an empty view where there is none. Damaged files are an error, whatever the
-    /// engine makes of them.
+    /// Opens the view in `folder`, creating an empty one if none exists. Corrupt files produce an error, even
+    /// if the engine panics on them.
     fn open(folder: &Path) -> Result<Self, StoreError>;
 
-    /// Opens the view in this folder if it can be trusted as far as its own position says; none if it must
-    /// be built anew. An engine that reads a damaged length may ask for more memory than there is, which ends
-    /// the process. So the view is marked meanwhile, and the next start builds it anew.
+    /// Opens the view in `folder` if it can be trusted up to its recorded log position. Returns `None` if it
+    /// must be rebuilt.
+    ///
+    /// A corrupt length field can make an engine abort the process with a huge allocation. The view is
+    /// therefore marked suspect while it is being opened, so that the next start rebuilds it.
     fn open_trusted(folder: &Path) -> Option<Self> {
         let boot = boot_id();
         if boot.is_empty() || suspect_mark(folder).exists() {
@@ -33,7 +36,7 @@ pub trait OnDisk: Store + Sized {
         let store = Self::open(folder).inspect_err(|e| tracing::warn!(%e, "cannot open a database")).ok()?;
         let stored =
             store.get(BOOT_KEY).inspect_err(|e| tracing::warn!(%e, "cannot read a database")).ok()?;
-        // Without a mark it was never written whole, unless it is new.
+        // A view without a boot ID was never completely written, unless it is new.
         let same = stored.as_deref().map(|b| b == boot.as_bytes());
         let is_new = || store.scan(b"", None, 1).is_ok_and(|pairs| pairs.is_empty());
         if !same.unwrap_or_else(is_new) {
@@ -45,8 +48,8 @@ pub trait OnDisk: Store + Sized {
         Some(store)
     }
 
-    /// Makes an empty view. The one that is there is moved aside for inquiry and not deleted. One such is
-    /// kept.
+    /// Creates an empty view. An existing one is renamed with the extension `.broken` for investigation; only
+    /// the latest such copy is kept.
     fn create_anew(folder: &Path) -> Result<Self, StoreError> {
         let failed = |e: std::io::Error| StoreError(format!("cannot replace the database directory: {e}"));
         if folder.exists() {
@@ -65,18 +68,18 @@ pub trait OnDisk: Store + Sized {
         Ok(store)
     }
 
-    /// Says that the view was written in this boot of the machine.
+    /// Records that the view was written during boot `boot` of the machine.
     fn mark_boot(&self, boot: &str) -> Result<(), StoreError> {
         self.apply(&Changes::from([(BOOT_KEY.to_vec(), Some(boot.as_bytes().to_vec()))]))
     }
 }
 
-/// Beside the view's folder, which is the engine's.
+/// Returns the path of the suspect marker. It lies next to the view's directory, which belongs to the engine.
 pub(super) fn suspect_mark(folder: &Path) -> PathBuf {
     folder.with_extension("suspect")
 }
 
-/// The trust in one view, shared by its maps.
+/// Failure state and suspect marker of one view, shared by its active and replacement trees.
 #[derive(Clone)]
 pub(super) struct Trust {
     folder: PathBuf,
@@ -89,8 +92,8 @@ impl Trust {
         Self { folder: folder.to_path_buf(), failed: Arc::default() }
     }
 
-    /// Runs a step of the engine. After an error, or a panic where others return errors, nothing that the
-    /// view says is believed: the next start builds it anew.
+    /// Runs an engine operation. After an error or a panic, the view is marked suspect and the next start
+    /// rebuilds it.
     pub(super) fn guard<T, E: std::fmt::Display>(
         &self,
         what: &str,
@@ -122,9 +125,9 @@ impl Trust {
         }
     }
 
-    /// Takes a mark back that was set for a step which has ended, unless the view has failed meanwhile.
+    /// Removes the suspect marker after a completed operation, unless the view has failed in the meantime.
     pub(super) fn trust_unless_failed(&self) {
-        // One that fails on another thread sets the mark once it has told of it.
+        // Check twice: a thread that fails concurrently records its error first, and then sets the marker.
         if self.failed().is_none() {
             self.trust();
         }
@@ -139,7 +142,7 @@ impl Trust {
     }
 }
 
-/// Turns the engine's errors and panics into one kind of error.
+/// Runs `step`, converting the engine's errors and panics into a `StoreError`.
 pub(super) fn catching<T, E: std::fmt::Display>(
     what: &str,
     step: impl FnOnce() -> Result<T, E>,
