@@ -35,7 +35,7 @@ pub enum ConfigError {
         why: String,
     },
     /// A variable of the environment does not fit.
-    #[error("{variable} in the environment does not fit: {why}")]
+    #[error("invalid environment variable {variable}: {why}")]
     Environment {
         /// The key, or all of them when one can't be told from another.
         variable: String,
@@ -43,7 +43,7 @@ pub enum ConfigError {
         why: String,
     },
     /// The values can't be written as a file.
-    #[error("the configuration can't be written: {0}")]
+    #[error("cannot serialize the configuration: {0}")]
     Write(String),
     /// The values do not go together.
     #[error("{path}: {why}")]
@@ -248,7 +248,7 @@ fn overlay(table: &mut Table, name: &str, value: &str) -> Result<(), ConfigError
             }
             other => Some(other),
         };
-        let no_section = || misfit(format!("{section} is no section, or has no such entry"));
+        let no_section = || misfit(format!("{section} is not a section, or has no such entry"));
         place = next.and_then(Value::as_table_mut).ok_or_else(no_section)?;
     }
     place.insert(last.into(), value);

@@ -64,7 +64,7 @@ impl Beside {
         let path = parent(target).join(temporary_name(name, crate::random::bytes()));
         let mut unfinished = unfinished();
         if unfinished.ends {
-            return Err(io::Error::new(ErrorKind::Interrupted, "the process is ending"));
+            return Err(io::Error::new(ErrorKind::Interrupted, "the process is exiting"));
         }
         let made = make(&path)?;
         unfinished.paths.insert(path.clone());

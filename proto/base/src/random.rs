@@ -6,7 +6,7 @@
 pub fn bytes<const N: usize>() -> [u8; N] {
     let mut out = [0u8; N];
     if let Err(error) = getrandom::fill(&mut out) {
-        tracing::error!(%error, "the operating system gives no random bytes");
+        tracing::error!(%error, "cannot get random bytes from the operating system");
         std::process::abort();
     }
     out

@@ -31,8 +31,8 @@ pub(super) fn convert(key: &str, value: Value) -> Result<(&str, Value), String> 
         return Ok((key, value));
     };
     let number = value.as_integer().and_then(|number| u64::try_from(number).ok());
-    let number =
-        number.ok_or_else(|| format!("`{old}` takes a whole number, not {value}; `{new}` takes a unit"))?;
+    let number = number
+        .ok_or_else(|| format!("`{old}` must be a whole number, not {value}; to give a unit, use `{new}`"))?;
     let duration = show_ms(number.saturating_mul(*unit));
     warn(format!("`{old}` is deprecated; write `{new} = \"{duration}\"`"));
     Ok((new, duration.into()))
