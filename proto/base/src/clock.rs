@@ -1,9 +1,9 @@
-//! This machine's wall clock. Agreed values never read it: the cluster has a clock of its own, to which it
-//! contributes one reading among many.
+//! This machine's wall clock. Replicated state never depends on it directly: the cluster has its own clock,
+//! to which this one contributes one reading among many.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
-/// Milliseconds since the Unix epoch; 0 before it.
+/// Returns the milliseconds since the Unix epoch, or 0 if the clock is set before it.
 pub fn now_ms() -> u64 {
     SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |d| d.as_millis() as u64)
 }

@@ -13,54 +13,54 @@ use toml::{Table, Value};
 /// Variables with this prefix override the file; two underscores separate the levels.
 const ENV_PREFIX: &str = "WMALL__";
 
-/// Why a configuration is no good.
+/// An error from loading or writing a configuration.
 #[derive(Debug, thiserror::Error)]
 pub enum ConfigError {
     /// The file is missing or unreadable.
     #[error("cannot read {path}: {source}")]
     Read {
-        /// The file or folder.
+        /// Path of the file or directory.
         path: String,
-        /// The system's error.
+        /// The underlying I/O error.
         source: std::io::Error,
     },
-    /// The file is not what it should be; the text names line and column.
+    /// The file has a syntax error, an unknown key or an invalid value.
     #[error("{path}, line {line}: {why}")]
     Parse {
-        /// The file or folder.
+        /// Path of the file.
         path: String,
-        /// The line, from 1.
+        /// Line number, starting at 1.
         line: usize,
-        /// The fault there.
+        /// Description of the error on that line.
         why: String,
     },
-    /// A variable of the environment does not fit.
+    /// An environment variable has an invalid name or value.
     #[error("invalid environment variable {variable}: {why}")]
     Environment {
-        /// The key, or all of them when one can't be told from another.
+        /// Name of the variable, or of all override variables if the faulty one cannot be identified.
         variable: String,
-        /// The reason, in words.
+        /// Description of the error.
         why: String,
     },
-    /// The values can't be written as a file.
+    /// The configuration cannot be serialized as TOML.
     #[error("cannot serialize the configuration: {0}")]
     Write(String),
-    /// The values do not go together.
+    /// The settings are invalid or conflict with each other.
     #[error("{path}: {why}")]
     Invalid {
-        /// The file.
+        /// Path of the file.
         path: String,
-        /// The settings that do not go together.
+        /// Description of the invalid or conflicting settings.
         why: String,
     },
 }
 
-/// Loads a file and nothing else, for programs that share their environment with nodes.
+/// Loads a file without environment overrides, for programs that share their environment with nodes.
 pub fn load_file<T: DeserializeOwned>(path: &Path) -> Result<T, ConfigError> {
     load_with(path, Vec::new())
 }
 
-/// Loads a file and lays the environment over it.
+/// Loads a file and applies overrides from `WMALL__` environment variables.
 pub fn load<T: DeserializeOwned>(path: &Path) -> Result<T, ConfigError> {
     let variables = std::env::vars().filter(|(name, _)| name.starts_with(ENV_PREFIX));
     load_with(path, variables.collect())
@@ -79,7 +79,7 @@ fn load_with<T: DeserializeOwned>(path: &Path, variables: Vec<(String, String)>)
     let typed = if renamed::update(&mut table).map_err(invalid)? {
         T::deserialize(Value::Table(table.clone())).map_err(|error| invalid(error.message().to_string()))
     } else {
-        // Only errors that come straight from the text know their line.
+        // Parse the text directly, because only then do errors carry a line number.
         toml::from_str::<T>(&text).map_err(parse_error)
     };
     if variables.is_empty() {
@@ -90,7 +90,7 @@ fn load_with<T: DeserializeOwned>(path: &Path, variables: Vec<(String, String)>)
         overlay(&mut table, &name, &value)?;
     }
     Value::Table(table).try_into().map_err(|error: toml::de::Error| match typed {
-        // Faults of the file are reported with their line, whatever lies over it.
+        // If the file alone is invalid too, report that error, which has a line number.
         Err(error) => error,
         Ok(_) => ConfigError::Environment { variable: names.join(", "), why: error.message().to_string() },
     })
@@ -100,26 +100,26 @@ fn load_with<T: DeserializeOwned>(path: &Path, variables: Vec<(String, String)>)
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Origin {
-    /// The file.
+    /// The configuration file.
     File,
-    /// A variable of the environment, which lies over the file.
+    /// An environment variable, which overrides the file.
     Environment,
-    /// Neither.
+    /// The built-in default.
     Default,
 }
 
-/// A setting as it counts.
+/// The effective value of a setting, and its source.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct Setting {
-    /// Its key, with the sections that it is in: `ops.listen`.
+    /// Dotted key of the setting, such as `ops.listen`.
     pub key: String,
-    /// Its value, as a file would have it.
+    /// Value of the setting, in TOML syntax.
     pub value: String,
-    /// Where it comes from.
+    /// Source of the value.
     pub origin: Origin,
 }
 
-/// All settings of a file as they count, in its order.
+/// Returns every effective setting of a configuration file, including defaults and environment overrides.
 pub fn settings<T: Serialize + DeserializeOwned>(path: &Path) -> Result<Vec<Setting>, ConfigError> {
     let counts = Table::try_from(load::<T>(path)?).map_err(|e| ConfigError::Write(e.to_string()))?;
     let written = flat(&load_file::<Table>(path)?);
@@ -135,13 +135,13 @@ pub fn settings<T: Serialize + DeserializeOwned>(path: &Path) -> Result<Vec<Sett
     Ok(flat(&counts).into_iter().map(setting).collect())
 }
 
-/// The setting that a variable of the environment is about.
+/// Returns the dotted key that an environment variable overrides, if any.
 fn key_of(variable: &str) -> Option<String> {
     let key = variable.strip_prefix(ENV_PREFIX)?.replace("__", ".").to_ascii_lowercase();
     Some(renamed::current_key(&key).to_string())
 }
 
-/// All values with their keys, those of sections behind the section's name.
+/// Flattens a table into pairs of dotted key and value.
 pub fn flat(table: &Table) -> Vec<(String, String)> {
     let mut all = Vec::new();
     for (key, value) in table {
@@ -155,8 +155,8 @@ pub fn flat(table: &Table) -> Vec<(String, String)> {
     all
 }
 
-/// The text of a new configuration, under these lines of comment. A value that reads the same without its
-/// line has none; of these, the ones named in `shown` are there as comments, with what they default to.
+/// Renders a new configuration file, starting with the comment lines in `head`. Settings that equal their
+/// default are omitted, except that those named in `shown` appear commented out.
 pub fn to_text<T: Serialize + DeserializeOwned>(
     value: &T,
     head: &[&str],
@@ -177,7 +177,7 @@ pub fn to_text<T: Serialize + DeserializeOwned>(
             continue;
         }
         table.insert(key.clone(), value);
-        // Likewise for the keys inside of sections, and the tables of a list.
+        // Also omit defaults inside sections and inside the tables of an array.
         for at in 0..inner(&mut table, key).len() {
             let keys: Vec<String> = inner(&mut table, key)[at].keys().cloned().collect();
             for inside in keys {
@@ -201,7 +201,7 @@ pub fn to_text<T: Serialize + DeserializeOwned>(
             value => text += &format!("{key} = {value}\n"),
         }
     }
-    // A section with one value takes one line.
+    // Write a section with a single value as one dotted key.
     let (short, sections): (Vec<_>, Vec<_>) = sections.into_iter().partition(|(_, section)| {
         section.as_table().is_some_and(|section| section.len() == 1 && !section.values().any(Value::is_table))
     });
@@ -219,7 +219,7 @@ pub fn to_text<T: Serialize + DeserializeOwned>(
     Ok(text)
 }
 
-/// The tables inside of a value.
+/// Returns the tables under `key`: the section itself, or the tables of an array.
 fn inner<'a>(table: &'a mut Table, key: &str) -> Vec<&'a mut Table> {
     match table.get_mut(key) {
         Some(Value::Table(inside)) => vec![inside],
@@ -228,12 +228,13 @@ fn inner<'a>(table: &'a mut Table, key: &str) -> Vec<&'a mut Table> {
     }
 }
 
-/// Takes a path of a configuration as relative to the folder that the file is in.
+/// Resolves a relative `path` against the directory of the configuration file `file`.
 pub fn beside(file: &Path, path: &mut PathBuf) {
     *path = file.parent().unwrap_or(Path::new("")).join(&*path);
 }
 
-/// Applies one variable. A number in its name selects an entry of a list, as in `WMALL__DISKS__0__MAX_BYTES`.
+/// Applies one environment override. A number in its name selects an array element, as in
+/// `WMALL__DISKS__0__MAX_BYTES`.
 fn overlay(table: &mut Table, name: &str, value: &str) -> Result<(), ConfigError> {
     let misfit = |why| ConfigError::Environment { variable: name.to_string(), why };
     let key = name[ENV_PREFIX.len()..].replace("__", ".").to_ascii_lowercase();
@@ -255,7 +256,7 @@ fn overlay(table: &mut Table, name: &str, value: &str) -> Result<(), ConfigError
     Ok(())
 }
 
-/// Takes text for a number, a truth value or a list where it reads as one.
+/// Parses `text` as a TOML value, such as a number, boolean or array, and falls back to a plain string.
 pub fn typed(text: &str) -> Value {
     let read = format!("v = {text}").parse::<Table>().ok().and_then(|mut table| table.remove("v"));
     read.unwrap_or_else(|| Value::String(text.to_string()))

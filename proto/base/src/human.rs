@@ -1,10 +1,11 @@
-//! Durations and sizes as people write them, in configurations and on the command line: `10m`, `64GiB`.
+//! Parses and formats human-readable durations and sizes, such as `10m` and `64GiB`, for configuration files
+//! and the command line.
 
 use std::collections::BTreeSet;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-/// Units of a duration, from the largest: milliseconds, and how one and many are written.
+/// Duration units, largest first: length in milliseconds, singular suffix and plural suffix.
 const SPANS: [(u64, &str, &str); 6] = [
     (31_557_600_000, "year", "years"),
     (2_630_016_000, "month", "months"),
@@ -13,11 +14,11 @@ const SPANS: [(u64, &str, &str); 6] = [
     (60_000, "m", "m"),
     (1_000, "s", "s"),
 ];
-/// Units of a size, from the largest.
+/// Size units, largest first: power of two and suffix.
 const SIZES: [(u32, &str); 4] = [(40, "TiB"), (30, "GiB"), (20, "MiB"), (10, "KiB")];
 
-/// Prints a warning about a typed value to stderr, once per process. A configuration is parsed several times,
-/// and before the log is set up.
+/// Prints a warning about a user-supplied value to stderr, once per process. A configuration is parsed
+/// several times, and before logging is set up.
 pub(crate) fn warn(text: String) {
     static PRINTED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
     if PRINTED.lock().unwrap_or_else(PoisonError::into_inner).insert(text.clone()) {
@@ -25,7 +26,7 @@ pub(crate) fn warn(text: String) {
     }
 }
 
-/// Returns the bytes of a unit in upper case.
+/// Returns the number of bytes in `unit`, which must be in upper case.
 fn unit_bytes(unit: &str) -> Option<u128> {
     if matches!(unit, "" | "B") {
         return Some(1);
@@ -60,7 +61,7 @@ pub fn parse_bytes(text: &str) -> Result<u64, String> {
     u64::try_from(scaled.ok_or_else(too_large)? / divisor).map_err(|_| too_large())
 }
 
-/// Writes a number of bytes in the largest unit that it is a multiple of.
+/// Formats a byte count in the largest unit that divides it exactly.
 pub fn show_bytes(bytes: u64) -> String {
     let whole = |(shift, _): &&(u32, &str)| bytes > 0 && bytes.trailing_zeros() >= *shift;
     SIZES
@@ -100,7 +101,7 @@ pub fn parse_ms(text: &str) -> Result<u64, String> {
     u64::try_from(parse_duration(text)?.as_millis()).map_err(|_| format!("{text} is too long"))
 }
 
-/// Writes milliseconds in the largest unit that they are a multiple of.
+/// Formats milliseconds in the largest unit that divides them exactly.
 pub fn show_ms(ms: u64) -> String {
     let whole = |(unit, _, _): &&(u64, &str, &str)| ms > 0 && ms.is_multiple_of(*unit);
     match SPANS.iter().find(whole) {
@@ -114,12 +115,12 @@ pub fn show_ms(ms: u64) -> String {
 pub mod duration {
     use serde::{Deserialize, Deserializer, Serializer};
 
-    /// Writes it.
+    /// Serializes milliseconds as a duration string.
     pub fn serialize<S: Serializer>(ms: &u64, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.collect_str(&super::show_ms(*ms))
     }
 
-    /// Reads it.
+    /// Deserializes a duration string into milliseconds.
     pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u64, D::Error> {
         super::parse_ms(&String::deserialize(deserializer)?).map_err(serde::de::Error::custom)
     }
@@ -129,12 +130,12 @@ pub mod duration {
 pub mod size {
     use serde::{Deserialize, Deserializer, Serializer};
 
-    /// Writes it.
+    /// Serializes a byte count as a size string.
     pub fn serialize<S: Serializer>(bytes: &u64, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.collect_str(&super::show_bytes(*bytes))
     }
 
-    /// As it may stand there: a variable of the environment that has digits alone comes as a number.
+    /// The accepted forms of a size. An environment variable that contains only digits arrives as a number.
     #[derive(Deserialize)]
     #[serde(untagged, expecting = "a size such as \"64GiB\", or a number of bytes")]
     enum Written {
@@ -142,7 +143,7 @@ pub mod size {
         Text(String),
     }
 
-    /// Reads it.
+    /// Deserializes a size string or a plain number into bytes.
     pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u64, D::Error> {
         match Written::deserialize(deserializer)? {
             Written::Bytes(bytes) => Ok(bytes),

@@ -1,11 +1,11 @@
-//! Files that commands write: whole under their names, or not there.
+//! Atomic output files for CLI commands: a file appears complete under its name, or not at all.
 //!
-//! A plain file is written beside its target, under a random name that is made exclusively and says what it
-//! is. It takes the target's place once it is synced. A path that is no plain file (a device, a pipe) is
-//! written straight through and stays as it is. An unfinished file is removed when its value is dropped, and
-//! by [`remove_all`] in a process that ends in another way. A SIGKILL leaves it under its telling name.
+//! A regular file is written next to its target, under an exclusively created random name that ends in
+//! `.wmall-part`, and is renamed over the target once it is synced. A special file (a device or a pipe) is
+//! written directly and never replaced. An unfinished file is removed on drop, or by [`remove_all`] if the
+//! process exits without running destructors. SIGKILL leaves it behind under its temporary name.
 //!
-//! Deliberately absent: going on with a file that was begun earlier.
+//! An interrupted file cannot be resumed.
 
 use std::collections::BTreeSet;
 use std::ffi::{OsStr, OsString};
@@ -17,18 +17,18 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-/// Follows a random number in the names of unfinished files.
+/// Suffix of temporary file names, after the random number.
 const SUFFIX: &str = ".wmall-part";
-/// Bytes of the target's name that a temporary one repeats: file systems allow 255 in all.
+/// Maximum bytes of the target's name to include in a temporary name. File systems allow 255 in total.
 const REPEATED: usize = 200;
-/// Symbolic links that are followed to a target.
+/// Maximum number of symbolic links followed to reach a target.
 const MAX_LINKS: usize = 40;
 
-/// All that this process has made and not finished.
+/// Temporary files and directories that this process has created and not yet published or removed.
 static UNFINISHED: Mutex<Unfinished> = Mutex::new(Unfinished { ends: false, paths: BTreeSet::new() });
 
 struct Unfinished {
-    /// No new file is begun any more.
+    /// Set when the process is exiting; no new file may be created.
     ends: bool,
     paths: BTreeSet<PathBuf>,
 }
@@ -37,15 +37,15 @@ fn unfinished() -> MutexGuard<'static, Unfinished> {
     UNFINISHED.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Removes what this process has not finished, and lets it begin nothing more. For a process that ends
-/// without dropping its values.
+/// Removes all unfinished files and prevents new ones from being created. Call this before exiting without
+/// running destructors.
 pub fn remove_all() {
     let mut unfinished = unfinished();
     unfinished.ends = true;
     std::mem::take(&mut unfinished.paths).iter().for_each(|path| remove(path));
 }
 
-/// Tries to remove it. An error can't be reported from a drop, nor while the process ends.
+/// Removes a file or directory, ignoring errors: they cannot be reported during a drop or at exit.
 fn remove(path: &Path) {
     let _ = match fs::symlink_metadata(path) {
         Ok(meta) if meta.is_dir() => fs::remove_dir_all(path),
@@ -53,12 +53,12 @@ fn remove(path: &Path) {
     };
 }
 
-/// A name beside a target, and what stands there until this is dropped.
+/// A temporary file or directory next to a target. Removed on drop.
 #[derive(Debug)]
 struct Beside(PathBuf);
 
 impl Beside {
-    /// Makes something under a name of its own beside the target.
+    /// Calls `make` with a unique temporary path next to `target`, and registers that path for cleanup.
     fn make<T>(target: &Path, make: impl FnOnce(&Path) -> io::Result<T>) -> io::Result<(Self, T)> {
         let name = target.file_name().ok_or(ErrorKind::IsADirectory)?;
         let path = parent(target).join(temporary_name(name, crate::random::bytes()));
@@ -71,7 +71,7 @@ impl Beside {
         Ok((Self(path), made))
     }
 
-    /// It has another name now.
+    /// Cancels the cleanup, after the file has been renamed to its target.
     fn forget(self) {
         unfinished().paths.remove(&self.0);
     }
@@ -97,12 +97,12 @@ fn parent(path: &Path) -> &Path {
     path.parent().filter(|p| !p.as_os_str().is_empty()).unwrap_or(Path::new("."))
 }
 
-/// The kind of a target, with the links to it followed.
+/// The kind of a target, after following symbolic links.
 #[derive(Debug, PartialEq, Eq)]
 enum Kind {
-    /// A plain file, or nothing yet.
+    /// A regular file, or a path that does not exist yet.
     Plain(PathBuf),
-    /// Something that has to stay what it is.
+    /// A device, pipe or open descriptor, which must not be replaced.
     Special(PathBuf),
 }
 
@@ -112,7 +112,7 @@ fn kind_of(target: &Path) -> io::Result<Kind> {
         let name = path.file_name().ok_or(ErrorKind::IsADirectory)?.to_os_string();
         let folder = parent(&path).canonicalize()?;
         path = folder.join(name);
-        // An open file: its path may be a plain file's, and that file is another's to replace.
+        // An open descriptor. It may refer to a regular file, but that file is not ours to replace.
         if folder.starts_with("/proc") {
             return Ok(Kind::Special(path));
         }
@@ -128,8 +128,8 @@ fn kind_of(target: &Path) -> io::Result<Kind> {
     Err(io::Error::other("too many symbolic links"))
 }
 
-/// Opens what is written straight through. Stdout and stderr go on where
-/// they are, as a shell's `>>` wants.
+/// Opens a special file for direct writing. Stdout and stderr are duplicated instead of reopened, which
+/// preserves their position, as a shell's `>>` requires.
 fn open_special(path: &Path) -> io::Result<File> {
     let own = PathBuf::from(format!("/proc/{}/fd", std::process::id()));
     if path.parent() == Some(&own) {
@@ -142,16 +142,16 @@ fn open_special(path: &Path) -> io::Result<File> {
     OpenOptions::new().write(true).open(path)
 }
 
-/// A file that a command writes.
+/// A command's output file, which replaces its target atomically when published.
 #[derive(Debug)]
 pub struct OutFile {
     file: File,
-    /// The unfinished file and the one whose place it takes; none if it is written straight through.
+    /// The temporary file and the target that it will replace. `None` if the target is written directly.
     beside: Option<(Beside, PathBuf)>,
 }
 
 impl OutFile {
-    /// Begins a file that is to be at `target`. Opening a pipe waits for its reader.
+    /// Starts writing a file that will be published at `target`. Opening a pipe blocks until it has a reader.
     pub fn create(target: &Path) -> io::Result<Self> {
         let target = match kind_of(target)? {
             Kind::Special(path) => return Ok(Self { file: open_special(&path)?, beside: None }),
@@ -159,29 +159,30 @@ impl OutFile {
         };
         let new = |path: &Path| OpenOptions::new().read(true).write(true).create_new(true).open(path);
         let (beside, file) = Beside::make(&target, new)?;
-        // The rights of what is replaced stay as they were.
+        // Preserve the permissions of the file being replaced.
         if let Ok(meta) = fs::metadata(&target) {
             file.set_permissions(Permissions::from_mode(meta.permissions().mode() & 0o777))?;
         }
         Ok(Self { file, beside: Some((beside, target)) })
     }
 
-    /// Where it is written.
+    /// Returns the file handle to write to.
     pub fn file(&mut self) -> &mut File {
         &mut self.file
     }
 
-    /// The unfinished file; none if it is written straight through.
+    /// Returns the path of the temporary file, or `None` if the target is written directly.
     pub fn path(&self) -> Option<&Path> {
         self.beside.as_ref().map(|(beside, _)| beside.0.as_path())
     }
 
-    /// A path for who writes and checks by path: the unfinished file or, if there is none, one in a folder.
+    /// Returns a path for callers that write and verify by path: the temporary file if there is one, or else
+    /// a file in `scratch`.
     pub fn staged(&self, scratch: &ScratchFolder) -> PathBuf {
         self.path().map_or_else(|| scratch.path().join("staged"), Path::to_path_buf)
     }
 
-    /// [`OutFile::publish`], with what was written under [`OutFile::staged`].
+    /// Like [`OutFile::publish`], for contents that were written to the path from [`OutFile::staged`].
     pub fn publish_staged(mut self, scratch: &ScratchFolder) -> io::Result<()> {
         if self.beside.is_none() {
             io::copy(&mut File::open(self.staged(scratch))?, &mut self.file)?;
@@ -189,7 +190,7 @@ impl OutFile {
         self.publish()
     }
 
-    /// Makes it durable, and has it take its place.
+    /// Syncs the file and atomically renames it over the target. A special file is only synced.
     pub fn publish(self) -> io::Result<()> {
         let Self { file, beside } = self;
         let Some((beside, target)) = beside else {
@@ -208,13 +209,13 @@ impl OutFile {
     }
 }
 
-/// A folder for the time of a command, beside what the command writes.
+/// A temporary directory next to a command's output. Removed with its contents on drop.
 #[derive(Debug)]
 pub struct ScratchFolder(Beside);
 
 impl ScratchFolder {
-    /// Makes it, empty. It goes, with all that is in it, when this is dropped. Beside what is no plain file
-    /// nothing may be made; then it is where temporary files are.
+    /// Creates an empty directory next to `target`. If `target` is a special file, uses the system's
+    /// temporary directory instead.
     pub fn beside(target: &Path) -> io::Result<Self> {
         let target = match kind_of(target)? {
             Kind::Plain(path) => path,
@@ -223,7 +224,7 @@ impl ScratchFolder {
         Ok(Self(Beside::make(&target, |path| fs::create_dir(path))?.0))
     }
 
-    /// Where it is.
+    /// Returns the path of the directory.
     pub fn path(&self) -> &Path {
         &self.0.0
     }
@@ -293,7 +294,7 @@ mod tests {
         assert!(fs::symlink_metadata(&link).unwrap().is_symlink());
         assert_eq!(fs::read(&target).unwrap(), b"after");
         assert_eq!(fs::metadata(&target).unwrap().permissions().mode() & 0o777, 0o640);
-        // A link to nothing yet is followed too; a folder is nothing to write to.
+        // A dangling link is followed too. A directory is not a valid target.
         fs::remove_file(&target).unwrap();
         OutFile::create(&link).unwrap().publish().unwrap();
         assert_eq!(names(folder.path()), ["link", "name"]);

@@ -1,8 +1,8 @@
-//! Random ids, from the operating system.
+//! Random bytes for IDs, from the operating system.
 
-/// Fills an array with random bytes.
+/// Returns an array of random bytes.
 ///
-/// Without the kernel's generator there is no safe identity to be had, so its absence ends the process.
+/// Aborts the process if the kernel's generator fails, since IDs cannot be generated safely without it.
 pub fn bytes<const N: usize>() -> [u8; N] {
     let mut out = [0u8; N];
     if let Err(error) = getrandom::fill(&mut out) {

@@ -1,4 +1,4 @@
-//! Reads text files as editors and shells save them.
+//! Reads text files in the encodings that common editors and shells produce.
 
 use std::io;
 use std::path::Path;

@@ -1,11 +1,11 @@
-//! Keys of the first release, which held plain numbers. They are converted to the current keys when a
-//! configuration is loaded.
+//! Deprecated keys from the first release, which held plain numbers. They are converted to the current keys
+//! when a configuration is loaded.
 
 use toml::{Table, Value};
 
 use crate::human::{show_ms, warn};
 
-/// The old key, the current key, and the milliseconds of the old unit.
+/// Each entry is the old key, the current key, and the old unit in milliseconds.
 const RENAMED: &[(&str, &str, u64)] = &[
     ("node_certificate_ms", "node_certificate_life", 1),
     ("user_certificate_ms", "user_certificate_life", 1),
