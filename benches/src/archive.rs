@@ -30,7 +30,7 @@ async fn read_archived(devnet: &Devnet, report: &mut Report) -> Result<()> {
         if first > 1 {
             break first;
         }
-        ensure!(started.elapsed() < LIMIT, "no block is let go of");
+        ensure!(started.elapsed() < LIMIT, "timed out waiting for the validator to prune a block");
         tokio::time::sleep(Duration::from_millis(50)).await;
     };
     let client = connect(validators(devnet)[0].1).await?;
@@ -52,8 +52,8 @@ async fn read_archived(devnet: &Devnet, report: &mut Report) -> Result<()> {
     }
     let gets = Calls::of(took, begun.elapsed());
     store.close().await;
-    report.rate("blocks read out of the store by height, one after another", &blocks, 0.0);
-    report.rate("gets of a file of 64 KiB, likewise", &gets, 0.0);
+    report.rate("sequential reads of archived blocks by height", &blocks, 0.0);
+    report.rate("sequential gets of a 64 KiB file", &gets, 0.0);
     Ok(())
 }
 
@@ -76,8 +76,8 @@ async fn execute_segments(devnet: &Devnet, chain: &ChainId, report: &mut Report)
         anyhow::Ok(count as f64 / took.as_secs_f64())
     };
     let (alone, checked) = (rate(false)?, rate(true)?);
-    let beside = format!("with their signatures checked: {checked:.0}/s");
-    report.plain("archived records executed, on one core", &format!("{alone:.0}/s"), &beside);
+    let beside = format!("with signature verification: {checked:.0}/s");
+    report.plain("execution of archived records, one core", &format!("{alone:.0}/s"), &beside);
     Ok(())
 }
 
@@ -123,20 +123,20 @@ pub(crate) async fn run(
     while begun.elapsed().as_secs() < asked("WMALL_SECONDS", 1) {
         load(devnet, &chain, work).await?;
     }
-    let what = format!("blocks that are not archived, at most, in {} s", begun.elapsed().as_secs());
+    let what = format!("maximum archive lag in blocks, over {} s", begun.elapsed().as_secs());
     stop.store(true, Ordering::Relaxed);
     watching.await??;
     let started = Instant::now();
     let end = wait_until_archived(devnet).await?;
-    let rest = format!("all of it {:.1} s later", started.elapsed().as_secs_f64());
+    let rest = format!("caught up {:.1} s after the load ended", started.elapsed().as_secs_f64());
     report.plain(&what, &behind.load(Ordering::Relaxed).to_string(), &rest);
 
     read_archived(devnet, report).await?;
     prove_segments(devnet, folder, report).await?;
     execute_segments(devnet, &chain, report).await?;
     let seconds = come_back(devnet, end).await?;
-    let beside = format!("{end} blocks and their newest snapshot are archived");
-    report.plain("until a wiped validator is back", &format!("{seconds:.1} s"), &beside);
+    let beside = format!("archive holds {end} blocks and their latest snapshot");
+    report.plain("recovery time of a wiped validator", &format!("{seconds:.1} s"), &beside);
 
     devnet.stop_all();
     let (mut archived, mut alone) = (Vec::new(), Vec::new());

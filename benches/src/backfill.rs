@@ -65,7 +65,7 @@ pub(crate) async fn wait(
         if done(&status) {
             return Ok(status);
         }
-        anyhow::ensure!(begun.elapsed() < LIMIT, "{what} does not come about");
+        anyhow::ensure!(begun.elapsed() < LIMIT, "timed out waiting for {what}");
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
 }
@@ -134,22 +134,23 @@ pub(crate) async fn run(devnet: &mut Devnet) -> Result<Backfill> {
     }
     store.put(&mut Generated::new(600, LAST / 3), &options).await?;
     let files = put_small(&store).await?;
-    let status = wait(&store, "a whole cluster", is_whole).await?;
-    let node = status.nodes.iter().find(|n| n.name.as_str() == "data-1").context("no data-1")?;
+    let status = wait(&store, "full redundancy", is_whole).await?;
+    let node = status.nodes.iter().find(|n| n.name.as_str() == "data-1").context("node data-1 is missing")?;
     let bytes = node.disks.iter().map(|d| d.used_bytes).sum();
     devnet.kill("data-1")?;
-    wait(&store, "a first move", |s| s.repair.moving > 0).await?;
+    wait(&store, "the backfill to start", |s| s.repair.moving > 0).await?;
     let begun = Instant::now();
-    wait(&store, "the end of the backfill", |s| slots(s, "data-1") == 0 && is_whole(s)).await?;
+    wait(&store, "the backfill to finish", |s| slots(s, "data-1") == 0 && is_whole(s)).await?;
     let rate = bytes as f64 / begun.elapsed().as_secs_f64();
     // Readers, before another one dies and while its part is made anew.
     let over = Arc::new(AtomicBool::new(false));
     let before = gets(readers(devnet).await?, &files, (MEASURED, &over)).await?;
     let again = readers(devnet).await?;
     devnet.kill("data-2")?;
-    wait(&store, "a second first move", |s| s.repair.moving > 0).await?;
+    wait(&store, "the second backfill to start", |s| s.repair.moving > 0).await?;
     let ending = async {
-        let end = wait(&store, "the end of the second", |s| slots(s, "data-2") == 0 && is_whole(s)).await;
+        let end =
+            wait(&store, "the second backfill to finish", |s| slots(s, "data-2") == 0 && is_whole(s)).await;
         over.store(true, Ordering::Relaxed);
         end
     };

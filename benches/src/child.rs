@@ -32,7 +32,7 @@ impl Child {
     /// Sends a line, and returns the numbers that the process answers with.
     pub(crate) fn ask(&mut self) -> Result<Vec<f64>> {
         writeln!(self.process.stdin.as_mut().context("no stdin")?)?;
-        Ok(serde_json::from_str(&self.lines.next().context("a process of the benchmark has ended")??)?)
+        Ok(serde_json::from_str(&self.lines.next().context("a child process of the benchmark exited")??)?)
     }
 }
 

@@ -246,8 +246,12 @@ fn inputs_per_second(at_once: u64) -> Result<[f64; 2]> {
         net.batches.clear();
     }
     let over = net.over.iter().map(BTreeSet::len).max().unwrap_or(0);
-    ensure!(over <= 20 * net.config.max_batches, "{over} batches that are over are kept");
-    ensure!(net.executed >= number * 3 / at_once, "{number} batches in {} executions", net.executed);
+    ensure!(over <= 20 * net.config.max_batches, "{over} executed batches were not dropped");
+    ensure!(
+        net.executed >= number * 3 / at_once,
+        "{number} batches led to only {} block executions",
+        net.executed
+    );
     let busy: Duration = net.busy.iter().sum();
     Ok([net.stepping, busy].map(|time| net.inputs as f64 / time.as_secs_f64()))
 }
@@ -262,7 +266,7 @@ fn cost_of_a_batch(size: usize) -> Result<[f64; 3]> {
     for number in 0..batches {
         net.submit(number as usize % size, number, &Unsigned)?;
     }
-    ensure!(net.executed == batches * size as u64, "{} executions", net.executed);
+    ensure!(net.executed == batches * size as u64, "unexpected number of block executions: {}", net.executed);
     let each = |sum: u64| sum as f64 / batches as f64;
     let checked = checker.0.load(Ordering::Relaxed) - checks;
     Ok([each(net.messages - messages), each(net.bytes - bytes), each(checked)])
@@ -280,7 +284,7 @@ fn view_change() -> Result<(Duration, Duration, u64)> {
     for number in 0..window {
         net.submit(1, number, &*Keys::Real.signer(1))?;
     }
-    ensure!(net.executed == 0, "nothing is to be committed before the view changes");
+    ensure!(net.executed == 0, "a block was committed before the view change");
     let checked = |n: &Remembering| n.checked.load(Ordering::Relaxed);
     let before: Vec<u64> = checkers.iter().map(checked).collect();
     net.busy.fill(Duration::ZERO);
@@ -288,7 +292,7 @@ fn view_change() -> Result<(Duration, Duration, u64)> {
     let longest = |net: &Net<'_>| net.busy.iter().max().copied().context("no validators");
     let mut begun = None;
     while net.executed < window * (size as u64 - 1) {
-        ensure!(net.now < 100_000, "no new view, or nothing comes of it");
+        ensure!(net.now < 100_000, "the view change did not complete, or the new view made no progress");
         net.now += 250;
         for n in 1..size {
             net.step(n, Input::Tick);
@@ -301,29 +305,33 @@ fn view_change() -> Result<(Duration, Duration, u64)> {
         }
     }
     let most = checkers.iter().zip(before).map(|(c, b)| checked(c) - b).max().unwrap_or(0);
-    Ok((begun.context("no new view")?, longest(&net)?, most))
+    Ok((begun.context("the validators did not enter a new view")?, longest(&net)?, most))
 }
 
 /// All of it.
 pub(crate) fn run(report: &mut Report) -> Result<()> {
-    for (at_once, load) in [(1, "a batch at a time"), (AT_ONCE, "400 batches at once")] {
+    for (at_once, load) in [(1, "one batch at a time"), (AT_ONCE, "bursts of 400 batches")] {
         let [alone, checked] = inputs_per_second(at_once)?;
-        let what = format!("inputs of the core in a second, N = 4, one core, {load}");
+        let what = format!("consensus inputs per second, N = 4, one core, {load}");
         report.number(&what, alone, 1e6, "/s");
-        report.plain("likewise, with the check of messages", &format!("{checked:.0}/s"), "");
+        report.plain("same, including message verification", &format!("{checked:.0}/s"), "");
     }
     let mut first = None;
     for size in SIZES {
         let [messages, bytes, checks] = cost_of_a_batch(size)?;
         let [m, b, c] = *first.get_or_insert([messages, bytes, checks]);
-        let figure = format!("{messages:.0} messages, {:.1} KiB, {checks:.0} checks", bytes / 1024.0);
-        let growth = format!("{:.1}, {:.1}, {:.1} of N = 4", messages / m, bytes / b, checks / c);
-        report.plain(&format!("a batch of 1 KiB alone in its block, N = {size}"), &figure, &growth);
+        let figure =
+            format!("{messages:.0} messages, {:.1} KiB, {checks:.0} signature checks", bytes / 1024.0);
+        let growth = format!("{:.1}x, {:.1}x, {:.1}x the cost at N = 4", messages / m, bytes / b, checks / c);
+        report.plain(&format!("cost of a block with one 1 KiB batch, N = {size}"), &figure, &growth);
     }
     let (begun, executed, checks) = view_change()?;
-    let figure =
-        format!("{:.0} ms, {:.0} ms to the end", begun.as_secs_f64() * 1e3, executed.as_secs_f64() * 1e3);
-    let what = "view change, N = 21, 40 prepared, ed25519: the busiest validator, one core";
+    let figure = format!(
+        "{:.0} ms to the new view, {:.0} ms until all are executed",
+        begun.as_secs_f64() * 1e3,
+        executed.as_secs_f64() * 1e3
+    );
+    let what = "view change, N = 21, 40 prepared proposals, ed25519: busiest validator, one core";
     report.plain(what, &figure, &format!("{checks} signatures checked"));
     Ok(())
 }

@@ -93,7 +93,7 @@ fn fill_to(state: &State, files: u64) -> Result<()> {
     for first in (state.counters().1.files..files).step_by(AT_ONCE as usize) {
         apply(state, (first..first + AT_ONCE).map(commit))?;
     }
-    ensure!(state.counters().1.files == files, "commits were refused");
+    ensure!(state.counters().1.files == files, "some commits were rejected");
     Ok(())
 }
 
@@ -120,19 +120,21 @@ pub(crate) fn run(folder: &Path, report: &mut Report) -> Result<()> {
         let started = Instant::now();
         let peak = child.ask()?[0];
         let rate = (count / STEPS) as f64 / started.elapsed().as_secs_f64();
-        let what = format!("memory of state and view, {} files", count / STEPS * step);
+        let what = format!("memory of the state machine and its database, {} files", count / STEPS * step);
         report.plain(&what, &format!("{:.0} MiB", mib(peak as u64)), &format!("{rate:.0} commits/s"));
         peaks.push(peak);
     }
     let slope = (peaks[peaks.len() - 1] - peaks[0]) / (count - count / STEPS) as f64;
-    report.at_most("likewise, for each file after the first tenth", slope, 60.0, "B");
+    report.at_most("same, per file after the first 10%", slope, 60.0, "B");
     child.kill()?;
     let started = Instant::now();
-    let state = State::open(Box::new(Buffered::new(LsmStore::open_trusted(&view).context("no view")?)))?;
+    let state = State::open(Box::new(Buffered::new(
+        LsmStore::open_trusted(&view).context("cannot reopen the state database")?,
+    )))?;
     // A node has the lost commits in its log.
     fill_to(&state, count)?;
     let first = state.query(&Query::File { id: file(0)?.0, first: 0 }, &UnavailableDisks::new());
-    ensure!(first.is_ok(), "the first file is gone");
-    report.at_most("all files are back after SIGKILL", started.elapsed().as_secs_f64(), 10.0, "s");
+    ensure!(first.is_ok(), "the first file is missing");
+    report.at_most("time to recover all files after SIGKILL", started.elapsed().as_secs_f64(), 10.0, "s");
     Ok(())
 }

@@ -86,7 +86,7 @@ pub(crate) async fn get_rate(devnet: &Devnet) -> Result<f64> {
         while let Some(part) = download.next().await? {
             length += part.len() as u64;
         }
-        anyhow::ensure!(length == SIZE, "a short file");
+        anyhow::ensure!(length == SIZE, "the downloaded file has the wrong length");
         rates.push(SIZE as f64 / started.elapsed().as_secs_f64());
     }
     store.close().await;

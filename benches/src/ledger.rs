@@ -36,7 +36,7 @@ const CALLS: usize = 8;
 const ALONE: usize = 20;
 /// Parts of the work: four of the validators, and their client.
 const PARTS: [&str; 5] =
-    ["signatures, RPC and consensus", "execution", "logs and views", "kernel", "the client"];
+    ["signatures, RPC and consensus", "execution", "logs and databases", "kernel", "client"];
 
 /// Transactions to send.
 #[derive(Clone, Copy)]
@@ -78,7 +78,7 @@ fn checks_per_second() -> Result<f64> {
 fn used(validators: impl Iterator<Item = u32>) -> Result<[f64; PARTS.len()]> {
     let [mut rest, mut execution, mut logs, mut kernel] = [0.0; 4];
     for process in validators.map(|pid| Path::new("/proc").join(pid.to_string())) {
-        let [user, system] = seconds_of(&process).context("a validator has ended")?;
+        let [user, system] = seconds_of(&process).context("a validator has exited")?;
         (rest, kernel) = (rest + user, kernel + system);
         for thread in std::fs::read_dir(process.join("task"))?.flatten().map(|entry| entry.path()) {
             let [user, _] = seconds_of(&thread).unwrap_or_default();
@@ -89,13 +89,14 @@ fn used(validators: impl Iterator<Item = u32>) -> Result<[f64; PARTS.len()]> {
             }
         }
     }
-    let client = seconds_of(Path::new("/proc/self")).context("no times")?.iter().sum();
+    let client =
+        seconds_of(Path::new("/proc/self")).context("cannot read this process's CPU time")?.iter().sum();
     Ok([rest - execution - logs, execution, logs, kernel, client])
 }
 
 pub(crate) fn genesis_of(devnet: &Devnet) -> Result<Genesis> {
     let config = wmall_client::ClientConfig::load(&devnet.layout().client())?;
-    Ok(GenesisFiles::new(&config.chain.context("no chain")?.genesis).load()?)
+    Ok(GenesisFiles::new(&config.chain.context("the client configuration has no chain")?.genesis).load()?)
 }
 
 /// The chain of a devnet.
@@ -125,11 +126,17 @@ async fn attacked(devnet: &mut Devnet, report: &mut Report, count: usize) -> Res
     let (of, by) = (genesis.clone(), key.clone());
     let attack = tokio::spawn(async move { wmall_chain::attack(&of, &by, &victims).await });
     let with = load(devnet, &genesis.id(), some).await?.rate;
-    ensure!(!attack.is_finished(), "the attack has ended");
+    ensure!(!attack.is_finished(), "the attack stopped early");
     attack.abort();
     let what = format!("signed records while one validator attacks the other {left}");
-    report.share(&what, format!("{with:.0}/s"), format!("without it: {without:.0}/s"), with / without, 0.7);
-    report.at_most("memory of a validator, likewise", highest_memory(devnet)?, 512.0, "MiB");
+    report.share(
+        &what,
+        format!("{with:.0}/s"),
+        format!("without the attack: {without:.0}/s"),
+        with / without,
+        0.7,
+    );
+    report.at_most("peak memory of a validator, same run", highest_memory(devnet)?, 512.0, "MiB");
     Ok(())
 }
 
@@ -162,7 +169,7 @@ async fn submit(client: &WsClient, calls: Vec<Vec<Bytes>>) -> Result<()> {
                 match (answer.refused, answer.retry_after_ms) {
                     (None, _) => {}
                     (Some(_), Some(_)) => again.push(transaction),
-                    (Some(why), None) => anyhow::bail!("a transaction is refused: {why}"),
+                    (Some(why), None) => anyhow::bail!("a transaction was rejected: {why}"),
                 }
             }
             call = again;
@@ -188,10 +195,14 @@ async fn meanwhile(address: std::net::SocketAddr, chain: ChainId, probes: Arc<Pr
         let (transaction, started) = (Bytes(record(&chain, &key, all.len() as u64, RECORD)), Instant::now());
         // A pool that is full makes its users wait.
         let id = loop {
-            let answer =
-                client.submit(vec![transaction.clone()]).await?.into_iter().next().context("no answer")?;
+            let answer = client
+                .submit(vec![transaction.clone()])
+                .await?
+                .into_iter()
+                .next()
+                .context("the response to a submission is empty")?;
             match answer.refused {
-                None => break answer.id.context("no name")?,
+                None => break answer.id.context("an accepted transaction has no ID")?,
                 Some(_) => tokio::time::sleep(Duration::from_millis(50)).await,
             }
         };
@@ -235,7 +246,10 @@ pub(crate) async fn load(
     }
     let (mut executed, mut next) = (0, first);
     while executed < sent + probes.ordered.load(Ordering::Relaxed) {
-        ensure!(started.elapsed() < Duration::from_secs(600), "{executed} of {sent} after ten minutes");
+        ensure!(
+            started.elapsed() < Duration::from_secs(600),
+            "only {executed} of {sent} transactions were executed after ten minutes"
+        );
         writers.try_join_next().transpose()?.transpose()?;
         let blocks = reader.blocks(next, AT_ONCE as u32).await?;
         executed += blocks.iter().map(|block| block.transactions.len()).sum::<usize>();
@@ -263,7 +277,7 @@ async fn alone(devnet: &Devnet, chain: &ChainId) -> Result<[f64; 2]> {
         let transaction = record(chain, &key, nonce, RECORD);
         let started = Instant::now();
         let answers = client.submit(vec![Bytes(transaction)]).await?;
-        let id: Hex = answers.first().and_then(|a| a.id).context("no answer")?;
+        let id: Hex = answers.first().and_then(|a| a.id).context("the transaction was not accepted")?;
         client.wait(id, Stage::Ordered, 30_000).await?;
         ordered.push(started.elapsed().as_secs_f64() * 1e3);
         client.wait(id, Stage::Final, 30_000).await?;
@@ -276,8 +290,8 @@ async fn alone(devnet: &Devnet, chain: &ChainId) -> Result<[f64; 2]> {
 pub(crate) async fn run(devnet: &mut Devnet, report: &mut Report) -> Result<()> {
     let chain = chain_of(devnet)?;
     let [ordered, last] = alone(devnet, &chain).await?;
-    report.at_most("a transaction on an idle chain, ordered (p50)", ordered, 150.0, "ms");
-    report.at_most("likewise, final (p50)", last, 3000.0, "ms");
+    report.at_most("time until a transaction is ordered, idle chain (p50)", ordered, 150.0, "ms");
+    report.at_most("time until a transaction is final, idle chain (p50)", last, 3000.0, "ms");
     let (checks, count) = (checks_per_second()?, validators(devnet).len());
     let transactions = asked("WMALL_TRANSACTIONS", 60_000) as usize;
     let Loaded { rate, busy, ordered } =
@@ -289,14 +303,14 @@ pub(crate) async fn run(devnet: &mut Devnet, report: &mut Report) -> Result<()> 
     let what = format!("signed records of 512 B, {count} validators");
     report.share(&what, figure, format!("{most:.0}/s"), rate / most, 0.35);
     let split: Vec<String> = PARTS.iter().zip(busy).map(|(part, busy)| format!("{part} {busy:.2}")).collect();
-    let beside = format!("signatures alone would take {:.2}", rate / most * cores);
-    report.plain(&format!("likewise, of {cores} cores"), &split.join("; "), &beside);
-    report.plain("likewise, ordered (p50)", &format!("{ordered:.0} ms"), "");
-    report.at_most("memory of a validator, likewise", highest_memory(devnet)?, 512.0, "MiB");
+    let beside = format!("signatures alone would use {:.2}", rate / most * cores);
+    report.plain(&format!("same, cores used out of {cores}"), &split.join("; "), &beside);
+    report.plain("same, time until ordered (p50)", &format!("{ordered:.0} ms"), "");
+    report.at_most("peak memory of a validator, same run", highest_memory(devnet)?, 512.0, "MiB");
     let packed = Load { accounts: 100, count: transactions / 20, bytes: PACKED };
     let Loaded { rate, ordered, .. } = load(devnet, &chain, packed).await?;
     let records = rate * (PACKED / RECORD) as f64;
     let beside = format!("ordered in {ordered:.0} ms (p50)");
-    report.plain("records of 512 B, 126 in a transaction", &format!("{records:.0}/s"), &beside);
+    report.plain("records of 512 B, 126 per transaction", &format!("{records:.0}/s"), &beside);
     attacked(devnet, report, transactions / 3).await
 }

@@ -90,10 +90,13 @@ fn main() -> Result<()> {
     wmall_runtime::logging::init(&LogConfig { filter: "off".into(), ..LogConfig::default() });
     let runtime = Runtime::new()?;
     if which.is(opaque::ROLE) {
-        return opaque::validate(&runtime, Path::new(&std::env::args().nth(2).context("no configuration")?));
+        return opaque::validate(
+            &runtime,
+            Path::new(&std::env::args().nth(2).context("missing argument: configuration file")?),
+        );
     }
     if which.is(files::ROLE) {
-        return files::fill(Path::new(&std::env::args().nth(2).context("no folder")?));
+        return files::fill(Path::new(&std::env::args().nth(2).context("missing argument: directory")?));
     }
     let binary = std::env::var_os("WMALL_BIN").context("WMALL_BIN is not set; run `make bench`")?;
     let folder = tempfile::tempdir_in(std::env::var_os("WMALL_BENCH_DIR").unwrap_or(".".into()))?;
@@ -108,7 +111,7 @@ fn main() -> Result<()> {
         #[cfg(feature = "peers")]
         runtime.block_on(peers::run(folder.path(), &mut report))?;
         #[cfg(not(feature = "peers"))]
-        anyhow::bail!("this build has no clients of other stores; run `make bench BENCH=peers`");
+        anyhow::bail!("this build has no clients for other storage systems; run `make bench BENCH=peers`");
     }
     if which.is("state") {
         state::run(folder.path(), &mut report)?;
@@ -139,11 +142,16 @@ fn main() -> Result<()> {
 
 fn planning(report: &mut Report) -> Result<()> {
     let planner::Planner { plan, moves, grades } = planner::run()?;
-    let what = format!("plan of {moves} moves, 100 nodes, 65,536 groups, a zone lost");
+    let what = format!("planning {moves} moves after a zone failure, 100 nodes, 65,536 placement groups");
     report.at_most(&what, plan.as_secs_f64(), 1.0, "s");
-    report.at_most("grades after the loss of a node, likewise", grades.as_secs_f64() * 1e3, 50.0, "ms");
+    report.at_most(
+        "computing redundancy grades after a node failure, same cluster",
+        grades.as_secs_f64() * 1e3,
+        50.0,
+        "ms",
+    );
     let (cut, code) = planner::encode()?;
-    report.ratio("cut a chunk at 4+2, one core", cut, "the code alone", code, 0.9);
+    report.ratio("erasure-coding a chunk at 4+2, one core", cut, "Reed-Solomon library alone", code, 0.9);
     Ok(())
 }
 
@@ -175,7 +183,13 @@ fn measure(
     if which.wants("put") {
         let reference = disk::write_rate(folder)?;
         let put = runtime.block_on(large::put_rate(devnet, None))?;
-        report.ratio("put 1 GiB --ack all", put, "raw disk, a third of 3 GiB", reference / 3.0, 0.9);
+        report.ratio(
+            "put 1 GiB --ack all",
+            put,
+            "raw disk writing 3 GiB, divided by 3",
+            reference / 3.0,
+            0.9,
+        );
     }
     if which.wants("get") {
         let reference = network::loopback_rate(folder)?;
@@ -187,19 +201,19 @@ fn measure(
         report.rate("put of 16 KiB, 32 clients", &small.puts, 2000.0);
         report.rate("get of 16 KiB, 32 clients", &small.gets, 7500.0);
         let [put, get] = small.switches;
-        report.plain("thread switches of the machine: a put; a get", &format!("{put:.1}; {get:.1}"), "");
+        report.plain("machine-wide context switches per put; per get", &format!("{put:.1}; {get:.1}"), "");
     }
     if which.wants("flood") {
         let flood::Goodput { before, during, datagrams } = runtime.block_on(flood::run(devnet))?;
         let figure = format!("{during:.0}/s at {datagrams:.0} hostile datagrams/s");
-        report.share("puts and gets in a flood", figure, format!("{before:.0}/s"), during / before, 0.7);
+        report.share("puts and gets during a flood", figure, format!("{before:.0}/s"), during / before, 0.7);
     }
     if which.wants("memory") {
         let client = memory::of_client(binary, devnet, folder)?;
         let (metadata, data) = memory::of_nodes(devnet)?;
-        report.at_most("memory of a client, 1 GiB in and out", mib(client), 128.0, "MiB");
-        report.at_most("memory of a data node, all of the above", mib(data), 256.0, "MiB");
-        report.at_most("memory of a metadata node, likewise", mib(metadata), 256.0, "MiB");
+        report.at_most("peak memory of a client, put and get of 1 GiB", mib(client), 128.0, "MiB");
+        report.at_most("peak memory of a data node, all of the above", mib(data), 256.0, "MiB");
+        report.at_most("peak memory of a metadata node, all of the above", mib(metadata), 256.0, "MiB");
     }
     // On six nodes, so only by its name.
     if which.is("striped") {
@@ -214,12 +228,12 @@ fn measure(
     if which.is("backfill") {
         let reference = disk::write_rate(folder)?;
         let b = runtime.block_on(backfill::run(devnet))?;
-        let what = format!("backfill of {:.1} MiB, idle", mib(b.bytes));
+        let what = format!("backfill of {:.1} MiB, idle cluster", mib(b.bytes));
         report.ratio(&what, b.rate, "raw disk", reference, 0.5);
-        report.rate("gets of 64 KiB before, 4 readers", &b.before, 0.0);
+        report.rate("gets of 64 KiB before backfill, 4 readers", &b.before, 0.0);
         report.rate("gets of 64 KiB during backfill", &b.during, 0.0);
         let times = b.during.p99.as_secs_f64() / b.before.p99.as_secs_f64();
-        report.at_most("p99 of these gets, during by before", times, 2.0, "");
+        report.at_most("p99 of these gets, ratio of during to before", times, 2.0, "");
     }
     Ok(())
 }
@@ -250,12 +264,17 @@ fn measure_long(
         let m = runtime.block_on(million::run(devnet))?;
         let count = m.count;
         report.at_most(&format!("memory of a metadata node, {count} files"), mib(m.metadata), 200.0, "MiB");
-        report.at_most("likewise, for each file of the second half", m.slope, 60.0, "B");
+        report.at_most("same, per file in the second half", m.slope, 60.0, "B");
         report.at_most(&format!("memory of a data node, {count} pieces"), mib(m.data), 256.0, "MiB");
         let seconds = |d: std::time::Duration| d.as_secs_f64();
-        report.at_most("a data node serves after a stop", seconds(m.after_stop), 5.0, "s");
-        report.at_most("a data node serves after SIGKILL", seconds(m.after_kill), 5.0, "s");
-        report.at_most("a put after SIGKILL of all metadata nodes", seconds(m.members_after_kill), 10.0, "s");
+        report.at_most("data node restart time after a clean stop", seconds(m.after_stop), 5.0, "s");
+        report.at_most("data node restart time after SIGKILL", seconds(m.after_kill), 5.0, "s");
+        report.at_most(
+            "time to the first put after SIGKILL of all metadata nodes",
+            seconds(m.members_after_kill),
+            10.0,
+            "s",
+        );
     }
     Ok(())
 }

@@ -19,8 +19,11 @@ pub(crate) fn resident(pid: u32) -> Result<u64> {
 
 fn counted(pid: u32, name: &str) -> Result<u64> {
     let status = std::fs::read_to_string(format!("/proc/{pid}/status"))?;
-    let line = status.lines().find(|l| l.starts_with(name)).with_context(|| format!("no {name}"))?;
-    let kib: u64 = line.split_whitespace().nth(1).context("no number")?.parse()?;
+    let line = status
+        .lines()
+        .find(|l| l.starts_with(name))
+        .with_context(|| format!("the process status has no {name} line"))?;
+    let kib: u64 = line.split_whitespace().nth(1).context("the process status line has no value")?.parse()?;
     Ok(kib << 10)
 }
 

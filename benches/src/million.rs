@@ -117,7 +117,7 @@ async fn until_it_serves(devnet: &mut Devnet, count: u64) -> Result<Duration> {
         let row = topology.row_of(pool, chunk).map(|(_, row)| row);
         row.is_some_and(|r| r.slots.iter().any(|d| topology.node_of(*d).map(|n| &n.name) == Some(&node.name)))
     };
-    let chunk = (0..count).map(|n| ChunkId::of(&content(n))).find(ours).context("no piece")?;
+    let chunk = (0..count).map(|n| ChunkId::of(&content(n))).find(ours).context("the node holds no piece")?;
     let started = Instant::now();
     devnet.start(NODE, false).await?;
     loop {
@@ -126,7 +126,10 @@ async fn until_it_serves(devnet: &mut Devnet, count: u64) -> Result<Duration> {
         if endpoint.call(&target, &read, Duration::from_millis(300)).await.is_ok() {
             break;
         }
-        anyhow::ensure!(started.elapsed() < Duration::from_secs(120), "{NODE} does not serve");
+        anyhow::ensure!(
+            started.elapsed() < Duration::from_secs(120),
+            "timed out waiting for {NODE} to serve a piece"
+        );
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
     let took = started.elapsed();

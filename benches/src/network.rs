@@ -92,6 +92,6 @@ async fn fetch(endpoint: Endpoint, target: Target) -> Result<()> {
     while let Some(part) = reply.body.next().await? {
         length += part.len();
     }
-    anyhow::ensure!(length == MESSAGE, "a short message");
+    anyhow::ensure!(length == MESSAGE, "the response has the wrong length");
     Ok(())
 }

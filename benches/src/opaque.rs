@@ -36,7 +36,7 @@ pub(crate) fn validate(runtime: &Runtime, config: &Path) -> Result<()> {
         let ended = run_with_opaque_load(config, under_way, |took| {
             ORDERED.lock().unwrap().push(took.as_secs_f64() * 1e3)
         });
-        eprintln!("a validator has ended: {:?}", ended.await);
+        eprintln!("a validator has exited: {:?}", ended.await);
         std::process::exit(1)
     });
     answer(|| Ok(std::mem::take(&mut ORDERED.lock().unwrap())))?;
@@ -52,7 +52,7 @@ pub(crate) fn run(devnet: &mut Devnet, report: &mut Report) -> Result<()> {
         validators.push(Child::start(&[ROLE, &config.display().to_string()], &[])?);
     }
     let what = format!(
-        "opaque transactions of 512 B, {OPAQUE_AT_ONCE} in an envelope, no RPC, {} validators",
+        "opaque transactions of 512 B, {OPAQUE_AT_ONCE} per envelope, no RPC, {} validators",
         validators.len()
     );
     let mut ordered_within = |time| {
@@ -71,14 +71,14 @@ pub(crate) fn run(devnet: &mut Devnet, report: &mut Report) -> Result<()> {
         ((times.len() * OPAQUE_AT_ONCE) as f64 / started.elapsed().as_secs_f64(), median(times));
     if validators.len() == 4 {
         report.number(&what, rate, 60_000.0, "/s");
-        report.at_most("likewise, in a durable block (p50)", p50, 400.0, "ms");
+        report.at_most("same, time until in a durable block (p50)", p50, 400.0, "ms");
     } else {
         report.plain(&what, &format!("{rate:.0}/s"), &format!("p50 {p50:.0} ms"));
     }
     let peaks =
         validators.iter().map(|validator| memory::peak(validator.pid())).collect::<Result<Vec<_>>>()?;
     report.at_most(
-        "likewise, memory of a validator",
+        "same, peak memory of a validator",
         mib(peaks.into_iter().max().unwrap_or(0)),
         512.0,
         "MiB",

@@ -51,23 +51,23 @@ pub(crate) async fn run(report: &mut Report) -> Result<()> {
     let store = Client::connect(&config).await?;
     let begun = Instant::now();
     let chunks = fill(&cluster, &config, &store, keys).await?;
-    eprintln!("{chunks} chunks are committed after {:.0} s", begun.elapsed().as_secs_f64());
+    eprintln!("committed {chunks} chunks in {:.0} s", begun.elapsed().as_secs_f64());
     let mut times = Vec::new();
     for _ in 0..ROUNDS {
         let begun = Instant::now();
         ensure!(store.status().await?.nodes.len() == usize::from(NODES) + 3, "a node is missing");
         times.push(begun.elapsed());
     }
-    show(report, "status of 100 nodes, as the commands and `top` have it", times, 100.0);
+    show(report, "cluster status with 100 nodes, as used by the CLI and `top`", times, 100.0);
 
     let ops = cluster.ops("metadata-1");
     let metrics = timed(|| Ok(http_get(&ops, "/metrics")?))?;
-    show(report, "its metrics", metrics, 50.0);
+    show(report, "metrics scrape, same cluster", metrics, 50.0);
 
     let links = cluster.json(&["dashboard"]);
-    let reader = Reader::sign_in(links[0].as_str().context("no link")?);
+    let reader = Reader::sign_in(links[0].as_str().context("`wmall dashboard` printed no link")?);
     let pages = timed(|| Ok(reader.page("/")))?;
-    show(report, "its first page", pages, 100.0);
+    show(report, "dashboard home page, same cluster", pages, 100.0);
     Ok(())
 }
 
@@ -91,7 +91,7 @@ async fn fill(
 fn timed(ask: impl Fn() -> Result<String>) -> Result<Vec<Duration>> {
     let one = |_| {
         let begun = Instant::now();
-        ensure!(ask()?.len() > 10_000, "a short answer");
+        ensure!(ask()?.len() > 10_000, "the response is too short");
         Ok(begun.elapsed())
     };
     (0..ROUNDS).map(one).collect()
@@ -143,7 +143,7 @@ async fn register(cluster: &Cluster, number: u16) -> Result<Node> {
     let (name, net) = (format!("rack-{number}"), cluster.folder().display().to_string());
     let identity = cluster.path(&name);
     let issue = ["cluster", "issue", "--dir", &net, "--role", "data", "--name", &name, "--out", &identity];
-    ensure!(wmall(&issue).status.success(), "no identity");
+    ensure!(wmall(&issue).status.success(), "cannot issue the node's certificate");
     let endpoint = Endpoint::client(&Identity::load(Path::new(&identity))?)?;
     let disk = |disk: u8| {
         let own = [number.to_le_bytes()[0], disk].repeat(8).try_into().unwrap_or([0; 16]);
@@ -171,7 +171,7 @@ async fn register(cluster: &Cluster, number: u16) -> Result<Node> {
     let member = Target::metadata(&"metadata-1".parse()?, &cluster.address("metadata-1").parse()?);
     let incarnations: Vec<Incarnation> = registration.disks.iter().map(|disk| disk.incarnation).collect();
     let answer = endpoint.call(&member, &MetadataRequest::Register(registration).into(), LIMIT).await?;
-    let Response::Registered(ids) = answer else { anyhow::bail!("another answer") };
+    let Response::Registered(ids) = answer else { anyhow::bail!("unexpected response to the registration") };
     let keys = ids.iter().map(|disk| disk.id).zip((1..=DISKS).map(|disk| key_of(number, disk))).collect();
     let beat = |(disk, incarnation): (RegisteredDisk, Incarnation)| DiskHeartbeat {
         disk: disk.id,

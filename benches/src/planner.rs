@@ -111,7 +111,7 @@ pub(crate) fn run() -> Result<Planner> {
         let begun = Instant::now();
         let counts = tally(node_lost.groups.iter().map(facts));
         grades.push(begun.elapsed().as_secs_f64());
-        anyhow::ensure!(counts.warning > 0, "the loss does not show");
+        anyhow::ensure!(counts.warning > 0, "the node failure did not degrade any chunk");
     }
     let time = |values| Duration::from_secs_f64(median(values));
     Ok(Planner { plan: time(plans), moves, grades: time(grades) })

@@ -16,11 +16,15 @@ pub(crate) fn seconds_of(folder: &Path) -> Option<[f64; 2]> {
 pub(crate) fn seconds_of_all(devnet: &Devnet) -> Result<f64> {
     let all = devnet.nodes().into_iter().map(|node| node.entry.pid).chain([std::process::id()]);
     let times = all.map(|pid| seconds_of(&Path::new("/proc").join(pid.to_string())));
-    times.map(|times| Ok(times.context("a node has ended")?.iter().sum::<f64>())).sum()
+    times.map(|times| Ok(times.context("a node has exited")?.iter().sum::<f64>())).sum()
 }
 
 /// Times that any processor of the machine has changed from one thread to another so far.
 pub(crate) fn switches() -> Result<u64> {
     let stat = std::fs::read_to_string("/proc/stat")?;
-    Ok(stat.lines().find_map(|line| line.strip_prefix("ctxt ")).context("no switches")?.parse()?)
+    Ok(stat
+        .lines()
+        .find_map(|line| line.strip_prefix("ctxt "))
+        .context("/proc/stat has no context switch count")?
+        .parse()?)
 }

@@ -30,7 +30,7 @@ pub(crate) async fn status(devnet: &Devnet, validator: usize) -> Result<StatusVi
 pub(crate) async fn wait_until_archived(devnet: &Devnet) -> Result<u64> {
     let (end, started) = (status(devnet, 0).await?.final_height, Instant::now());
     while status(devnet, 0).await?.persisted_height < end {
-        ensure!(started.elapsed() < LIMIT, "the archive does not catch up");
+        ensure!(started.elapsed() < LIMIT, "timed out waiting for the archive to catch up");
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
     Ok(end)
@@ -40,7 +40,13 @@ pub(crate) async fn segments(store: &Client, chain: &ChainId) -> Result<Vec<Arch
     let (all, _) =
         store.list(wmall_archive::long_bucket(chain)?, Kind::Segment.prefix().into(), None, 1000).await?;
     all.iter()
-        .map(|entry| entry.name.as_str().parse().map_err(|_| anyhow!("{} is junk", entry.name)))
+        .map(|entry| {
+            entry
+                .name
+                .as_str()
+                .parse()
+                .map_err(|_| anyhow!("{} is not a valid archive file name", entry.name))
+        })
         .collect()
 }
 
@@ -65,8 +71,8 @@ pub(crate) async fn prove_segments(devnet: &Devnet, folder: &Path, report: &mut 
     }
     store.close().await;
     let [got, proven] = [got, proven].map(|seconds| bytes as f64 / median(seconds));
-    let what = format!("{:.0} MiB of segments fetched and proven by an empty validator", mib(bytes));
-    report.ratio(&what, proven, "gets into a file", got, 0.5);
+    let what = format!("{:.0} MiB of segments fetched and verified by an empty validator", mib(bytes));
+    report.ratio(&what, proven, "plain gets into a file", got, 0.5);
     Ok(())
 }
 
@@ -78,7 +84,7 @@ pub(crate) async fn come_back(devnet: &mut Devnet, end: u64) -> Result<f64> {
     devnet.start(&name, true).await?;
     // It answers while it catches up.
     while status(devnet, 1).await.map_or(0, |status| status.height) < end {
-        ensure!(started.elapsed() < LIMIT, "{name} does not come back");
+        ensure!(started.elapsed() < LIMIT, "timed out waiting for {name} to catch up");
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
     Ok(started.elapsed().as_secs_f64())
@@ -91,7 +97,7 @@ pub(crate) async fn run(devnet: &mut Devnet, folder: &Path, report: &mut Report)
     let end = wait_until_archived(devnet).await?;
     prove_segments(devnet, folder, report).await?;
     let seconds = come_back(devnet, end).await?;
-    let beside = format!("{end} blocks, executed and written to its own log");
-    report.plain("until a wiped validator is back", &format!("{seconds:.1} s"), &beside);
+    let beside = format!("{end} blocks executed and written to its block log");
+    report.plain("recovery time of a wiped validator", &format!("{seconds:.1} s"), &beside);
     Ok(())
 }

@@ -81,7 +81,7 @@ impl Simulated {
         // The block with the ids is where its hash has it: another hash, if that is not one of these disks.
         let (file, block) = loop {
             let manifest = Manifest::new(size, MIN_CHUNK_SIZE, ids.clone())?;
-            let block = manifest.root_block(Vec::new()).context("a file has a block")?;
+            let block = manifest.root_block(Vec::new()).context("the file has no manifest block")?;
             let named = ChunkId::of(&block);
             if self.topology.row_of(self.pool, &named).is_some_and(|(_, row)| self.is_ours(row)) {
                 break (manifest.id(), (named, u32::try_from(block.len())?));
@@ -112,7 +112,7 @@ impl Simulated {
 
     /// Chunks of one group with the receipts of all its disks.
     fn promised(&self, upload: UploadId, chunks: &[(ChunkId, u32)]) -> Result<Vec<ChunkCommit>> {
-        let (_, row) = self.topology.row_of(self.pool, &chunks[0].0).context("no row")?;
+        let (_, row) = self.topology.row_of(self.pool, &chunks[0].0).context("no replica set")?;
         let mut receipts: Vec<Vec<ReceiptProof>> = vec![Vec::new(); chunks.len()];
         for (slot, disk) in (0..).zip(&row.slots) {
             let incarnation = self.topology.disks.get(disk).context("no disk")?.incarnation;

@@ -115,7 +115,7 @@ async fn fetch(store: Client, source: Source) -> Result<()> {
     while let Some(part) = download.next().await? {
         length += part.len();
     }
-    anyhow::ensure!(length == SIZE, "a short file");
+    anyhow::ensure!(length == SIZE, "the downloaded file has the wrong length");
     Ok(())
 }
 

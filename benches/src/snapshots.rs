@@ -54,7 +54,8 @@ fn bytes<'a>(files: impl Iterator<Item = &'a (FileId, PathBuf)>) -> Result<u64> 
 pub(crate) async fn run(devnet: &Devnet, folder: &Path, report: &mut Report) -> Result<()> {
     let count = asked("WMALL_LEAVES", 1_000_000);
     let config = ClientConfig::load(&devnet.layout().client())?;
-    let genesis = GenesisFiles::new(&config.chain.context("no chain")?.genesis).load()?;
+    let genesis =
+        GenesisFiles::new(&config.chain.context("the client configuration has no chain")?.genesis).load()?;
     let failed = |error: Box<dyn std::error::Error + Send + Sync>| anyhow!(error);
     let trial = SnapshotTrial::new(&folder.join("first"), genesis.clone(), leaves(count, false));
     let trial = trial.map_err(failed)?;
@@ -64,14 +65,14 @@ pub(crate) async fn run(devnet: &Devnet, folder: &Path, report: &mut Report) -> 
     let size = bytes(first.iter())?;
     let sent = put(devnet, &first).await?;
     let rate = |seconds: f64| mib(size) / seconds;
-    let what = format!("snapshot of {count} leaves, {:.0} MiB, taken and put", mib(size));
+    let what = format!("snapshot of {count} leaves, {:.0} MiB, taken and uploaded", mib(size));
     let figure = format!("{:.0} MiB/s", rate(took + sent));
-    report.share(&what, figure, format!("put alone: {:.0} MiB/s", rate(sent)), sent / (took + sent), 0.5);
+    report.share(&what, figure, format!("upload alone: {:.0} MiB/s", rate(sent)), sent / (took + sent), 0.5);
 
     let started = Instant::now();
     trial.restore(&folder.join("restored")).map_err(failed)?;
     let restored = count as f64 / started.elapsed().as_secs_f64();
-    report.plain("leaves that are restored and proven", &format!("{restored:.0}/s"), "");
+    report.plain("leaves restored and verified", &format!("{restored:.0}/s"), "");
     drop(trial);
     std::fs::remove_dir_all(folder.join("restored"))?;
 
@@ -81,7 +82,7 @@ pub(crate) async fn run(devnet: &Devnet, folder: &Path, report: &mut Report) -> 
     let new = bytes(files.iter().filter(|(file, _)| !known.contains(file)))?;
     let share = 100.0 * new as f64 / size as f64;
     report.at_most(
-        "of a second snapshot, 1% of it changed in a tenth of the keys, is in new files",
+        "new data in a second snapshot, after changing 1% of the leaves within a tenth of the key range",
         share,
         15.0,
         "%",

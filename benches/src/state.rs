@@ -88,7 +88,11 @@ struct Cost {
 /// Bytes that this process has written so far.
 fn written() -> Result<f64> {
     let io = std::fs::read_to_string("/proc/self/io")?;
-    Ok(io.lines().find_map(|line| line.strip_prefix("wchar: ")).context("no count of bytes")?.parse()?)
+    Ok(io
+        .lines()
+        .find_map(|line| line.strip_prefix("wchar: "))
+        .context("/proc/self/io has no wchar line")?
+        .parse()?)
 }
 
 fn pages(folder: &Path, leaves: u64, key: Numbered) -> Result<Cost> {
@@ -121,7 +125,7 @@ fn pages(folder: &Path, leaves: u64, key: Numbered) -> Result<Cost> {
     drop(disk);
     let started = Instant::now();
     let disk = Disk(Buffered::write_back(LsmStore::open(folder)?));
-    ensure!(update(&disk, &Writes::new())?.root == root, "the state is another one after a restart");
+    ensure!(update(&disk, &Writes::new())?.root == root, "the state root changed after a restart");
     Ok(Cost { micros, bytes: bytes as f64 / count, written, memory, restart: started.elapsed() })
 }
 
@@ -178,21 +182,21 @@ pub(crate) fn run(folder: &Path, report: &mut Report) -> Result<()> {
     let leaves = asked("WMALL_LEAVES", 1_000_000);
     let Cost { micros, bytes, written, memory, restart } = pages(&folder.join("state"), leaves, key)?;
     let of_account = pages(&folder.join("accounts"), leaves, key_of_account)?.micros;
-    let what = format!("a changed key of {leaves}, 10,000 for each checkpoint");
+    let what = format!("time per changed key, {leaves} keys, 10,000 changes per checkpoint");
     report.at_most(&what, micros, 8.0, "µs");
-    report.at_most("likewise, of accounts with one asset", of_account, 8.0, "µs");
+    report.at_most("same, for accounts with one asset", of_account, 8.0, "µs");
     report.plain(
-        "likewise, bytes of changed pages",
+        "same, bytes of changed pages per key",
         &format!("{bytes:.0} B"),
         &format!("{written:.0} B written"),
     );
-    report.plain("likewise, memory", &format!("{:.0} MiB", mib(memory)), "");
-    report.plain("the state opened again", &format!("{:.1} ms", restart.as_secs_f64() * 1e3), "");
+    report.plain("same, memory", &format!("{:.0} MiB", mib(memory)), "");
+    report.plain("time to reopen the state", &format!("{:.1} ms", restart.as_secs_f64() * 1e3), "");
     // The other tree is all in memory, and would outgrow the machine beyond that.
     #[cfg(feature = "peers")]
     if leaves <= 10_000_000 {
         let other = jellyfish(leaves)?;
-        let what = "likewise, as fast as a Jellyfish Merkle tree in memory";
+        let what = "time per changed key, compared with an in-memory Jellyfish Merkle tree";
         report.share(what, format!("{micros:.1} µs"), format!("{other:.1} µs"), other / micros, 2.0);
     }
     Ok(())

@@ -59,7 +59,7 @@ pub(crate) fn run(report: &mut Report) -> Result<()> {
     let collector = Collector::start();
     let mut all = traced("1", &collector)?;
     for call in CALLS {
-        report.plain(&format!("{call}, all traced"), &format!("{:.0} a processor second", all.ask()?[0]), "");
+        report.plain(&format!("{call}, all traced"), &format!("{:.0} per CPU second", all.ask()?[0]), "");
     }
     drop(all);
     steps(&collector.spans(), report);
@@ -73,7 +73,13 @@ fn compare(what: &str, rounds: &[(f64, f64)], wanted: f64, report: &mut Report) 
     let variance = ratios.map(|ratio| (ratio - mean).powi(2)).sum::<f64>() / (count - 1.0);
     let figure = format!("{mean:.3} ± {:.3}", 2.0 * (variance / count).sqrt());
     let without = median(rounds.iter().map(|(_, without)| *without).collect());
-    report.share(what, figure, format!("without the layer: {without:.0} a processor second"), mean, wanted);
+    report.share(
+        what,
+        figure,
+        format!("without the tracing layer: {without:.0} per CPU second"),
+        mean,
+        wanted,
+    );
 }
 
 /// The time of each step of a put and of a get, by the kind of process.
@@ -93,6 +99,6 @@ fn steps(spans: &[Span], report: &mut Report) {
         let ms = |q: f64| all[((all.len() - 1) as f64 * q) as usize] as f64 / 1e6;
         let (p50, p99) = (ms(0.5), ms(0.99));
         let figure = format!("p50 {p50:.1} ms, p99 {p99:.1} ms");
-        report.plain(&format!("{trace}: {name}, {kind}"), &figure, &format!("{} times", all.len()));
+        report.plain(&format!("{trace}: {name}, {kind}"), &figure, &format!("{} spans", all.len()));
     }
 }

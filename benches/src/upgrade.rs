@@ -13,7 +13,7 @@ use crate::report::Report;
 pub(crate) async fn run(devnet: &mut Devnet, report: &mut Report) -> Result<()> {
     let store = devnet.connect().await?;
     let files = put_small(&store).await?;
-    wait(&store, "a whole cluster", is_whole).await?;
+    wait(&store, "full redundancy", is_whole).await?;
     let over = Arc::new(AtomicBool::new(false));
     let before = gets(readers(devnet).await?, &files, (MEASURED, &over)).await?;
     let again = readers(devnet).await?;
@@ -22,7 +22,7 @@ pub(crate) async fn run(devnet: &mut Devnet, report: &mut Report) -> Result<()> 
         for name in &names {
             devnet.stop(name)?;
             devnet.start(name, false).await?;
-            wait(&store, "a whole cluster", is_whole).await?;
+            wait(&store, "full redundancy", is_whole).await?;
         }
         over.store(true, Ordering::Relaxed);
         anyhow::Ok(())
@@ -31,9 +31,9 @@ pub(crate) async fn run(devnet: &mut Devnet, report: &mut Report) -> Result<()> 
     replaced?;
     let during = during?;
     store.close().await;
-    report.rate("gets of 64 KiB before, 4 readers", &before, 0.0);
+    report.rate("gets of 64 KiB before the upgrade, 4 readers", &before, 0.0);
     report.rate("gets of 64 KiB during a rolling upgrade", &during, 0.0);
     let times = during.p99.as_secs_f64() / before.p99.as_secs_f64();
-    report.at_most("p99 of these gets, during by before", times, 3.0, "");
+    report.at_most("p99 of these gets, ratio of during to before", times, 3.0, "");
     Ok(())
 }

@@ -15,7 +15,7 @@ pub(super) async fn run(garage: &Path, folder: &Path, fsync: bool, report: &mut 
     let number = version(garage, "--version")?;
     // `garage cargo:2.5.0 …`
     let number = number.split_whitespace().find(|word| word.contains('.'));
-    let number = number.map_or("of an unknown version", |word| word.trim_start_matches("cargo:"));
+    let number = number.map_or("(unknown version)", |word| word.trim_start_matches("cargo:"));
     let name = format!("Garage {number}, {}, S3", if fsync { "fsync" } else { "no fsync" });
     let mut processes = Processes::default();
     let (rpc, s3_ports): ([u16; NODES], [u16; NODES]) = (ports()?, ports()?);
@@ -41,7 +41,7 @@ pub(super) async fn run(garage: &Path, folder: &Path, fsync: bool, report: &mut 
     until(|| on(0, "status")).await?;
     for (node, port) in rpc.iter().enumerate() {
         let id = until(|| on(node, "node id -q")).await?;
-        let key = id.split('@').next().context("a node without an id")?.trim().to_owned();
+        let key = id.split('@').next().context("the node printed no ID")?.trim().to_owned();
         if node > 0 {
             until(|| on(0, &format!("node connect {key}@127.0.0.1:{port}"))).await?;
         }

@@ -54,7 +54,7 @@ pub(super) async fn run(clients: &[Arc<AmazonS3>], name: &str, report: &mut Repo
     upload.finish().await?;
     report.bytes(&format!("put 1 GiB, {name}"), LARGE as f64 / started.elapsed().as_secs_f64());
     let started = Instant::now();
-    ensure!(length(store, &large).await? == LARGE, "a short file");
+    ensure!(length(store, &large).await? == LARGE, "the downloaded file has the wrong length");
     report.bytes(&format!("get 1 GiB, {name}"), LARGE as f64 / started.elapsed().as_secs_f64());
     Ok(())
 }
@@ -74,6 +74,9 @@ async fn put(store: Arc<AmazonS3>, name: String) -> Result<()> {
 }
 
 async fn get(store: Arc<AmazonS3>, name: String) -> Result<()> {
-    ensure!(length(&store, &Path::from(name)).await? == SIZE as u64, "a short file");
+    ensure!(
+        length(&store, &Path::from(name)).await? == SIZE as u64,
+        "the downloaded file has the wrong length"
+    );
     Ok(())
 }

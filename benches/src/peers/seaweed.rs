@@ -84,7 +84,7 @@ pub(super) async fn run(weed: &Path, folder: &Path, fsync: bool, report: &mut Re
     s3::run(&clients, &format!("{name}, S3"), report).await?;
     let clients = vec![own; CLIENTS];
     let small = small::measure(&clients, |own, name| own.put(name), |own, name| own.get(name)).await?;
-    add(report, &format!("{name}, its own HTTP"), &small);
+    add(report, &format!("{name}, native HTTP"), &small);
     Ok(())
 }
 
@@ -92,7 +92,7 @@ fn short_version(weed: &Path) -> Result<String> {
     let line = version(weed, "version")?;
     // `version 8000GB 4.48 …`
     let number = line.split_whitespace().find(|word| word.contains('.'));
-    Ok(format!("SeaweedFS {}", number.unwrap_or("of an unknown version")))
+    Ok(format!("SeaweedFS {}", number.unwrap_or("(unknown version)")))
 }
 
 fn run_in_shell(weed: &Path, master: &str, command: &str) -> Result<()> {
@@ -125,7 +125,9 @@ impl Own {
         let url = format!("http://127.0.0.1:{}/dir/assign", self.master);
         let answer = self.client.get(url).send().await?.bytes().await?;
         let answer: serde_json::Value = serde_json::from_slice(&answer)?;
-        let part = |key: &str| answer[key].as_str().with_context(|| format!("no place: {answer}"));
+        let part = |key: &str| {
+            answer[key].as_str().with_context(|| format!("the master assigned no location: {answer}"))
+        };
         Ok(format!("http://{}/{}", part("url")?, part("fid")?))
     }
 
@@ -144,8 +146,8 @@ impl Own {
 
     async fn get(self, name: String) -> Result<()> {
         let place = self.files.lock().ok().and_then(|files| files.get(&name).cloned());
-        let answer = self.client.get(place.context("it was not put")?).send().await?;
-        ensure!(answer.bytes().await?.len() == SIZE, "a short file");
+        let answer = self.client.get(place.context("the file was never uploaded")?).send().await?;
+        ensure!(answer.bytes().await?.len() == SIZE, "the downloaded file has the wrong length");
         Ok(())
     }
 }
