@@ -1,6 +1,6 @@
-//! The chain's archive: its price under load, how far it is behind, and a validator that comes back by it.
+//! Benchmarks the chain's archive: its cost under load, its lag, and the recovery of a validator from it.
 //!
-//! `WMALL_SECONDS=n` repeats the load for so long.
+//! `WMALL_SECONDS=n` repeats the load for n seconds.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -19,10 +19,11 @@ use crate::recovery::{LIMIT, come_back, prove_segments, segments, status, wait_u
 use crate::report::{Calls, Report};
 use crate::{RUNS, asked, median};
 
-/// Blocks that are read by their heights.
+/// Number of reads in each latency measurement.
 const READS: u64 = 200;
 
-/// Reads blocks by their heights that the validator has let go of, and beside them files of one chunk.
+/// Measures reads by height of blocks that the validator has pruned, and gets of a one-chunk file for
+/// comparison.
 async fn read_archived(devnet: &Devnet, report: &mut Report) -> Result<()> {
     let started = Instant::now();
     let first = loop {
@@ -57,7 +58,7 @@ async fn read_archived(devnet: &Devnet, report: &mut Report) -> Result<()> {
     Ok(())
 }
 
-/// Executes the blocks of all segments, apart from everything else.
+/// Measures execution alone, by replaying the blocks of all archived segments from memory.
 async fn execute_segments(devnet: &Devnet, chain: &ChainId, report: &mut Report) -> Result<()> {
     let store = devnet.connect().await?;
     let genesis = genesis_of(devnet)?;
@@ -81,10 +82,10 @@ async fn execute_segments(devnet: &Devnet, chain: &ChainId, report: &mut Report)
     Ok(())
 }
 
-/// The rate of a new chain with the usual segments and snapshots, or without an archive.
+/// Returns the throughput of a new chain with the default segment and snapshot intervals, or with no archive.
 async fn rate(folder: &Path, binary: &Path, is_archived: bool, work: Load) -> Result<f64> {
     let mut options = UpOptions { validators: 4, detach: false, ..UpOptions::default() };
-    // As the benchmark of the ledger has it.
+    // Same setting as in the `ledger` benchmark.
     options.settings.index_blocks = 0;
     if !is_archived {
         options.settings.segment_blocks = 0;
@@ -95,8 +96,8 @@ async fn rate(folder: &Path, binary: &Path, is_archived: bool, work: Load) -> Re
     Ok(outcome?.rate)
 }
 
-/// All of it. The cluster at hand cuts segments and takes snapshots every 50 blocks, so that there are some
-/// to be read; its rate is not that of a chain with the usual ones.
+/// Runs the `archive` benchmark. `devnet` seals a segment and takes a snapshot every 50 blocks, so that there
+/// are some to read. That affects throughput, which is therefore measured on separate chains.
 pub(crate) async fn run(
     devnet: &mut Devnet,
     folder: &Path,

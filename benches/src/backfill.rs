@@ -1,4 +1,4 @@
-//! A node dies for good, with 2 GiB on it: how fast the others make that anew, and what readers feel of it.
+//! Permanently kills a data node that holds 2 GiB, and measures the backfill rate and its effect on readers.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -14,27 +14,28 @@ use wmall_proto::status::ClusterStatus;
 use crate::large::Generated;
 use crate::report::Calls;
 
-/// Files of a gibibyte: ten copies of a third of a gibibyte on five nodes make two on each.
+/// Number of 1 GiB files. With a further third of a GiB, three replicas make 10 GiB: 2 GiB on each of five
+/// nodes.
 const FILES: u64 = 3;
 const LAST: u64 = 1 << 30;
-/// How long gets are measured.
+/// Duration of each measurement of gets.
 pub(crate) const MEASURED: Duration = Duration::from_secs(15);
-/// Readers at the same time.
+/// Number of concurrent readers.
 const READERS: usize = 4;
-/// Fewer gets say nothing of the slowest hundredth.
+/// Minimum number of gets for a meaningful p99.
 const ENOUGH: usize = 500;
 const SMALL: usize = 64 << 10;
-/// How long anything may take.
+/// Timeout for any one step.
 pub(crate) const LIMIT: Duration = Duration::from_secs(300);
 
-/// How long a dead node is waited for; part of the devnet's options.
+/// Grace period before a dead node's data is rebuilt elsewhere. Passed in the devnet's options.
 pub(crate) const DOWN_GRACE: Duration = Duration::from_secs(5);
 
-/// The measurements.
+/// Results of the backfill benchmark.
 pub(crate) struct Backfill {
-    /// Bytes that were made anew.
+    /// Bytes that were rebuilt.
     pub(crate) bytes: u64,
-    /// Bytes a second, with nothing else going on.
+    /// Backfill rate on an otherwise idle cluster, in bytes per second.
     pub(crate) rate: f64,
     pub(crate) before: Calls,
     pub(crate) during: Calls,
@@ -45,7 +46,7 @@ fn slots(status: &ClusterStatus, node: &str) -> u64 {
     disks.map(|d| d.slots).sum()
 }
 
-/// Whether every chunk has all its copies, where they belong.
+/// Returns whether every chunk is fully redundant and no move is in progress or queued.
 pub(crate) fn is_whole(status: &ClusterStatus) -> bool {
     let c = &status.chunks;
     c.warning + c.danger + c.unavailable + c.lost == 0
@@ -53,7 +54,7 @@ pub(crate) fn is_whole(status: &ClusterStatus) -> bool {
         && status.repair.waiting == 0
 }
 
-/// Waits until the cluster's status is as wanted.
+/// Polls the cluster status until `done` returns true.
 pub(crate) async fn wait(
     store: &Client,
     what: &str,
@@ -81,7 +82,7 @@ pub(crate) async fn put_small(store: &Client) -> Result<Vec<FileId>> {
     Ok(files)
 }
 
-/// Readers with connections of their own, as users have.
+/// Connects one client per reader, as separate users would.
 pub(crate) async fn readers(devnet: &Devnet) -> Result<Vec<Client>> {
     let mut readers = Vec::new();
     for _ in 0..READERS {
@@ -90,7 +91,7 @@ pub(crate) async fn readers(devnet: &Devnet) -> Result<Vec<Client>> {
     Ok(readers)
 }
 
-/// Gets of small files by a few readers, for so long at most, or until it is over.
+/// Has each reader get small files in a loop, until `most` elapses or `over` is set.
 pub(crate) async fn gets(
     readers: Vec<Client>,
     files: &[FileId],
@@ -142,7 +143,7 @@ pub(crate) async fn run(devnet: &mut Devnet) -> Result<Backfill> {
     let begun = Instant::now();
     wait(&store, "the backfill to finish", |s| slots(s, "data-1") == 0 && is_whole(s)).await?;
     let rate = bytes as f64 / begun.elapsed().as_secs_f64();
-    // Readers, before another one dies and while its part is made anew.
+    // Measure read latency before a second node is killed, and during its backfill.
     let over = Arc::new(AtomicBool::new(false));
     let before = gets(readers(devnet).await?, &files, (MEASURED, &over)).await?;
     let again = readers(devnet).await?;

@@ -1,11 +1,11 @@
-//! This program as a process of its own, in a role that a benchmark gives it.
+//! Runs this program as a child process, in a role that a benchmark assigns.
 
 use std::io::{BufRead, BufReader, Lines, Write};
 use std::process::{ChildStdout, Command, Stdio};
 
 use anyhow::{Context, Result};
 
-/// The process. It is to end when its stdin does, and is waited for when this is dropped.
+/// A child process, which must exit when its stdin closes. Dropping this waits for it.
 pub(crate) struct Child {
     process: std::process::Child,
     lines: Lines<BufReader<ChildStdout>>,
@@ -24,12 +24,12 @@ impl Child {
         self.process.id()
     }
 
-    /// Ends it with SIGKILL.
+    /// Kills the process with SIGKILL.
     pub(crate) fn kill(mut self) -> Result<()> {
         Ok(self.process.kill()?)
     }
 
-    /// Sends a line, and returns the numbers that the process answers with.
+    /// Sends an empty line as a request, and returns the numbers in the response.
     pub(crate) fn ask(&mut self) -> Result<Vec<f64>> {
         writeln!(self.process.stdin.as_mut().context("no stdin")?)?;
         Ok(serde_json::from_str(&self.lines.next().context("a child process of the benchmark exited")??)?)
@@ -38,12 +38,12 @@ impl Child {
 
 impl Drop for Child {
     fn drop(&mut self) {
-        // This closes its stdin first.
+        // `wait` closes the child's stdin first.
         let _ = self.process.wait();
     }
 }
 
-/// The child's side: answers each line, until there are no more.
+/// Runs in the child: responds to each line of stdin with the result of `numbers`, until stdin closes.
 pub(crate) fn answer(mut numbers: impl FnMut() -> Result<Vec<f64>>) -> Result<()> {
     for _ in std::io::stdin().lines() {
         println!("{}", serde_json::to_string(&numbers()?)?);

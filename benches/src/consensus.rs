@@ -1,6 +1,5 @@
-//! The consensus core by itself, without sockets and disks: how many inputs it takes in a second, what a
-//! committed batch costs as validators become more, and how long a view change with a full window keeps a
-//! validator busy.
+//! Benchmarks the consensus core without sockets or disks: inputs per second, the cost of a committed batch
+//! as the validator set grows, and the CPU time of a view change with a full window.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet, VecDeque};
 use std::sync::Mutex;
@@ -16,15 +15,15 @@ use wmall_rbft_sim::Keys;
 
 use crate::report::Report;
 
-/// Bytes of a batch.
+/// Payload size of a batch, in bytes.
 const BATCH: usize = 1024;
-/// Batches that come at once: a quarter of them from each of four.
+/// Batches submitted in one burst, split evenly among four validators.
 const AT_ONCE: u64 = 400;
-/// Numbers of validators.
+/// Validator set sizes to measure.
 const SIZES: [usize; 4] = [4, 7, 21, 100];
 const CHAIN: ChainId = ChainId(Digest([5; 32]));
 
-/// Takes everything for signed, and counts.
+/// A signature checker that accepts every signature and counts the calls.
 #[derive(Default)]
 struct Counting(AtomicU64);
 
@@ -43,7 +42,7 @@ impl Signer for Unsigned {
     }
 }
 
-/// Checks each signature once, as a validator's shell does.
+/// A signature checker that caches valid signatures, as a real validator does.
 #[derive(Default)]
 struct Remembering {
     good: Mutex<HashSet<[u8; 32]>>,
@@ -67,7 +66,7 @@ impl Checker for Remembering {
     }
 }
 
-/// Validators in one thread, with links that lose nothing.
+/// Validators that run in one thread, connected by lossless links.
 struct Net<'a> {
     replicas: Vec<Rbft>,
     keys: Vec<PublicKey>,
@@ -75,23 +74,23 @@ struct Net<'a> {
     config: Config,
     checkers: Vec<&'a dyn Checker>,
     batches: BTreeMap<Digest, Batch>,
-    /// Batches that each has executed and not dropped.
+    /// Per validator, the batches that it has executed but not yet dropped.
     over: Vec<BTreeSet<Digest>>,
     queue: VecDeque<(usize, usize, Message)>,
     now: u64,
-    /// Commit votes of the first view do not get through.
+    /// Whether `Commit` votes of the first view, and all `Pqc` messages, are dropped.
     hushed: bool,
-    /// Neither hears nor says anything.
+    /// A validator that is cut off and neither sends nor receives.
     dead: Option<usize>,
-    /// Whether bytes are counted: that takes time.
+    /// Whether to count message bytes, which costs an extra encoding.
     counts_bytes: bool,
     inputs: u64,
     messages: u64,
     bytes: u64,
     executed: u64,
-    /// Time that each validator was busy, checks beside the core included.
+    /// Busy time of each validator, including message verification outside the consensus core.
     busy: Vec<Duration>,
-    /// Time that the cores of all of them were busy.
+    /// Total time that all validators spent in the consensus core.
     stepping: Duration,
 }
 
@@ -190,7 +189,7 @@ impl<'a> Net<'a> {
         self.queue.extend(receivers.into_iter().map(|to| (from, to, message.clone())));
     }
 
-    /// Delivers a message. Whether there was one.
+    /// Delivers the next message. Returns false if the queue was empty.
     fn deliver(&mut self) -> Result<bool> {
         let Some((from, to, message)) = self.queue.pop_front() else { return Ok(false) };
         let rules = Rules {
@@ -207,7 +206,7 @@ impl<'a> Net<'a> {
         Ok(true)
     }
 
-    /// Delivers until there is nothing more to deliver.
+    /// Delivers messages until the queue is empty.
     fn run(&mut self) -> Result<()> {
         while self.deliver()? {}
         Ok(())
@@ -227,9 +226,11 @@ impl<'a> Net<'a> {
     }
 }
 
-/// Inputs in a second, four validators in one thread: of the core alone, and with what is checked of messages
-/// beside it, which is mostly the hash of each batch. So many batches come at once: one that is alone in its
-/// block, or many that fill the window with proposals.
+/// Returns the inputs per second of four validators in one thread: for the core alone, and including message
+/// verification, which is mostly hashing batches.
+///
+/// `at_once` is the number of batches per burst. With 1, each batch gets its own block; with many, proposals
+/// fill the window.
 fn inputs_per_second(at_once: u64) -> Result<[f64; 2]> {
     let checker = Counting::default();
     let mut net = Net::new(4, false, vec![&checker])?;
@@ -256,8 +257,8 @@ fn inputs_per_second(at_once: u64) -> Result<[f64; 2]> {
     Ok([net.stepping, busy].map(|time| net.inputs as f64 / time.as_secs_f64()))
 }
 
-/// The cost of a committed batch, alone in its block: messages, bytes, signatures checked, of all validators
-/// together.
+/// Returns the messages, bytes and signature checks needed to commit a block with one batch, summed over all
+/// validators.
 fn cost_of_a_batch(size: usize) -> Result<[f64; 3]> {
     let (checker, batches) = (Counting::default(), 40);
     let mut net = Net::new(size, false, vec![&checker])?;
@@ -272,9 +273,10 @@ fn cost_of_a_batch(size: usize) -> Result<[f64; 3]> {
     Ok([each(net.messages - messages), each(net.bytes - bytes), each(checked)])
 }
 
-/// Time that a view change keeps the busiest of 21 validators busy, in one thread, with a window full of
-/// prepared proposals: until all have begun the new view, and until all of the window is executed; and the
-/// signatures that it checks.
+/// Measures a view change among 21 validators in one thread, with a full window of prepared proposals.
+///
+/// Returns the busiest validator's time until all have entered the new view, its time until the whole window
+/// is executed, and the highest number of signatures that one validator checked.
 fn view_change() -> Result<(Duration, Duration, u64)> {
     let size = 21;
     let checkers: Vec<Remembering> = (0..size).map(|_| Remembering::default()).collect();
@@ -308,7 +310,7 @@ fn view_change() -> Result<(Duration, Duration, u64)> {
     Ok((begun.context("the validators did not enter a new view")?, longest(&net)?, most))
 }
 
-/// All of it.
+/// Runs the `consensus` benchmark.
 pub(crate) fn run(report: &mut Report) -> Result<()> {
     for (at_once, load) in [(1, "one batch at a time"), (AT_ONCE, "bursts of 400 batches")] {
         let [alone, checked] = inputs_per_second(at_once)?;

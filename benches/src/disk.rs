@@ -1,4 +1,4 @@
-//! The reference for puts: one process writes 3 GiB to the same disk, one fdatasync per 4 MiB.
+//! Baseline for puts: one process writes 3 GiB to the same disk, with one fdatasync per 4 MiB.
 
 use std::fs::File;
 use std::io::Write;
@@ -12,7 +12,7 @@ use crate::{RUNS, median};
 const TOTAL: usize = 3 << 30;
 const STEP: usize = 4 << 20;
 
-/// Bytes per second, median of the runs.
+/// Returns the median write throughput, in bytes per second.
 pub(crate) fn write_rate(folder: &Path) -> Result<f64> {
     let block: Vec<u8> = (0..STEP).map(|i| (i * 31 % 251) as u8).collect();
     let path = folder.join("raw");

@@ -1,7 +1,8 @@
-//! The metadata's state machine on its view, at ten million files: memory, and the start after SIGKILL.
+//! Benchmarks the metadata state machine and its database with ten million files: memory use, and restart
+//! time after SIGKILL.
 //!
-//! A whole cluster takes hours for so many, so commits are applied directly. Deliberately absent: Raft with
-//! its log and snapshots, and the network; `million.rs` has them. `WMALL_FILES=n` asks for another number.
+//! A full cluster would need hours to store that many, so commits are applied directly, without Raft or the
+//! network; `million.rs` covers those. `WMALL_FILES=n` sets the number of files.
 
 use std::path::Path;
 use std::time::Instant;
@@ -19,11 +20,11 @@ use crate::child::{Child, answer};
 use crate::report::Report;
 use crate::{asked, memory, mib};
 
-/// The argument with which this program applies the commits.
+/// Argument that starts this program as the child process that applies the commits.
 pub(crate) const ROLE: &str = "files-view";
-/// The files come in so many steps, and memory is read after each.
+/// Number of steps in which the files are added. Memory is measured after each.
 const STEPS: u64 = 10;
-/// Commits of one entry.
+/// Commits per log entry.
 const AT_ONCE: u64 = 250;
 const LENGTH: u32 = 64;
 const DISKS: [u8; 3] = [1, 2, 3];
@@ -62,7 +63,7 @@ fn register(n: u8) -> Result<Command> {
     Ok(Command::Register { registration, replaces: None, older: Vec::new() })
 }
 
-/// The file of a number, and its one chunk.
+/// Returns the IDs of the `n`th file and of its only chunk.
 fn file(n: u64) -> Result<(FileId, ChunkId)> {
     let chunk = ChunkId::of(&n.to_le_bytes());
     Ok((Manifest::new(LENGTH.into(), DEFAULT_CHUNK_SIZE, vec![chunk])?.id(), chunk))
@@ -88,7 +89,7 @@ fn commit(n: u64) -> Result<Command> {
     Ok(Command::CommitFile { file, chunks })
 }
 
-/// Commits files until the state has so many.
+/// Commits files until the state holds `files` of them.
 fn fill_to(state: &State, files: u64) -> Result<()> {
     for first in (state.counters().1.files..files).step_by(AT_ONCE as usize) {
         apply(state, (first..first + AT_ONCE).map(commit))?;
@@ -97,7 +98,7 @@ fn fill_to(state: &State, files: u64) -> Result<()> {
     Ok(())
 }
 
-/// Takes a step at each question, and answers with its highest memory so far.
+/// Runs the child process: adds one step's files per request, and responds with its peak memory so far.
 pub(crate) fn fill(view: &Path) -> Result<()> {
     wmall_runtime::memory::use_small_pages();
     let state = State::open(Box::new(Buffered::new(LsmStore::create_anew(view)?)))?;
@@ -111,7 +112,7 @@ pub(crate) fn fill(view: &Path) -> Result<()> {
     })
 }
 
-/// All of it.
+/// Runs the `files` benchmark.
 pub(crate) fn run(folder: &Path, report: &mut Report) -> Result<()> {
     let (view, count) = (folder.join("view"), count());
     let mut child = Child::start(&[ROLE, &view.display().to_string()], &[])?;
@@ -131,7 +132,7 @@ pub(crate) fn run(folder: &Path, report: &mut Report) -> Result<()> {
     let state = State::open(Box::new(Buffered::new(
         LsmStore::open_trusted(&view).context("cannot reopen the state database")?,
     )))?;
-    // A node has the lost commits in its log.
+    // Reapply the lost commits, as a real node would from its log.
     fill_to(&state, count)?;
     let first = state.query(&Query::File { id: file(0)?.0, first: 0 }, &UnavailableDisks::new());
     ensure!(first.is_ok(), "the first file is missing");

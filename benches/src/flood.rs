@@ -1,5 +1,5 @@
-//! The honest clients' rate in a flood of hostile datagrams. The flood is made on the same cores, so a part
-//! of what it costs is the making of it.
+//! Measures the throughput of honest clients during a flood of hostile datagrams. The flood is generated on
+//! the same cores, so part of the slowdown is the cost of generating it.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -10,7 +10,7 @@ use wmall_tests::flood::Flood;
 
 use crate::small;
 
-/// Calls a second without and with the flood, and its datagrams a second.
+/// Calls per second without and with the flood, and the flood's datagrams per second.
 pub(crate) struct Goodput {
     pub(crate) before: f64,
     pub(crate) during: f64,
@@ -33,7 +33,7 @@ pub(crate) async fn run(devnet: &Devnet) -> Result<Goodput> {
     let loud = small::run(devnet, "loud").await?;
     let datagrams = flood.sent() as f64 / begun.elapsed().as_secs_f64();
     tokio::task::block_in_place(|| drop(flood));
-    // Puts and gets, each as often as the other.
+    // Combined rate of an equal mix of puts and gets (the harmonic mean).
     let both = |s: &small::Small| 2.0 / (1.0 / s.puts.per_second + 1.0 / s.gets.per_second);
     Ok(Goodput { before: both(&quiet), during: both(&loud), datagrams })
 }

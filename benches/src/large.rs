@@ -1,4 +1,4 @@
-//! One file of 1 GiB, in and out.
+//! Measures put and get throughput for one 1 GiB file.
 
 use std::pin::Pin;
 use std::task::{Context, Poll};
@@ -15,7 +15,7 @@ use crate::{RUNS, median};
 
 const SIZE: u64 = 1 << 30;
 
-/// Bytes that no two runs share, made as they are read.
+/// A reader that generates content on demand. Different seeds produce different chunks.
 pub(crate) struct Generated {
     left: u64,
     state: u64,
@@ -40,7 +40,7 @@ impl AsyncRead for Generated {
             self.at = 0;
         }
         if self.at == 0 {
-            // One word is enough to make every block, and so every chunk, another one.
+            // Changing one word is enough to make every block, and so every chunk, unique.
             self.state = self.state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
             let word = self.state.to_le_bytes();
             self.block[..8].copy_from_slice(&word);
@@ -53,8 +53,8 @@ impl AsyncRead for Generated {
     }
 }
 
-/// Bytes per second of a put that waits for every piece, median of the runs; in the first pool, if no scheme
-/// is asked for.
+/// Returns the median throughput, in bytes per second, of a put that waits for every piece. Uses the first
+/// pool if `scheme` is `None`.
 pub(crate) async fn put_rate(devnet: &Devnet, scheme: Option<Scheme>) -> Result<f64> {
     let store = devnet.connect().await?;
     let pool = if scheme.is_none() {
@@ -73,7 +73,7 @@ pub(crate) async fn put_rate(devnet: &Devnet, scheme: Option<Scheme>) -> Result<
     Ok(median(rates))
 }
 
-/// Bytes per second of a verified get, median of the runs.
+/// Returns the median throughput of a verified get, in bytes per second.
 pub(crate) async fn get_rate(devnet: &Devnet) -> Result<f64> {
     let store = devnet.connect().await?;
     let options = PutOptions { ack: Ack::All, ..PutOptions::default() };

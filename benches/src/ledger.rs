@@ -1,7 +1,7 @@
-//! The chain under load: validators as processes on this machine, every transaction signed, checked, executed
-//! and on disk. Beside it the machine's own rate of signature checks.
+//! Benchmarks the chain under load. Validators run as local processes, and every transaction is signed,
+//! verified, executed and written to disk. The baseline is this machine's signature verification rate.
 //!
-//! `WMALL_TRANSACTIONS=n` and `WMALL_VALIDATORS=n` ask for other numbers.
+//! `WMALL_TRANSACTIONS=n` and `WMALL_VALIDATORS=n` set the number of transactions and validators.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -26,38 +26,38 @@ use crate::{asked, median, memory};
 
 pub(crate) const ACCOUNTS: usize = 10_000;
 pub(crate) const RECORD: usize = 512;
-/// Bytes of a transaction in which a user has put many records together.
+/// Payload size, in bytes, of a transaction that packs many records together.
 pub(crate) const PACKED: usize = 63 << 10;
-/// Transactions of one call.
+/// Maximum transactions per RPC call.
 const AT_ONCE: usize = 100;
-/// Calls that are under way at each validator.
+/// Concurrent calls to each validator.
 const CALLS: usize = 8;
-/// Transactions on an idle chain, one after another.
+/// Number of sequential transactions used to measure latency on an idle chain.
 const ALONE: usize = 20;
-/// Parts of the work: four of the validators, and their client.
+/// Categories of CPU time: four within the validators, and the client.
 const PARTS: [&str; 5] =
     ["signatures, RPC and consensus", "execution", "logs and databases", "kernel", "client"];
 
-/// Transactions to send.
+/// A workload of transactions to submit.
 #[derive(Clone, Copy)]
 pub(crate) struct Load {
     pub(crate) accounts: usize,
     pub(crate) count: usize,
-    /// Bytes of data in each.
+    /// Payload size of each transaction, in bytes.
     pub(crate) bytes: usize,
 }
 
-/// The outcome.
+/// Results of running a workload.
 pub(crate) struct Loaded {
-    /// Transactions in a second, from the first call until the last one is executed.
+    /// Transactions per second, from the first call until the last transaction is executed.
     pub(crate) rate: f64,
-    /// Cores that each of [`PARTS`] has used.
+    /// Average number of cores used by each of [`PARTS`].
     busy: [f64; PARTS.len()],
-    /// Milliseconds until a transaction is ordered meanwhile (p50).
+    /// Median time until a transaction is ordered under this load, in milliseconds.
     ordered: f64,
 }
 
-/// Signatures that one core checks in a second, in batches.
+/// Returns how many signatures one core verifies per second, using batch verification.
 fn checks_per_second() -> Result<f64> {
     let messages: Vec<[u8; 32]> = (0..4096u64).map(|n| *blake3::hash(&n.to_le_bytes()).as_bytes()).collect();
     let signed: Vec<(VerificationKeyBytes, Signature, &[u8; 32])> = messages
@@ -74,7 +74,7 @@ fn checks_per_second() -> Result<f64> {
     Ok(messages.len() as f64 / started.elapsed().as_secs_f64())
 }
 
-/// Seconds of a processor that have gone into each of [`PARTS`].
+/// Returns the CPU seconds spent so far on each of [`PARTS`].
 fn used(validators: impl Iterator<Item = u32>) -> Result<[f64; PARTS.len()]> {
     let [mut rest, mut execution, mut logs, mut kernel] = [0.0; 4];
     for process in validators.map(|pid| Path::new("/proc").join(pid.to_string())) {
@@ -99,7 +99,7 @@ pub(crate) fn genesis_of(devnet: &Devnet) -> Result<Genesis> {
     Ok(GenesisFiles::new(&config.chain.context("the client configuration has no chain")?.genesis).load()?)
 }
 
-/// The chain of a devnet.
+/// Returns the ID of the devnet's chain.
 pub(crate) fn chain_of(devnet: &Devnet) -> Result<ChainId> {
     Ok(genesis_of(devnet)?.id())
 }
@@ -110,14 +110,14 @@ fn highest_memory(devnet: &Devnet) -> Result<f64> {
     Ok(highest as f64 / f64::from(1 << 20))
 }
 
-/// The last validator is gone, and then comes back as a hostile one.
+/// Measures throughput with the last validator killed, and then with an attacker using that validator's key.
 async fn attacked(devnet: &mut Devnet, report: &mut Report, count: usize) -> Result<()> {
     let last: NodeName = format!("validator-{}", validators(devnet).len()).parse()?;
     let key = KeyFile::load(&devnet.layout().node(&last).join("validator.key"))?;
     devnet.kill(&last.to_string())?;
     let genesis = genesis_of(devnet)?;
     let some = Load { accounts: ACCOUNTS / 10, count, bytes: RECORD };
-    // The others may need another view first.
+    // Warm up, since the remaining validators may need a view change first.
     load(devnet, &genesis.id(), Load { count: count / 20, ..some }).await?;
     let without = load(devnet, &genesis.id(), some).await?.rate;
     let left = validators(devnet).len();
@@ -159,7 +159,8 @@ fn record(chain: &ChainId, key: &KeyFile, nonce: u64, bytes: usize) -> Vec<u8> {
     encode(&key.sign(Unsigned::new(chain, key.account(), nonce, until, body)))
 }
 
-/// Hands over calls until none is left. A validator whose pool is full is asked again a little later.
+/// Submits all calls in order. Transactions rejected because the mempool is full are retried after a short
+/// delay.
 async fn submit(client: &WsClient, calls: Vec<Vec<Bytes>>) -> Result<()> {
     for mut call in calls {
         while !call.is_empty() {
@@ -181,19 +182,20 @@ async fn submit(client: &WsClient, calls: Vec<Vec<Bytes>>) -> Result<()> {
     Ok(())
 }
 
-/// Transactions beside the load, which measure its latency and do not count for its rate.
+/// State of the probe transactions, which measure latency under load and do not count towards throughput.
 #[derive(Default)]
 struct Probes {
     ordered: AtomicUsize,
     stop: AtomicBool,
 }
 
-/// Milliseconds until transactions are ordered, one after another, until it is told to stop.
+/// Submits probe transactions one at a time until stopped. Returns the milliseconds that each took to be
+/// ordered.
 async fn meanwhile(address: std::net::SocketAddr, chain: ChainId, probes: Arc<Probes>) -> Result<Vec<f64>> {
     let (client, key, mut all) = (connect(address).await?, KeyFile::generate()?, Vec::new());
     while !probes.stop.load(Ordering::Relaxed) {
         let (transaction, started) = (Bytes(record(&chain, &key, all.len() as u64, RECORD)), Instant::now());
-        // A pool that is full makes its users wait.
+        // Retry while the mempool is full. That wait counts as latency.
         let id = loop {
             let answer = client
                 .submit(vec![transaction.clone()])
@@ -221,12 +223,12 @@ pub(crate) async fn load(
     let keys = (0..accounts).map(|_| KeyFile::generate()).collect::<Result<Vec<_>, _>>()?;
     let all = validators(devnet);
     let mut calls: Vec<Vec<Vec<Bytes>>> = Vec::new();
-    // An account has one home there, and one connection to it. So its nonces come in order, also where the
-    // pool is full for a while: one that waited for another could lose its place.
+    // Each account uses one validator and one connection, so that its nonces arrive in order even while the
+    // mempool is full. A transaction waiting for an earlier nonce could be evicted.
     for lane in 0..all.len() * CALLS {
         let own: Vec<&KeyFile> = keys.iter().skip(lane).step_by(all.len() * CALLS).collect();
         ensure!(!own.is_empty(), "too few accounts");
-        // A call has room for so many.
+        // Limit each call to 4 MiB, and to one transaction per account.
         let at_once = AT_ONCE.min((4 << 20) / bytes).min(own.len());
         let own_count = count / (all.len() * CALLS);
         let transaction = |n| Bytes(record(chain, own[n % own.len()], (n / own.len()) as u64, bytes));
@@ -269,7 +271,7 @@ pub(crate) async fn load(
     Ok(Loaded { rate: sent as f64 / elapsed, busy, ordered })
 }
 
-/// Milliseconds until a transaction on an idle chain is ordered, and until it is final.
+/// Returns the median milliseconds until a transaction on an idle chain is ordered, and until it is final.
 async fn alone(devnet: &Devnet, chain: &ChainId) -> Result<[f64; 2]> {
     let client = connect(validators(devnet)[1].1).await?;
     let (key, mut ordered, mut last) = (KeyFile::generate()?, Vec::new(), Vec::new());
@@ -286,7 +288,7 @@ async fn alone(devnet: &Devnet, chain: &ChainId) -> Result<[f64; 2]> {
     Ok([median(ordered), median(last)])
 }
 
-/// All of it.
+/// Runs the `ledger` benchmark.
 pub(crate) async fn run(devnet: &mut Devnet, report: &mut Report) -> Result<()> {
     let chain = chain_of(devnet)?;
     let [ordered, last] = alone(devnet, &chain).await?;
@@ -297,7 +299,7 @@ pub(crate) async fn run(devnet: &mut Devnet, report: &mut Report) -> Result<()> 
     let Loaded { rate, busy, ordered } =
         load(devnet, &chain, Load { accounts: ACCOUNTS, count: transactions, bytes: RECORD }).await?;
     let cores = std::thread::available_parallelism()?.get() as f64;
-    // Each validator on this machine checks every signature.
+    // Upper bound on throughput: all validators share this machine, and each verifies every signature.
     let most = checks * cores / count as f64;
     let figure = format!("{rate:.0}/s");
     let what = format!("signed records of 512 B, {count} validators");

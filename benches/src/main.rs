@@ -1,7 +1,8 @@
-//! `make bench`: how fast the cluster is, against references measured in the same run.
+//! `make bench`: measures cluster performance against baselines taken in the same run.
 //!
-//! A cluster of real processes on this machine, and beside it: one process writing to the same disk, one
-//! QUIC connection over loopback. Absolute figures are of this machine; the ratios are the claim.
+//! The cluster consists of real processes on this machine. The baselines are one process writing to the same
+//! disk, and one QUIC connection over loopback. Absolute figures depend on the machine; the targets are the
+//! ratios.
 
 mod archive;
 mod backfill;
@@ -43,10 +44,10 @@ use crate::report::Report;
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// Runs of each measurement; the median counts.
+/// Number of runs of each measurement. The median is reported.
 const RUNS: usize = 3;
 
-/// The benchmarks that are asked for: one by its name, or all that take minutes.
+/// The benchmarks to run: the one named on the command line, or by default all the quick ones.
 struct Selection(Option<String>);
 
 impl Selection {
@@ -58,7 +59,7 @@ impl Selection {
         self.0.is_none() || self.is(name)
     }
 
-    /// The cluster that they run on.
+    /// Returns the devnet options for the selected benchmarks.
     fn cluster(&self) -> UpOptions {
         let mut options = UpOptions { detach: false, ..UpOptions::default() };
         match self.0.as_deref() {
@@ -67,7 +68,7 @@ impl Selection {
             Some("ledger" | "opaque") => {
                 options.validators = asked("WMALL_VALIDATORS", 4) as u32;
                 options.settings.segment_blocks = 0;
-                // As `wmall chain init` makes validators.
+                // Match the validators that `wmall chain init` creates.
                 options.settings.index_blocks = 0;
             }
             Some("archive") => {
@@ -76,7 +77,7 @@ impl Selection {
             }
             Some("snapshots" | "recovery") => options.validators = 4,
             Some("backfill") => options.settings.down_grace = backfill::DOWN_GRACE,
-            // Each of three nodes has a copy of everything.
+            // With three nodes, each holds a replica of every chunk.
             Some("million") => options.data = 3,
             _ => {}
         }
@@ -86,7 +87,7 @@ impl Selection {
 
 fn main() -> Result<()> {
     let which = Selection(std::env::args().nth(1));
-    // Collects traces where the environment names a collector.
+    // Exports traces if the environment specifies a collector.
     wmall_runtime::logging::init(&LogConfig { filter: "off".into(), ..LogConfig::default() });
     let runtime = Runtime::new()?;
     if which.is(opaque::ROLE) {
@@ -159,7 +160,7 @@ fn mib(bytes: u64) -> f64 {
     bytes as f64 / f64::from(1 << 20)
 }
 
-/// Benchmarks of minutes, on a cluster that runs.
+/// Runs the selected benchmarks that take a few minutes on a running cluster.
 fn measure(
     which: &Selection,
     runtime: &Runtime,
@@ -215,7 +216,7 @@ fn measure(
         report.at_most("peak memory of a data node, all of the above", mib(data), 256.0, "MiB");
         report.at_most("peak memory of a metadata node, all of the above", mib(metadata), 256.0, "MiB");
     }
-    // On six nodes, so only by its name.
+    // Needs six data nodes, so it runs only when selected by name.
     if which.is("striped") {
         let scheme: wmall_proto::Scheme = "rs:4+2".parse()?;
         let copies = runtime.block_on(large::put_rate(devnet, None))?;
@@ -238,7 +239,7 @@ fn measure(
     Ok(())
 }
 
-/// Benchmarks of a quarter of an hour, which run only by their names.
+/// Runs the benchmarks that take about a quarter of an hour. They run only when selected by name.
 fn measure_long(
     which: &Selection,
     runtime: &Runtime,
@@ -279,12 +280,12 @@ fn measure_long(
     Ok(())
 }
 
-/// A number of the environment, or the usual one.
+/// Returns the number in environment variable `name`, or `usual` if it is unset or invalid.
 fn asked(name: &str, usual: u64) -> u64 {
     std::env::var(name).ok().and_then(|n| n.parse().ok()).unwrap_or(usual)
 }
 
-/// The middle one.
+/// Returns the median (the upper one for an even count).
 fn median(mut values: Vec<f64>) -> f64 {
     values.sort_by(f64::total_cmp);
     values[values.len() / 2]

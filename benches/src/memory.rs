@@ -1,4 +1,4 @@
-//! Memory at its highest, as the kernel counts it (`VmHWM`).
+//! Measures peak resident memory, as reported by the kernel (`VmHWM`).
 
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -7,12 +7,12 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use wmall_devnet::{Devnet, NodeKind};
 
-/// Bytes that a process has had resident at most so far.
+/// Returns the peak resident memory of a process so far, in bytes.
 pub(crate) fn peak(pid: u32) -> Result<u64> {
     counted(pid, "VmHWM:")
 }
 
-/// Bytes that a process has resident now.
+/// Returns the current resident memory of a process, in bytes.
 pub(crate) fn resident(pid: u32) -> Result<u64> {
     counted(pid, "VmRSS:")
 }
@@ -27,7 +27,7 @@ fn counted(pid: u32, name: &str) -> Result<u64> {
     Ok(kib << 10)
 }
 
-/// The highest of the metadata nodes and of the data nodes.
+/// Returns the highest peak memory among the metadata nodes and among the data nodes, in bytes.
 pub(crate) fn of_nodes(devnet: &Devnet) -> Result<(u64, u64)> {
     let (mut metadata, mut data) = (0, 0);
     for node in devnet.nodes() {
@@ -41,7 +41,7 @@ pub(crate) fn of_nodes(devnet: &Devnet) -> Result<(u64, u64)> {
     Ok((metadata, data))
 }
 
-/// The highest of `wmall put` and `wmall get` of a file of 1 GiB.
+/// Returns the higher peak memory of `wmall put` and `wmall get` for a 1 GiB file, in bytes.
 pub(crate) fn of_client(binary: &Path, devnet: &Devnet, folder: &Path) -> Result<u64> {
     let (file, out) = (folder.join("gib"), folder.join("back"));
     let mut content = vec![0u8; 1 << 20];
@@ -60,12 +60,12 @@ pub(crate) fn of_client(binary: &Path, devnet: &Devnet, folder: &Path) -> Result
     Ok(put.max(get))
 }
 
-/// Runs a command to its end, looking at its memory again and again. Returns its stdout too.
+/// Runs a command to completion while polling its memory. Returns its peak memory in bytes and its stdout.
 fn watched(binary: &Path, args: &[&str]) -> Result<(u64, String)> {
     let mut child = Command::new(binary).args(args).stdout(Stdio::piped()).spawn()?;
     let mut highest = 0;
     while child.try_wait()?.is_none() {
-        // It may have ended in between.
+        // The process may have exited since `try_wait`.
         highest = peak(child.id()).unwrap_or(0).max(highest);
         std::thread::sleep(Duration::from_millis(5));
     }

@@ -1,7 +1,7 @@
-//! A million files on three data nodes, so a million pieces on each: memory of the nodes, and how long a data
-//! node takes to serve after a stop, and after a kill in the middle of puts.
+//! Stores a million files on three data nodes, so that each holds a million pieces. Measures the nodes'
+//! memory, and their restart time after a clean stop and after a kill during puts.
 //!
-//! `WMALL_MILLION=n` asks for another number.
+//! `WMALL_MILLION=n` sets the number of files.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -18,15 +18,15 @@ use wmall_transport::{Endpoint, Identity, Target};
 use crate::{asked, memory};
 
 const CLIENTS: u64 = 8;
-/// Puts under way by each client.
+/// Concurrent puts per client.
 const PARALLEL: u64 = 16;
 const NODE: &str = "data-1";
 
-/// The measurements.
+/// Results of the `million` benchmark.
 pub(crate) struct Million {
     pub(crate) count: u64,
     pub(crate) metadata: u64,
-    /// Bytes by which a metadata node has grown for each file of the second half.
+    /// Memory growth of a metadata node per file over the second half of the files, in bytes.
     pub(crate) slope: f64,
     pub(crate) data: u64,
     pub(crate) after_stop: Duration,
@@ -40,7 +40,7 @@ fn content(n: u64) -> Vec<u8> {
     bytes
 }
 
-/// Puts a file for each of these numbers.
+/// Puts one file for each number in the range.
 async fn fill(devnet: &Devnet, Range { start, end }: Range<u64>) -> Result<()> {
     let mut running: JoinSet<Result<()>> = JoinSet::new();
     for client in 0..CLIENTS {
@@ -70,14 +70,14 @@ pub(crate) async fn run(devnet: &mut Devnet) -> Result<Million> {
     let slope = (metadata - at_half) as f64 / (count - count / 2) as f64;
     devnet.stop(NODE)?;
     let after_stop = until_it_serves(devnet, count).await?;
-    // In the middle of puts, so that the end of its journal is not in its index.
+    // Kill the node during puts, so that its index lags behind its journal.
     let store = Arc::new(devnet.connect().await?);
     let mut putting: JoinSet<()> = JoinSet::new();
     for lane in 0..PARALLEL {
         let store = store.clone();
         putting.spawn(async move {
             for n in (count + lane..count + 20_000).step_by(PARALLEL as usize) {
-                // The node dies under some of them.
+                // Some puts may fail when the node is killed.
                 let _ = store.put(&mut content(n).as_slice(), &PutOptions::default()).await;
             }
         });
@@ -91,7 +91,7 @@ pub(crate) async fn run(devnet: &mut Devnet) -> Result<Million> {
     Ok(Million { count, metadata, slope, data, after_stop, after_kill, members_after_kill })
 }
 
-/// Kills all metadata nodes, starts them, and waits until they take a file.
+/// Kills and restarts all metadata nodes. Returns the time until a put succeeds.
 async fn restart_members(devnet: &mut Devnet) -> Result<Duration> {
     const MEMBERS: [&str; 3] = ["metadata-1", "metadata-2", "metadata-3"];
     MEMBERS.iter().try_for_each(|member| devnet.kill(member))?;
@@ -103,7 +103,7 @@ async fn restart_members(devnet: &mut Devnet) -> Result<Duration> {
     Ok(started.elapsed())
 }
 
-/// Starts the node, and waits until it hands out a piece.
+/// Starts the data node and returns the time until it serves a piece.
 async fn until_it_serves(devnet: &mut Devnet, count: u64) -> Result<Duration> {
     let config = ClientConfig::load(&devnet.layout().client())?;
     let endpoint = Endpoint::client(&Identity::load(&config.identity_dir)?)?;
@@ -112,7 +112,7 @@ async fn until_it_serves(devnet: &mut Devnet, count: u64) -> Result<Duration> {
     let node = topology.nodes.values().find(|n| n.name.as_str() == NODE).context("no such node")?;
     let target = Target::data(&node.name, &node.address);
     let pool = *topology.pools.keys().next().context("no pool")?;
-    // Any piece that the node has by its rows.
+    // Pick any chunk whose replica set includes this node.
     let ours = |chunk: &ChunkId| {
         let row = topology.row_of(pool, chunk).map(|(_, row)| row);
         row.is_some_and(|r| r.slots.iter().any(|d| topology.node_of(*d).map(|n| &n.name) == Some(&node.name)))

@@ -1,5 +1,5 @@
-//! The reference for gets: one connection of our own transport over loopback, each end a runtime and a
-//! thread of its own, one stream per MiB.
+//! Baseline for gets: one connection of the project's transport over loopback, with one stream per MiB. Each
+//! end has its own runtime and thread.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
@@ -34,7 +34,7 @@ impl Handler for Source {
     }
 }
 
-/// Bytes per second, median of the runs.
+/// Returns the median throughput, in bytes per second.
 pub(crate) fn loopback_rate(folder: &Path) -> Result<f64> {
     let issuer = create_authority(&folder.join("net-ca"), ClusterId([1; 16]))?;
     let day = Duration::from_secs(86_400);

@@ -1,4 +1,5 @@
-//! Consensus and its logs alone: validators as processes, under transactions that are not executed.
+//! Benchmarks consensus and its logs alone. Validator processes order opaque transactions without executing
+//! them.
 
 use std::path::Path;
 use std::sync::Mutex;
@@ -13,21 +14,21 @@ use crate::child::{Child, answer};
 use crate::report::Report;
 use crate::{asked, median, memory, mib};
 
-/// The argument with which this program is such a validator.
+/// Argument that starts this program as one of those validators.
 pub(crate) const ROLE: &str = "opaque-validator";
 const WARM_UP: Duration = Duration::from_secs(5);
-/// Times that the warm-up is repeated until the first envelope is ordered.
+/// Maximum number of warm-up periods to wait for the first envelope to be ordered.
 const WARM_UPS: usize = 12;
-/// Copies of envelopes under way on this machine: each validator has those of all. `WMALL_ENVELOPES` sets the
-/// envelopes of one validator instead.
+/// Total in-flight envelope copies on this machine; every validator holds a copy of each envelope.
+/// `WMALL_ENVELOPES` overrides this with a number of envelopes per validator.
 const COPIES: u64 = 704;
-/// Seconds that are measured, unless `WMALL_SECONDS` says otherwise.
+/// Duration of the measurement in seconds, unless `WMALL_SECONDS` is set.
 const MEASURED: u64 = 20;
 
-/// Milliseconds of the envelopes that were ordered since the last question.
+/// Latency, in milliseconds, of each envelope ordered since the parent's last request.
 static ORDERED: Mutex<Vec<f64>> = Mutex::new(Vec::new());
 
-/// Runs the validator of this configuration.
+/// Runs the child process: a validator with this configuration that generates its own opaque load.
 pub(crate) fn validate(runtime: &Runtime, config: &Path) -> Result<()> {
     wmall_runtime::memory::use_small_pages();
     let config = Config::load(config)?;
@@ -43,7 +44,7 @@ pub(crate) fn validate(runtime: &Runtime, config: &Path) -> Result<()> {
     std::process::exit(0)
 }
 
-/// Puts such validators in the places of the devnet's.
+/// Runs the `opaque` benchmark, replacing the devnet's validators with child processes.
 pub(crate) fn run(devnet: &mut Devnet, report: &mut Report) -> Result<()> {
     devnet.stop_all();
     let mut validators = Vec::new();

@@ -1,9 +1,9 @@
-//! How long operators wait for the status, for metrics and for the dashboard, in a cluster of a hundred data
-//! nodes with four disks each, 65,536 groups more and ten million chunks.
+//! Measures the latency of cluster status, metrics and the dashboard in a cluster with 100 data nodes of four
+//! disks each, an extra pool of 65,536 placement groups, and ten million chunks.
 //!
-//! All but three of the nodes are names and disks that register, without a process behind them. Their chunks
-//! are in the metadata alone ([`crate::simulated`]). `WMALL_FILES=n` asks for another number of files,
-//! each of 4096 chunks.
+//! All but three of the nodes are simulated: they register and send heartbeats, but have no process of their
+//! own. Their chunks exist only in the metadata ([`crate::simulated`]). `WMALL_FILES=n` sets the number of
+//! files, each of 4096 chunks.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -71,7 +71,7 @@ pub(crate) async fn run(report: &mut Report) -> Result<()> {
     Ok(())
 }
 
-/// Commits files to the new pool. Returns how many chunks there are then.
+/// Commits files to the new pool. Returns the total number of chunks afterwards.
 async fn fill(
     cluster: &Cluster,
     config: &ClientConfig,
@@ -87,7 +87,7 @@ async fn fill(
     Ok(store.status().await?.chunks.total())
 }
 
-/// The times of an answer that has something to say.
+/// Times `ROUNDS` calls of `ask`. Fails if a response is too short to be complete.
 fn timed(ask: impl Fn() -> Result<String>) -> Result<Vec<Duration>> {
     let one = |_| {
         let begun = Instant::now();
@@ -102,12 +102,12 @@ fn show(report: &mut Report, what: &str, times: Vec<Duration>, wanted_ms: f64) {
     report.at_most(&format!("{what}, p50"), Calls::of(times, all).p50.as_secs_f64() * 1e3, wanted_ms, "ms");
 }
 
-/// A node that says every second that all is well.
+/// A simulated data node that sends a healthy heartbeat every second.
 struct Node {
     endpoint: Endpoint,
     member: Target,
     heartbeat: Heartbeat,
-    /// By which its disks would sign.
+    /// Signing keys of the node's disks.
     keys: Vec<(DiskId, SigningKey)>,
 }
 
@@ -116,7 +116,7 @@ impl Node {
         loop {
             self.heartbeat.now_ms = wmall_runtime::clock::now_ms();
             let request = MetadataRequest::Heartbeat(self.heartbeat.clone()).into();
-            // One that is lost is made up for by the next.
+            // Ignore a failed heartbeat: the next one follows in a second.
             if let Ok(Response::Heartbeat(reply)) = self.endpoint.call(&self.member, &request, LIMIT).await {
                 self.learn(&reply);
             }
@@ -124,7 +124,7 @@ impl Node {
         }
     }
 
-    /// Takes note of the map's version, so that the map is not sent again and again.
+    /// Records the version of the cluster map, so that the map is not resent with every heartbeat.
     fn learn(&mut self, reply: &HeartbeatReply) {
         let whole = reply.topology.topology.as_ref().and_then(|map| map.decode().ok());
         let version = whole.map(|map| map.version).or(reply.changes.as_ref().map(|changes| changes.version));
@@ -133,12 +133,12 @@ impl Node {
     }
 }
 
-/// By which a disk signs that is none.
+/// Derives the signing key of a simulated disk.
 fn key_of(number: u16, disk: u8) -> SigningKey {
     SigningKey::from(*blake3::hash(&[number.to_le_bytes()[0], disk]).as_bytes())
 }
 
-/// Has a node register that is nowhere.
+/// Registers a simulated data node.
 async fn register(cluster: &Cluster, number: u16) -> Result<Node> {
     let (name, net) = (format!("rack-{number}"), cluster.folder().display().to_string());
     let identity = cluster.path(&name);

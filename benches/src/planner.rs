@@ -1,5 +1,5 @@
-//! The pure parts at the size of a large cluster: a plan after the loss of a zone, the grades after the loss
-//! of a node, and the erasure code.
+//! Benchmarks pure computations at the scale of a large cluster: repair planning after a zone failure,
+//! redundancy grading after a node failure, and erasure coding.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -20,12 +20,12 @@ use crate::{RUNS, median};
 const NODES: u32 = 100;
 const ZONES: u32 = 10;
 const PG_BITS: u8 = 16;
-/// Chunks in all.
+/// Total number of chunks.
 const CHUNKS: u64 = 10_000_000;
-/// Bytes of a chunk.
+/// Chunk size, in bytes.
 const CHUNK: usize = 4 << 20;
 
-/// The measurements.
+/// Results of the `planner` benchmark.
 pub(crate) struct Planner {
     pub(crate) plan: Duration,
     pub(crate) moves: usize,
@@ -71,7 +71,7 @@ fn snapshot() -> Result<(Snapshot, Scheme)> {
     Ok((Snapshot { disks, groups, zones: ZONES as usize, now_ms: 1 << 40 }, scheme))
 }
 
-/// A disk is gone, and what it held does not count.
+/// Marks the disks that match `gone` as down, and their pieces as suspect.
 fn lose(snapshot: &mut Snapshot, gone: impl Fn(&Candidate) -> bool) {
     for fact in snapshot.disks.values_mut().filter(|f| gone(&f.candidate)) {
         (fact.state, fact.down_since_ms) = (DiskState::Down, Some(0));
@@ -117,7 +117,8 @@ pub(crate) fn run() -> Result<Planner> {
     Ok(Planner { plan: time(plans), moves, grades: time(grades) })
 }
 
-/// Bytes per second of cutting chunks at 4+2, and of the code alone on the same bytes.
+/// Returns the bytes per second of splitting chunks into 4+2 shards, and of the bare Reed-Solomon library on
+/// the same data.
 pub(crate) fn encode() -> Result<(f64, f64)> {
     const TIMES: usize = 200;
     let chunk: Vec<u8> = (0..CHUNK as u32).map(|i| (i.wrapping_mul(2_654_435_761) >> 13) as u8).collect();

@@ -1,25 +1,25 @@
-//! Processor time, as the kernel counts it.
+//! CPU time and context switches, as reported by the kernel.
 
 use std::path::Path;
 
 use anyhow::{Context, Result};
 use wmall_devnet::Devnet;
 
-/// Seconds of a processor in user mode and in the kernel, by the folder of a process or a thread in `/proc`.
+/// Returns the user and system CPU seconds of a process or thread, given its directory in `/proc`.
 pub(crate) fn seconds_of(folder: &Path) -> Option<[f64; 2]> {
     let stat = std::fs::read_to_string(folder.join("stat")).ok()?;
     let mut ticks = stat.rsplit_once(')')?.1.split_whitespace().skip(11).flat_map(str::parse::<f64>);
     Some([ticks.next()? / 100.0, ticks.next()? / 100.0])
 }
 
-/// Seconds that the nodes and this process have used so far.
+/// Returns the total CPU seconds used so far by the nodes and this process.
 pub(crate) fn seconds_of_all(devnet: &Devnet) -> Result<f64> {
     let all = devnet.nodes().into_iter().map(|node| node.entry.pid).chain([std::process::id()]);
     let times = all.map(|pid| seconds_of(&Path::new("/proc").join(pid.to_string())));
     times.map(|times| Ok(times.context("a node has exited")?.iter().sum::<f64>())).sum()
 }
 
-/// Times that any processor of the machine has changed from one thread to another so far.
+/// Returns the number of context switches on the whole machine since boot.
 pub(crate) fn switches() -> Result<u64> {
     let stat = std::fs::read_to_string("/proc/stat")?;
     Ok(stat

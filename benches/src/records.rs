@@ -1,7 +1,8 @@
-//! A million chunk records as chain data makes them: files of many chunks. [`crate::million`] is the other
-//! extreme.
+//! Measures memory with a million chunk records in files of many chunks, as chain data produces them.
+//! [`crate::million`] is the other extreme.
 //!
-//! 61 GiB of content, so in a pool of one copy. `WMALL_RECORDS=n` asks for another number of chunks.
+//! The content is 61 GiB, so it goes into a pool with one replica. `WMALL_RECORDS=n` sets the number of
+//! chunks.
 
 use anyhow::Result;
 use wmall_client::PutOptions;
@@ -11,10 +12,10 @@ use wmall_proto::chunk::{MAX_CHUNKS_PER_COMMIT, MIN_CHUNK_SIZE};
 
 use crate::memory;
 
-/// Room on each of five disks for a fifth of it, and some more.
+/// Capacity of each of the five disks: a fifth of the content, plus headroom.
 pub(crate) const DISK_BYTES: u64 = 20 << 30;
 
-/// The measurements.
+/// Results of the `records` benchmark. Memory is in bytes.
 pub(crate) struct Records {
     pub(crate) chunks: u64,
     pub(crate) metadata: u64,
@@ -30,7 +31,7 @@ pub(crate) async fn run(devnet: &Devnet) -> Result<Records> {
     let mut put = 0;
     while put < chunks {
         let count = (chunks - put).min(MAX_CHUNKS_PER_COMMIT as u64);
-        // Each chunk begins with its number; the rest may be the same everywhere.
+        // Start each chunk with its number, which is enough to make it unique.
         let mut content = vec![0u8; count as usize * MIN_CHUNK_SIZE as usize];
         for (i, chunk) in content.chunks_mut(MIN_CHUNK_SIZE as usize).enumerate() {
             chunk[..8].copy_from_slice(&(put + i as u64).to_le_bytes());

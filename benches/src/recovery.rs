@@ -1,4 +1,5 @@
-//! An empty validator and a gibibyte of segments: fetched and proven, and then the whole way back.
+//! Benchmarks an empty validator against 1 GiB of archived segments: first fetching and verifying them, then
+//! a full recovery.
 
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -15,18 +16,18 @@ use crate::ledger::{Load, PACKED, chain_of, connect, genesis_of, load, validator
 use crate::report::Report;
 use crate::{RUNS, median, mib};
 
-/// How long the archive may take to catch up, and a validator to come back.
+/// Time limit for the archive to catch up, and for a validator to recover.
 pub(crate) const LIMIT: Duration = Duration::from_secs(600);
-/// Bytes of records: a gibibyte of them is in sealed segments, and the rest in a tail.
+/// Total bytes of records. 1 GiB of them ends up in sealed segments, and the rest in a tail segment.
 const BYTES: usize = 1100 << 20;
-/// Enough that none has a nonce further ahead than a pool allows.
+/// Enough accounts that no nonce is further ahead than the mempool allows.
 const ACCOUNTS: usize = 320;
 
 pub(crate) async fn status(devnet: &Devnet, validator: usize) -> Result<StatusView> {
     Ok(connect(validators(devnet)[validator].1).await?.status().await?)
 }
 
-/// Waits until the blocks that there are now are archived. Returns the last of them.
+/// Waits until all blocks that are final now have been archived. Returns the height of the last one.
 pub(crate) async fn wait_until_archived(devnet: &Devnet) -> Result<u64> {
     let (end, started) = (status(devnet, 0).await?.final_height, Instant::now());
     while status(devnet, 0).await?.persisted_height < end {
@@ -50,7 +51,8 @@ pub(crate) async fn segments(store: &Client, chain: &ChainId) -> Result<Vec<Arch
         .collect()
 }
 
-/// Has an empty validator fetch and prove all segments, in turns with a user who gets them into a file.
+/// Measures an empty validator fetching and verifying all segments. Alternates with the baseline: plain gets
+/// of the same segments into a file.
 pub(crate) async fn prove_segments(devnet: &Devnet, folder: &Path, report: &mut Report) -> Result<()> {
     let (store, genesis) = (devnet.connect().await?, genesis_of(devnet)?);
     let (segments, config) =
@@ -76,13 +78,13 @@ pub(crate) async fn prove_segments(devnet: &Devnet, folder: &Path, report: &mut 
     Ok(())
 }
 
-/// Wipes a validator. Returns the seconds until it has executed this block.
+/// Wipes and restarts a validator. Returns the seconds until it has executed block `end`.
 pub(crate) async fn come_back(devnet: &mut Devnet, end: u64) -> Result<f64> {
     let name = status(devnet, 1).await?.name;
     devnet.kill(&name)?;
     let started = Instant::now();
     devnet.start(&name, true).await?;
-    // It answers while it catches up.
+    // The validator responds to status requests while it catches up.
     while status(devnet, 1).await.map_or(0, |status| status.height) < end {
         ensure!(started.elapsed() < LIMIT, "timed out waiting for {name} to catch up");
         tokio::time::sleep(Duration::from_millis(50)).await;
@@ -90,7 +92,8 @@ pub(crate) async fn come_back(devnet: &mut Devnet, end: u64) -> Result<f64> {
     Ok(started.elapsed().as_secs_f64())
 }
 
-/// All of it, with records as long as those of `wmall chain ingest`, and without a snapshot.
+/// Runs the `recovery` benchmark, with records as large as those of `wmall chain ingest`, and without a
+/// snapshot.
 pub(crate) async fn run(devnet: &mut Devnet, folder: &Path, report: &mut Report) -> Result<()> {
     load(devnet, &chain_of(devnet)?, Load { accounts: ACCOUNTS, count: BYTES / PACKED, bytes: PACKED })
         .await?;

@@ -1,11 +1,11 @@
-//! The figures, as lines of the table in `docs/benchmarks.md`.
+//! Formats results as rows of the table in `docs/benchmarks.md`.
 
 use std::time::Duration;
 
-/// Gathers lines.
+/// Collects table rows.
 pub(crate) struct Report(Vec<String>);
 
-/// Rate and times of many small calls.
+/// Throughput and latency of many small calls.
 pub(crate) struct Calls {
     pub(crate) per_second: f64,
     pub(crate) p50: Duration,
@@ -13,7 +13,7 @@ pub(crate) struct Calls {
 }
 
 impl Calls {
-    /// Of the times of single calls, which took so long together.
+    /// Summarizes the latencies of individual calls, which took `all` of wall-clock time in total.
     pub(crate) fn of(mut times: Vec<Duration>, all: Duration) -> Self {
         times.sort_unstable();
         let at = |q: f64| times[((times.len() - 1) as f64 * q) as usize];
@@ -26,7 +26,7 @@ impl Report {
         Self(Vec::new())
     }
 
-    /// A rate in bytes per second against a reference.
+    /// Adds a throughput in bytes per second, with a baseline and the target ratio `wanted`.
     pub(crate) fn ratio(&mut self, what: &str, rate: f64, against: &str, reference: f64, wanted: f64) {
         let gib = |r: f64| r / f64::from(1u32 << 30);
         let ratio = rate / reference;
@@ -38,12 +38,12 @@ impl Report {
         ));
     }
 
-    /// A rate in bytes per second that is compared with other lines.
+    /// Adds a throughput in bytes per second that has no target, for comparison with other rows.
     pub(crate) fn bytes(&mut self, what: &str, rate: f64) {
         self.plain(what, &format!("{:.2} GiB/s", rate / f64::from(1u32 << 30)), "");
     }
 
-    /// A rate in calls per second against a number; 0 where nothing is demanded.
+    /// Adds a rate in calls per second, with the target rate `wanted`. Pass 0 for no target.
     pub(crate) fn rate(&mut self, what: &str, calls: &Calls, wanted: f64) {
         let ms = |d: Duration| d.as_secs_f64() * 1e3;
         let figure = format!("{:.0}/s", calls.per_second);
@@ -55,25 +55,25 @@ impl Report {
         self.0.push(format!("| {what} | {figure} | {times} | | {wanted} | {verdict} |"));
     }
 
-    /// A part of another figure of the same run.
+    /// Adds a preformatted result and baseline, with their ratio and the target ratio `wanted`.
     pub(crate) fn share(&mut self, what: &str, figure: String, reference: String, ratio: f64, wanted: f64) {
         let verdict = if ratio >= wanted { "reached" } else { "falls short" };
         self.0.push(format!("| {what} | {figure} | {reference} | {ratio:.2} | {wanted} | {verdict} |"));
     }
 
-    /// Something that is to stay below a bound.
+    /// Adds a result that must not exceed `wanted`.
     pub(crate) fn at_most(&mut self, what: &str, figure: f64, wanted: f64, unit: &str) {
         let verdict = if figure <= wanted { "reached" } else { "falls short" };
         self.0.push(format!("| {what} | {figure:.1} {unit} | | | at most {wanted} {unit} | {verdict} |"));
     }
 
-    /// Something that is to be no less than a number.
+    /// Adds a result that must be at least `wanted`.
     pub(crate) fn number(&mut self, what: &str, figure: f64, wanted: f64, unit: &str) {
         let verdict = if figure >= wanted { "reached" } else { "falls short" };
         self.0.push(format!("| {what} | {figure:.0}{unit} | | | at least {wanted}{unit} | {verdict} |"));
     }
 
-    /// A figure of which nothing is demanded, and what it is to be compared with.
+    /// Adds a result that has no target, with optional text for the reference column.
     pub(crate) fn plain(&mut self, what: &str, figure: &str, beside: &str) {
         self.0.push(format!("| {what} | {figure} | {beside} | | | |"));
     }

@@ -1,5 +1,5 @@
-//! Files that are in the metadata alone. Receipts for their chunks are signed here, with the keys of disks
-//! that are none. So a cluster of any size can be looked at.
+//! Creates files that exist only in the metadata. Their receipts are signed here with the keys of simulated
+//! disks, so a cluster of any size can be measured.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,21 +20,21 @@ use wmall_transport::{Endpoint, Target};
 
 use crate::operators::LIMIT;
 
-/// Files that are made and committed at once.
+/// Number of files generated and committed concurrently.
 const AT_ONCE: usize = 4;
 
-/// Puts files into the metadata.
+/// Commits simulated files to the metadata.
 pub(crate) struct Simulated {
     pub(crate) endpoint: Endpoint,
     pub(crate) member: Target,
     pub(crate) topology: Arc<Topology>,
     pub(crate) pool: PoolId,
-    /// Keys of the disks that are none.
+    /// Signing keys of the simulated disks.
     pub(crate) keys: BTreeMap<DiskId, SigningKey>,
 }
 
 impl Simulated {
-    /// Commits so many files of 4096 chunks each.
+    /// Commits `files` files of 4096 chunks each.
     pub(crate) async fn commit(self, files: u64) -> Result<()> {
         let rows = &self.topology.pools.get(&self.pool).context("no pool")?.rows;
         let ours = (0..).zip(rows).filter(|(_, row)| self.is_ours(row));
@@ -59,16 +59,16 @@ impl Simulated {
         running.join_all().await.into_iter().collect()
     }
 
-    /// Whether all receipts for a group can be signed here.
+    /// Returns whether every disk of a replica set is simulated, so that all its receipts can be signed here.
     fn is_ours(&self, row: &PgRow) -> bool {
         row.slots.iter().all(|disk| self.keys.contains_key(disk))
     }
 
-    /// A file whose chunks are in these groups.
+    /// Builds the commit request for a file whose chunks fall into the given placement groups.
     fn file(&self, number: u64, groups: &[u32]) -> Result<CommitRequest> {
         let bits = self.topology.pools.get(&self.pool).context("no pool")?.pool.pg_bits;
         let upload = UploadId::new(now_ms(), random::bytes());
-        // Those that are signed together are of one group, and so on the same disks.
+        // Chunks that are signed as one batch share a placement group, and so the same disks.
         let id = |n: u64| {
             let batch = number * (MAX_CHUNKS_PER_COMMIT / MAX_BATCH) as u64 + n / MAX_BATCH as u64;
             let mut id = PgId(groups[(batch % groups.len() as u64) as usize]).range(bits).0;
@@ -78,7 +78,7 @@ impl Simulated {
         };
         let mut ids: Vec<ChunkId> = (0..MAX_CHUNKS_PER_COMMIT as u64).map(id).collect();
         let size = u64::from(MIN_CHUNK_SIZE) * MAX_CHUNKS_PER_COMMIT as u64;
-        // The block with the ids is where its hash has it: another hash, if that is not one of these disks.
+        // The manifest block is placed by its hash. Vary a chunk ID until the block lands on simulated disks.
         let (file, block) = loop {
             let manifest = Manifest::new(size, MIN_CHUNK_SIZE, ids.clone())?;
             let block = manifest.root_block(Vec::new()).context("the file has no manifest block")?;
@@ -110,7 +110,7 @@ impl Simulated {
         })
     }
 
-    /// Chunks of one group with the receipts of all its disks.
+    /// Signs receipts from every disk of the replica set, for chunks of one placement group.
     fn promised(&self, upload: UploadId, chunks: &[(ChunkId, u32)]) -> Result<Vec<ChunkCommit>> {
         let (_, row) = self.topology.row_of(self.pool, &chunks[0].0).context("no replica set")?;
         let mut receipts: Vec<Vec<ReceiptProof>> = vec![Vec::new(); chunks.len()];

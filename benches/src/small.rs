@@ -1,4 +1,4 @@
-//! Many small files by many clients: 2,000 files of 16 KiB, 32 clients.
+//! Small-file workload: 32 clients put and get 2,000 files of 16 KiB.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -16,28 +16,28 @@ use crate::processor::{seconds_of_all, switches};
 use crate::report::Calls;
 
 const FILES: usize = 2000;
-/// Each file is got so often: a second of gets says little.
+/// Number of times each file is fetched. A single pass would be too short to measure reliably.
 const GETS: usize = 5;
 pub(crate) const CLIENTS: usize = 32;
-/// Puts before the clock starts: with so many, each client has its connections to nearly all nodes.
+/// Warm-up puts, enough for each client to have connected to nearly every node.
 const WARM: usize = CLIENTS * 12;
 pub(crate) const SIZE: usize = 16 << 10;
 
-/// The measurements.
+/// Results of the small-file workload.
 pub(crate) struct Small {
     pub(crate) puts: Calls,
     pub(crate) gets: Calls,
-    /// Thread switches for each put, and for each get.
+    /// Context switches per put and per get.
     pub(crate) switches: [f64; 2],
 }
 
-/// Puts all files, then gets them by name.
+/// Puts all files into a new bucket, then gets them by name.
 pub(crate) async fn run(devnet: &Devnet, bucket: &str) -> Result<Small> {
     measure(&clients(devnet, bucket).await?, put, get).await
 }
 
-/// Connects at the first question, puts all files at the second, and gets them at the third. Answers with the
-/// calls for each second of a processor, in all processes together.
+/// Runs the workload as a child process: warms up on the first request, puts all files on the second, and
+/// gets them on the third. Responds with calls per CPU second, counting the CPU time of all processes.
 pub(crate) fn in_turns(runtime: &Runtime, devnet: &Devnet) -> Result<()> {
     let clients = runtime.block_on(clients(devnet, "turns"))?;
     let mut turn = 0;
@@ -53,7 +53,7 @@ pub(crate) fn in_turns(runtime: &Runtime, devnet: &Devnet) -> Result<()> {
     })
 }
 
-/// Clients of a new bucket.
+/// Creates a bucket and connects `CLIENTS` clients.
 async fn clients(devnet: &Devnet, bucket: &str) -> Result<Vec<(Client, Arc<BucketName>)>> {
     let bucket = BucketName::new(bucket)?;
     devnet
@@ -69,7 +69,7 @@ async fn clients(devnet: &Devnet, bucket: &str) -> Result<Vec<(Client, Arc<Bucke
     Ok(clients.into_iter().map(|client| (client, bucket.clone())).collect())
 }
 
-/// Has 32 clients put all files and get them again.
+/// Measures 32 clients putting all files and then getting them.
 pub(crate) async fn measure<C, P, G>(
     clients: &[C],
     put: impl Fn(C, String) -> P + Copy + Send + 'static,
@@ -89,7 +89,7 @@ where
     Ok(Small { puts, gets, switches: [of_puts / FILES as f64, of_gets / (FILES * GETS) as f64] })
 }
 
-/// The content of a file, which differs from that of all others.
+/// Returns the content of a file, which is unique to its name.
 pub(crate) fn content(name: &str) -> Vec<u8> {
     let mut content = vec![0u8; SIZE];
     content[..name.len()].copy_from_slice(name.as_bytes());
@@ -119,7 +119,7 @@ async fn fetch(store: Client, source: Source) -> Result<()> {
     Ok(())
 }
 
-/// Has the clients share the calls and times each.
+/// Distributes `count` calls among the clients, and times each call.
 async fn each<C, F, R>(clients: &[C], prefix: &'static str, count: usize, call: F) -> Result<Calls>
 where
     C: Clone + Send + 'static,

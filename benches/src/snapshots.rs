@@ -1,7 +1,7 @@
-//! Snapshots of a large state: their way to the store, a second one in which little has changed, and the way
-//! back.
+//! Benchmarks snapshots of a large state: taking and uploading one, restoring it, and deduplication in a
+//! second one after few changes.
 //!
-//! `WMALL_LEAVES=n` asks for another size.
+//! `WMALL_LEAVES=n` sets the size of the state.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -20,10 +20,10 @@ use crate::report::Report;
 use crate::{asked, mib};
 
 const VALUE: usize = 48;
-/// One leaf of so many changes from the first snapshot to the second, all in the first tenth of the keys.
+/// One in this many leaves changes between the two snapshots. All changes are in the first tenth of the keys.
 const CHANGED: usize = 100;
 
-/// The leaves of a state in the order of their keys; in the second one some have changed.
+/// Generates the leaves of a state in key order. With `is_second`, some values differ.
 fn leaves(count: u64, is_second: bool) -> impl Iterator<Item = (Key, Vec<u8>)> {
     let mut keys: Vec<Key> = (0..count).map(|n| *blake3::hash(&n.to_le_bytes()).as_bytes()).collect();
     keys.sort_unstable();
@@ -50,7 +50,7 @@ fn bytes<'a>(files: impl Iterator<Item = &'a (FileId, PathBuf)>) -> Result<u64> 
     files.map(|(_, path)| Ok(std::fs::metadata(path)?.len())).sum()
 }
 
-/// All of it.
+/// Runs the `snapshots` benchmark.
 pub(crate) async fn run(devnet: &Devnet, folder: &Path, report: &mut Report) -> Result<()> {
     let count = asked("WMALL_LEAVES", 1_000_000);
     let config = ClientConfig::load(&devnet.layout().client())?;

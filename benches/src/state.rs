@@ -1,6 +1,6 @@
-//! The pages of a large state: 10,000 keys of it change from one checkpoint to the next.
+//! Benchmarks page updates in a large state, with 10,000 keys changing per checkpoint.
 //!
-//! `WMALL_LEAVES=n` asks for another size.
+//! `WMALL_LEAVES=n` sets the size of the state.
 
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -14,13 +14,13 @@ use wmall_runtime::view::{Buffered, LsmStore, OnDisk};
 use crate::report::Report;
 use crate::{asked, memory, mib};
 
-/// Keys that change at once.
+/// Keys changed per round.
 const CHANGES: u64 = 10_000;
-/// Keys that a state is filled with at once.
+/// Keys per batch when the state is first filled.
 const FILLED: usize = 100_000;
 const VALUE: usize = 48;
 
-/// Pages on the store that the validators use.
+/// State pages in the same storage engine that validators use.
 struct Disk(Buffered<LsmStore>);
 
 impl Pages for Disk {
@@ -29,7 +29,7 @@ impl Pages for Disk {
     }
 }
 
-/// Those pages as a validator reads them.
+/// State pages read through the cache of upper pages, as a validator reads them.
 struct Cached<'a>(&'a UpperPages, &'a Disk);
 
 impl Pages for Cached<'_> {
@@ -38,15 +38,15 @@ impl Pages for Cached<'_> {
     }
 }
 
-/// The key of a number.
+/// A function that maps a number to a key.
 type Numbered = fn(u64) -> Key;
 
-/// Keys that have nothing in common.
+/// Returns a uniformly distributed key.
 fn key(n: u64) -> Key {
     *blake3::hash(&n.to_le_bytes()).as_bytes()
 }
 
-/// Keys of accounts with one asset: two of each, which have their first half in common.
+/// Returns a key of an account that holds one asset. Each account has two keys, which share their first half.
 fn key_of_account(n: u64) -> Key {
     let mut key = key(n / 2);
     if n.is_multiple_of(2) {
@@ -55,37 +55,38 @@ fn key_of_account(n: u64) -> Key {
     key
 }
 
-/// The keys of a state, in their order: so each page is written once.
+/// Returns all keys of a state, sorted so that filling it writes each page once.
 fn keys(leaves: u64, key: Numbered) -> Vec<Key> {
     let mut all: Vec<Key> = (0..leaves).map(key).collect();
     all.sort_unstable();
     all
 }
 
-/// Rounds that are measured. A large state has more, so that its tables are merged several times meanwhile.
+/// Returns the number of measured rounds. A large state gets more, so that several compactions occur during
+/// the run.
 fn rounds(leaves: u64) -> u64 {
     (3 * leaves / 10 / CHANGES).max(100)
 }
 
-/// The keys that change in a round: both of an account.
+/// Returns the keys that change in a round. Both keys of an account change together.
 fn changed(round: u64, leaves: u64, key: Numbered) -> impl Iterator<Item = Key> {
     (0..CHANGES).map(move |n| key((n / 2 * 2 * 7919 + round * 104_728 + n % 2) % leaves))
 }
 
-/// The cost of changes.
+/// Measured cost of state updates.
 struct Cost {
-    /// Microseconds for each changed key, and bytes of changed pages for each.
+    /// Microseconds and bytes of changed pages, both per changed key.
     micros: f64,
     bytes: f64,
-    /// Bytes that went to files for each, with merges of tables.
+    /// Bytes written to files per changed key, including compaction.
     written: f64,
-    /// Bytes that the process has resident behind the last change.
+    /// Resident memory of the process after the last change, in bytes.
     memory: u64,
-    /// From opening the folder until the root is known.
+    /// Time to reopen the database and read the state root.
     restart: Duration,
 }
 
-/// Bytes that this process has written so far.
+/// Returns the number of bytes that this process has written so far.
 fn written() -> Result<f64> {
     let io = std::fs::read_to_string("/proc/self/io")?;
     Ok(io
@@ -116,7 +117,7 @@ fn pages(folder: &Path, leaves: u64, key: Numbered) -> Result<Cost> {
         bytes += change(&mut changed(round, leaves, key), (round % 255) as u8 + 1)?;
     }
     let memory = memory::resident(std::process::id())?;
-    // The time has all pages on disk at its beginning and at its end.
+    // Flush, so that the measured interval both starts and ends with all pages on disk.
     disk.0.flush();
     let count = (CHANGES * rounds(leaves)) as f64;
     let micros = started.elapsed().as_secs_f64() * 1e6 / count;
@@ -129,8 +130,8 @@ fn pages(folder: &Path, leaves: u64, key: Numbered) -> Result<Cost> {
     Ok(Cost { micros, bytes: bytes as f64 / count, written, memory, restart: started.elapsed() })
 }
 
-/// Measures a Jellyfish Merkle tree (the crate `jmt`) in memory, with the same keys and the same hash:
-/// microseconds for each changed key.
+/// Measures an in-memory Jellyfish Merkle tree (the `jmt` crate) with the same keys and hash function.
+/// Returns microseconds per changed key.
 #[cfg(feature = "peers")]
 fn jellyfish(leaves: u64) -> Result<f64> {
     use std::collections::BTreeMap;
@@ -177,7 +178,7 @@ fn jellyfish(leaves: u64) -> Result<f64> {
     Ok(started.elapsed().as_secs_f64() * 1e6 / (CHANGES * rounds(leaves)) as f64)
 }
 
-/// All of it.
+/// Runs the `state` benchmark.
 pub(crate) fn run(folder: &Path, report: &mut Report) -> Result<()> {
     let leaves = asked("WMALL_LEAVES", 1_000_000);
     let Cost { micros, bytes, written, memory, restart } = pages(&folder.join("state"), leaves, key)?;
@@ -192,7 +193,7 @@ pub(crate) fn run(folder: &Path, report: &mut Report) -> Result<()> {
     );
     report.plain("same, memory", &format!("{:.0} MiB", mib(memory)), "");
     report.plain("time to reopen the state", &format!("{:.1} ms", restart.as_secs_f64() * 1e3), "");
-    // The other tree is all in memory, and would outgrow the machine beyond that.
+    // The Jellyfish tree is held entirely in memory, and a larger one would not fit.
     #[cfg(feature = "peers")]
     if leaves <= 10_000_000 {
         let other = jellyfish(leaves)?;

@@ -1,9 +1,9 @@
-//! Small files while a collector gathers traces: what that costs, and in which step the time goes.
+//! Measures the overhead of tracing on the small-file workload, and the time spent in each step.
 //!
-//! A shared machine changes its speed from second to second by more than traces cost. So three clusters, each
-//! with a client's process, work at the same time: one without the layer of traces, one with traces off, and
-//! one that traces one request in a hundred. Processors bound these calls, so the figure is calls for each
-//! second of a processor. Clusters differ by chance too, and are new in each round.
+//! The speed of a shared machine varies from second to second by more than tracing costs. Three clusters,
+//! each with a client process, therefore run concurrently: one without the tracing layer, one with tracing
+//! off, and one that traces 1% of requests. The calls are CPU-bound, so the result is calls per CPU second.
+//! Clusters also differ by chance, so each round uses new ones.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +14,7 @@ use crate::child::Child;
 use crate::report::Report;
 use crate::{asked, median};
 
-/// The argument with which this program is such a client, with its cluster.
+/// Argument that starts this program as one of those clients, with its own cluster.
 pub(crate) const ROLE: &str = "small-in-turns";
 const ROUNDS: u64 = 12;
 const CALLS: [&str; 2] = ["put of 16 KiB", "get of 16 KiB"];
@@ -24,7 +24,7 @@ fn traced(share: &str, collector: &Collector) -> Result<Child> {
         ("OTEL_EXPORTER_OTLP_ENDPOINT", collector.address()),
         ("OTEL_TRACES_SAMPLER", "parentbased_traceidratio"),
         ("OTEL_TRACES_SAMPLER_ARG", share),
-        // With the usual 5 s, many spans would be sent when the measurement is over.
+        // With the default of 5 s, many spans would be exported after the measurement has ended.
         ("OTEL_BSP_SCHEDULE_DELAY", "250"),
     ];
     warm(&environment)
@@ -36,7 +36,7 @@ fn warm(environment: &[(&str, &str)]) -> Result<Child> {
     Ok(cluster)
 }
 
-/// Compares the three, then runs one cluster with all requests traced.
+/// Runs the `traces` benchmark: compares the three setups, then runs one cluster with every request traced.
 pub(crate) fn run(report: &mut Report) -> Result<()> {
     let collector = Collector::start();
     let (mut off, mut few): ([Vec<_>; 2], [Vec<_>; 2]) = Default::default();
@@ -66,7 +66,7 @@ pub(crate) fn run(report: &mut Report) -> Result<()> {
     Ok(())
 }
 
-/// Reports the mean of the rounds' ratios, with two standard errors.
+/// Reports the mean of the per-round ratios, plus or minus two standard errors.
 fn compare(what: &str, rounds: &[(f64, f64)], wanted: f64, report: &mut Report) {
     let (ratios, count) = (rounds.iter().map(|(with, without)| with / without), rounds.len() as f64);
     let mean = ratios.clone().sum::<f64>() / count;
@@ -82,7 +82,7 @@ fn compare(what: &str, rounds: &[(f64, f64)], wanted: f64, report: &mut Report) 
     );
 }
 
-/// The time of each step of a put and of a get, by the kind of process.
+/// Reports the latency of each step of a put and of a get, by kind of process.
 fn steps(spans: &[Span], report: &mut Report) {
     let first = |span: &&Span| span.parent.is_empty();
     let traces: BTreeMap<&str, &str> =

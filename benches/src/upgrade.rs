@@ -1,4 +1,4 @@
-//! A rolling upgrade: every node is stopped and started, one after the other, and readers feel little of it.
+//! Measures the effect on readers of a rolling upgrade, in which every node is restarted in turn.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -9,7 +9,8 @@ use wmall_devnet::Devnet;
 use crate::backfill::{LIMIT, MEASURED, gets, is_whole, put_small, readers, wait};
 use crate::report::Report;
 
-/// Gets before, and while all nodes are replaced in the order of the guide: metadata nodes first.
+/// Measures gets before and during a restart of all nodes. Metadata nodes go first, as the upgrade guide
+/// prescribes.
 pub(crate) async fn run(devnet: &mut Devnet, report: &mut Report) -> Result<()> {
     let store = devnet.connect().await?;
     let files = put_small(&store).await?;

@@ -1,4 +1,4 @@
-//! Garage: three nodes, by S3.
+//! Benchmarks a three-node Garage cluster through its S3 API.
 
 use std::path::Path;
 use std::process::Command;
@@ -56,7 +56,7 @@ pub(super) async fn run(garage: &Path, folder: &Path, fsync: bool, report: &mut 
     let (id, secret) = (field("Key ID:")?, field("Secret key:")?);
     until(|| on(0, &format!("bucket create {}", s3::BUCKET))).await?;
     on(0, &format!("bucket allow --read --write --owner {} --key {id}", s3::BUCKET)).await?;
-    // Clients spread over the nodes.
+    // Spread the clients over the nodes.
     let clients: Vec<_> = (0..CLIENTS)
         .map(|client| s3::client(s3_ports[client % NODES], "garage", (&id, &secret)))
         .collect::<Result<_>>()?;

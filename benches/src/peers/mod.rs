@@ -1,7 +1,7 @@
-//! `BENCH=peers`: the small and the large files of the other benchmarks, on other stores with three copies.
-//! They run on this machine without TLS, once with fsync off and once with it.
+//! `BENCH=peers`: runs the small-file and large-file workloads against other storage systems, with three
+//! replicas. They run on this machine without TLS, once without fsync and once with it.
 //!
-//! `make bench BENCH=peers` installs them. One that is not there is said to be missing.
+//! `make bench BENCH=peers` installs them. A system that is not installed is reported as missing.
 
 mod garage;
 mod s3;
@@ -18,10 +18,10 @@ use anyhow::{Result, anyhow};
 use crate::report::Report;
 use crate::small::Small;
 
-/// How long a peer may take to start.
+/// Time limit for a system to start.
 const START: Duration = Duration::from_secs(60);
 
-/// Measures each peer that is installed.
+/// Benchmarks each system that is installed.
 pub(crate) async fn run(folder: &Path, report: &mut Report) -> Result<()> {
     for fsync in [false, true] {
         let with = if fsync { "fsync" } else { "no fsync" };
@@ -37,7 +37,7 @@ pub(crate) async fn run(folder: &Path, report: &mut Report) -> Result<()> {
             }
             None => Some(anyhow!("missing")),
         };
-        // One that fails takes no figures from the others.
+        // Report a failure as a table row, so that the other results are not lost.
         for (name, error) in [("SeaweedFS", weed), ("Garage", garage)] {
             if let Some(error) = error {
                 report.plain(&format!("{name}, {with}"), &format!("{error:#}"), "");
@@ -47,23 +47,23 @@ pub(crate) async fn run(folder: &Path, report: &mut Report) -> Result<()> {
     Ok(())
 }
 
-/// Where a program is, by `PATH`.
+/// Finds a program in `PATH`.
 fn program(name: &str) -> Option<PathBuf> {
     std::env::split_paths(&std::env::var_os("PATH")?).map(|dir| dir.join(name)).find(|path| path.is_file())
 }
 
-/// The first line that a program prints.
+/// Returns the first line that `program` prints when run with `argument`.
 fn version(program: &Path, argument: &str) -> Result<String> {
     let output = Command::new(program).arg(argument).output()?;
     Ok(String::from_utf8_lossy(&output.stdout).lines().next().unwrap_or_default().to_owned())
 }
 
-/// Processes that end with this value.
+/// Child processes that are killed on drop.
 #[derive(Default)]
 struct Processes(Vec<Child>);
 
 impl Processes {
-    /// Starts one, whose output goes to a file.
+    /// Starts a process with its output redirected to `log`.
     fn start(&mut self, command: &mut Command, log: &Path) -> Result<()> {
         let log = File::create(log)?;
         self.0.push(command.stdout(log.try_clone()?).stderr(log).spawn()?);
@@ -80,7 +80,7 @@ impl Drop for Processes {
     }
 }
 
-/// Ports that were free a moment ago.
+/// Returns `N` ports that were free at the time of the call.
 fn ports<const N: usize>() -> Result<[u16; N]> {
     let bound: Vec<TcpListener> =
         (0..N).map(|_| TcpListener::bind("127.0.0.1:0")).collect::<Result<_, _>>()?;
@@ -91,7 +91,7 @@ fn ports<const N: usize>() -> Result<[u16; N]> {
     Ok(ports)
 }
 
-/// Tries something until it succeeds.
+/// Retries `attempt` until it succeeds or `START` elapses.
 async fn until<T, F: Future<Output = Result<T>>>(mut attempt: impl FnMut() -> F) -> Result<T> {
     let started = Instant::now();
     loop {

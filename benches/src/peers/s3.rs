@@ -1,4 +1,4 @@
-//! The work, by S3.
+//! The benchmark workload for an S3 API.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -15,11 +15,11 @@ use crate::small::{self, CLIENTS, SIZE};
 
 pub(super) const BUCKET: &str = "bench";
 const LARGE: u64 = 1 << 30;
-/// Bytes of a part, and parts on their way at once.
+/// Size of a multipart upload's parts in bytes, and number of parts in flight.
 const PART: usize = 8 << 20;
 const PARTS: usize = 6;
 
-/// A client of this endpoint and its bucket.
+/// Creates an S3 client for the benchmark bucket on a local port.
 pub(super) fn client(port: u16, region: &str, (id, secret): (&str, &str)) -> Result<Arc<AmazonS3>> {
     let builder = AmazonS3Builder::new()
         .with_endpoint(format!("http://127.0.0.1:{port}"))
@@ -28,15 +28,15 @@ pub(super) fn client(port: u16, region: &str, (id, secret): (&str, &str)) -> Res
         .with_bucket_name(BUCKET)
         .with_access_key_id(id)
         .with_secret_access_key(secret)
-        // Else each byte is hashed once more, for a signature that TLS makes needless.
+        // Avoid hashing every byte again for a payload signature, which TLS would make unnecessary.
         .with_unsigned_payload(true);
     Ok(Arc::new(builder.build()?))
 }
 
-/// Small files, then a large one.
+/// Measures small files, then one large file.
 pub(super) async fn run(clients: &[Arc<AmazonS3>], name: &str, report: &mut Report) -> Result<()> {
     debug_assert_eq!(clients.len(), CLIENTS);
-    // Its gateway may start later than all else.
+    // The S3 gateway may start later than the other components.
     super::until(|| put(clients[0].clone(), "ready".into())).await?;
     super::add(report, name, &small::measure(clients, put, get).await?);
     let (store, large) = (&clients[0], Path::from("large"));

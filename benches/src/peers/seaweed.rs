@@ -1,4 +1,5 @@
-//! SeaweedFS: a master, three volume servers and a filer with S3; and its own HTTP beside that.
+//! Benchmarks SeaweedFS (a master, three volume servers and a filer) through S3 and through its native HTTP
+//! API.
 
 use std::collections::HashMap;
 use std::io::Write;
@@ -13,7 +14,7 @@ use super::{Processes, add, ports, s3, until, version};
 use crate::report::Report;
 use crate::small::{self, CLIENTS, SIZE};
 
-/// Copies on two more servers of the rack: three in all.
+/// Replication setting: copies on two more servers in the same rack, three in total.
 const COPIES: &str = "002";
 
 pub(super) async fn run(weed: &Path, folder: &Path, fsync: bool, report: &mut Report) -> Result<()> {
@@ -26,7 +27,7 @@ pub(super) async fn run(weed: &Path, folder: &Path, fsync: bool, report: &mut Re
         std::fs::create_dir_all(&home)?;
         let mut command = Command::new(weed);
         command.arg(role.split('-').next().unwrap_or(role)).args(arguments).current_dir(&home);
-        // The gateway has no address of its own, only one to bind.
+        // The S3 gateway takes only a bind address, not `-ip`.
         let address = if role == "s3" { "-ip.bind=127.0.0.1" } else { "-ip=127.0.0.1" };
         processes.start(command.arg(address), &folder.join(format!("{role}.log")))
     };
@@ -110,13 +111,13 @@ fn run_in_shell(weed: &Path, master: &str, command: &str) -> Result<()> {
     Ok(())
 }
 
-/// A client of its own HTTP: the master names a place, the file goes there.
+/// A client for the native HTTP API: the master assigns a URL, and the file is uploaded to it.
 #[derive(Clone)]
 struct Own {
     master: u16,
     fsync: bool,
     client: Client,
-    /// Where each file went.
+    /// URL of each uploaded file, by name.
     files: Arc<Mutex<HashMap<String, String>>>,
 }
 
