@@ -171,8 +171,8 @@ impl RawConfig {
     /// The text of a new configuration.
     pub fn to_text(&self) -> Result<String, ConfigError> {
         let head = [
-            "A validator. Other keys have their defaults: docs/configuration.md.",
-            "`wmall validator check-config` says if the file is good.",
+            "Validator configuration. Omitted settings have their defaults: see docs/configuration.md.",
+            "Run `wmall validator check-config` to validate this file.",
         ];
         config::to_text(self, &head, &[])
     }
@@ -180,18 +180,19 @@ impl RawConfig {
     /// Checks that the values go together.
     pub fn validate(self) -> Result<Config, String> {
         if self.pool_transactions == 0 {
-            return Err("`pool_transactions` is 0; no transaction would be taken".into());
+            return Err("`pool_transactions` is 0, so every transaction would be rejected".into());
         }
         let mut dialled = self.advertise.iter().chain(self.moved.iter().map(|moved| &moved.address));
         if let Some(address) = dialled.find(|address| !address.can_be_dialled()) {
             return Err(format!(
-                "no validator reaches {address}; `advertise` and `moved` take the address that others use"
+                "no validator can connect to {address}; `advertise` and `moved` need an address that other \
+                 validators can reach"
             ));
         }
         match &self.rpc {
             Some(rpc) if !rpc.listen.ip().is_loopback() && rpc.access.is_none() => Err(format!(
-                "`rpc.listen` is {}, which others reach; `[rpc.access]` says who may use it \
-                 (docs/configuration.md)",
+                "`rpc.listen` is {}, which is not a loopback address; add `[rpc.access]` to control who \
+                 may connect (docs/configuration.md)",
                 rpc.listen
             )),
             _ => Ok(Config { raw: self }),

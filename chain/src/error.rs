@@ -30,7 +30,7 @@ pub enum RunError {
     #[error("{0}")]
     Folders(String),
     /// The socket by which an operator commands the process.
-    #[error("the control socket in the data folder can't be opened: {0}")]
+    #[error("cannot open the control socket in the data directory: {0}")]
     Control(std::io::Error),
     /// There is no snapshot, for this reason.
     #[error("{0}")]
@@ -39,7 +39,7 @@ pub enum RunError {
     #[error("cannot resume: {0}")]
     Resume(String),
     /// A log can't be opened.
-    #[error("the log of {log} can't be opened: {source}")]
+    #[error("cannot open the `{log}` log: {source}")]
     Log {
         /// Its name.
         log: &'static str,
@@ -47,7 +47,7 @@ pub enum RunError {
         source: OpenError,
     },
     /// A write to a log failed: nothing is promised any more.
-    #[error("a write to the log of {log} failed: {why}")]
+    #[error("cannot write to the `{log}` log: {why}")]
     Write {
         /// Its name.
         log: &'static str,
@@ -83,16 +83,16 @@ pub enum RunError {
         source: std::io::Error,
     },
     /// The certificate, the key or the tokens by which users are let in.
-    #[error("users of other machines can't be let in: {0}")]
+    #[error("cannot load the files of `[rpc.access]`: {0}")]
     Access(String),
     /// The configuration names no store for the archive.
-    #[error("blocks of this chain are archived in a store, and `archive` in the configuration names none")]
+    #[error("this chain archives its blocks in a store, but the configuration does not set `archive`")]
     NoStore,
     /// The configuration names a store for nothing.
-    #[error("`archive` in the configuration names a store, and by its genesis this chain has no archive")]
+    #[error("the configuration sets `archive`, but this chain's genesis does not enable an archive")]
     NoArchive,
     /// The configuration of the store's client can't be used.
-    #[error("the archive: {0}")]
+    #[error("cannot load the client configuration for the archive: {0}")]
     Archive(#[from] wmall_runtime::ConfigError),
     /// Another process signs with this key, or this one has forgotten a vote: two voices are worse than none.
     #[error("{0}")]
@@ -101,7 +101,7 @@ pub enum RunError {
     #[error("{}; {}", .0.reason, .0.hint)]
     OtherRelease(wmall_proto::RpcError),
     /// A part of the process has ended.
-    #[error("{0} has ended early")]
+    #[error("{0} failed to start or stopped unexpectedly")]
     Ended(&'static str),
 }
 
@@ -110,22 +110,24 @@ impl RunError {
     pub fn hint(&self) -> Option<&'static str> {
         match self {
             Self::TwoVoices(_) => Some(
-                "stop the other process, or run `wmall validator init --rejoin` here: the validator then stays silent \
-                 until an epoch in which its old votes count for nothing",
+                "stop the other process, or run `wmall validator init --rejoin` here; the validator then \
+                 does not vote until a new epoch has voided its old votes",
             ),
             Self::Write { .. } => Some(
-                "look at the disk and at the room on its volume, and start the validator again: all that it has promised \
-                 is in its logs",
+                "check the disk and its free space, then restart the validator; every vote that it has \
+                 sent is safe in its logs",
             ),
             Self::NoStore => Some(
-                "an operator of the store makes a token (`wmall node token create --role validator`), and \
-                 `wmall user init --join TOKEN --dir store` writes store/client.toml",
+                "ask an operator of the store for a token (`wmall node token create --role validator`), \
+                 run `wmall user init --join TOKEN --dir store`, and set `archive` to store/client.toml",
             ),
             Self::Resume(_) => Some(
                 "start all validators, wait until `wmall chain status` shows the same final height for each, stop \
                  them, and pass that height; see CHAIN_STOPPED and CHAIN_FORKED in docs/runbook.md",
             ),
-            Self::Folders(_) => Some("`wmall validator init` makes the folder of a new validator"),
+            Self::Folders(_) => {
+                Some("if this is a new validator, create its data directory with `wmall validator init`")
+            }
             _ => None,
         }
     }

@@ -180,7 +180,8 @@ pub(crate) fn adopt(votes: &mut VoteLog, state: &LedgerState) -> Result<(), RunE
         records.push(Record::Epoch { set, base, ended: Some(end.certificate), rejoins: false });
     }
     if last != stable.checkpoint.epoch {
-        let why = "the state lacks the end of an epoch; `wmall validator init --rejoin` begins anew";
+        let why = "the state lacks the last checkpoint of an epoch; run `wmall validator init --rejoin` to \
+             recover";
         return Err(RunError::Folders(why.into()));
     }
     records.push(Record::Stable(stable.certificate.clone()));

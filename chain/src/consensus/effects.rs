@@ -50,10 +50,10 @@ impl Engine {
                 self.tell_evidence()?;
             }
             Output::Diverged { sequence, ours, theirs } => {
-                tracing::error!(%sequence, %ours, %theirs, "a quorum has another state; this validator votes no more");
+                tracing::error!(%sequence, %ours, %theirs, "the local state differs from a quorum's; this validator has stopped voting");
             }
             Output::Epoch(set) => {
-                tracing::info!(epoch = %set.epoch(), validators = set.size(), "an epoch has begun");
+                tracing::info!(epoch = %set.epoch(), validators = set.size(), "started a new epoch");
                 self.parts.metrics.seats(set.size());
                 let mut sets = (*self.parts.peers.rules().sets()).clone();
                 sets.insert(set);
@@ -138,7 +138,7 @@ impl Engine {
         self.bounds = BatchBounds::new(parameters.max_batches as usize, ledger.config.window(), &durable);
         let signer = (key.public(), Box::new(key.signer()) as Box<_>);
         self.replica = Rbft::new(ledger.chain, parameters.config(), signer, durable)?;
-        tracing::info!(height = %self.replica.executed(), %epoch, "consensus goes on from a state that was fetched");
+        tracing::info!(height = %self.replica.executed(), %epoch, "restarted consensus from a fetched state");
         (self.outbox, self.begun, self.parameters_of) = (Outbox::default(), Instant::now(), epoch);
         (self.written, self.durable, self.syncing, self.to_sync) = (0, 0, None, None);
         self.records.clear();

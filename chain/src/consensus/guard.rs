@@ -9,9 +9,9 @@ use wmall_rbft::{
 /// A promise that this validator has given, and its log does not have.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Foreign {
-    #[error("this validator has voted at block {} in view {}", .0.sequence, .0.view)]
+    #[error("this validator voted on block {} in view {}", .0.sequence, .0.view)]
     Vote(Vote),
-    #[error("this validator has given up the views below {0}")]
+    #[error("this validator requested a change to view {0}")]
     View(View),
 }
 

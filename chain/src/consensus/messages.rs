@@ -34,8 +34,8 @@ impl Engine {
                 let key = self.parts.key.public();
                 if let Some(promise) = foreign_promise(self.parts.votes.durable(), &key, verified.message()) {
                     return Err(RunError::TwoVoices(format!(
-                        "{promise}, and its log does not know it: the log was put back to an older copy, or another \
-                         process has this key"
+                        "{promise}, but its vote log has no record of that: the log was restored from an \
+                         older copy, or another process is using its key"
                     )));
                 }
                 self.step(Input::Message(*verified));
@@ -47,7 +47,7 @@ impl Engine {
                 }
             }
             PeerEvent::OwnKey(from) => {
-                let why = format!("another process, at {from}, has this validator's key");
+                let why = format!("another process at {from} is using this validator's key");
                 return Err(RunError::TwoVoices(why));
             }
             PeerEvent::Twin(peer) => return self.named_twin(peer),

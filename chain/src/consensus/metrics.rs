@@ -34,31 +34,33 @@ impl EngineMetrics {
         Ok(Self {
             views: metrics.counters(
                 "wmall_chain_view_changes_total",
-                "Views that this validator has asked for, by the reason.",
+                "View changes that this validator has requested, by cause.",
                 "cause",
                 &ViewCause::ALL.map(ViewCause::as_str),
             )?,
             commits: metrics.counters(
                 "wmall_chain_commits_heard_total",
-                "Votes for blocks that came from each seat: one that votes falls behind no other.",
+                "Commit votes received, by validator index. The count of a validator that is not voting \
+                 falls behind.",
                 "seat",
                 &[],
             )?,
             refused: metrics.counters(
                 "wmall_chain_refused_messages_total",
-                "Batches and votes that came from each seat and were malformed or wrongly signed.",
+                "Messages rejected as malformed or badly signed, by the sender's validator index.",
                 "seat",
                 &[],
             )?,
             skipped: metrics.counters(
                 "wmall_chain_skipped_transactions_total",
-                "Transactions in the batches of each seat that blocks have passed over for good.",
+                "Transactions that blocks skipped permanently, by the index of the validator that batched \
+                 them.",
                 "seat",
                 &[],
             )?,
             phases: metrics.times(
                 "wmall_chain_phase_seconds",
-                "Time of a block's phases: to order it, to execute it, to make it final.",
+                "Time that a block spends in each phase: order, execute and finalize.",
                 "phase",
                 &[ORDER, EXECUTE, FINALIZE],
             )?,

@@ -236,7 +236,7 @@ impl Engine {
                 },
                 Some(event) = events.heard.batches.recv(), if self.storing < MOST_STORING => self.heard(event)?,
                 Some(event) = events.heard.followers.recv() => self.heard(event)?,
-                else => return Err(RunError::Ended("a part of the validator")),
+                else => return Err(RunError::Ended("a component of the validator")),
             }
             // One sync covers all that has come meanwhile.
             for _ in 0..AT_ONCE {

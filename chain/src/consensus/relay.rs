@@ -20,11 +20,11 @@ pub(crate) async fn relay(peers: Arc<Peers>, transactions: Vec<Transaction>) -> 
         for peer in peers.connected() {
             match peers.ask(&peer, &request).await {
                 Ok(Response::Submitted(again)) if again.iter().all(|waits| *waits) => {
-                    tracing::debug!("a validator has no room for transactions")
+                    tracing::debug!("a validator cannot accept relayed transactions now")
                 }
                 Ok(Response::Submitted(again)) if again.len() == transactions.len() => return Some(again),
-                Ok(_) => tracing::debug!("a validator has not said which transactions it takes"),
-                Err(why) => tracing::debug!(why, "a validator does not take transactions"),
+                Ok(_) => tracing::debug!("a validator sent an invalid response to relayed transactions"),
+                Err(why) => tracing::debug!(why, "failed to relay transactions to a validator"),
             }
         }
         None

@@ -67,7 +67,7 @@ impl Engine {
     fn check_rejoining(&self, change: Option<&SetChange>) -> Result<(), RunError> {
         let own = self.parts.key.public();
         if change.is_some_and(|change| change.rejoins(&own)) && self.parts.votes.durable().amnesia.is_none() {
-            let why = "another process with this validator's key has lost its votes, and rejoins the chain";
+            let why = "another process with this validator's key has lost its vote log and rejoins the chain";
             return Err(RunError::TwoVoices(why.into()));
         }
         Ok(())
@@ -123,7 +123,7 @@ impl Engine {
         }
         if let Err(why) = outcome {
             // Consensus asks again.
-            tracing::info!(checkpoint = %certificate.vote.sequence, why, "failed to bring the state up to date");
+            tracing::info!(checkpoint = %certificate.vote.sequence, why, "failed to catch up");
             return Ok(());
         }
         self.take_parameters()?;

@@ -87,8 +87,9 @@ impl Extender {
             Ok::<Opened, wmall_ledger::Malformed>((batch.origin, read_batch(&batch.payload)?))
         };
         let opened = block.batches.iter().map(open).collect::<Result<Vec<_>, _>>();
-        let opened =
-            opened.map_err(|e| RunError::Folders(format!("block {}: {e}", block.header.sequence)))?;
+        let opened = opened.map_err(|e| {
+            RunError::Folders(format!("cannot decode a batch of block {}: {e}", block.header.sequence))
+        })?;
         let wanted = block.header.hash();
         let mut added = self.add_block(&proposal, opened, block.batches, Some(wanted))?;
         added.block.is_fetched = true;
@@ -123,8 +124,10 @@ impl Extender {
             (block, executed)
         };
         if wanted.is_some_and(|wanted| wanted != header.hash()) {
-            let why =
-                format!("block {} leads elsewhere here than at a quorum of validators", header.sequence);
+            let why = format!(
+                "the local result of block {} differs from the one that a quorum certified",
+                header.sequence
+            );
             return Err(RunError::Folders(why));
         }
         let (mut lanes, mut skipped, mut receipts) = (Vec::new(), Vec::new(), Vec::new());

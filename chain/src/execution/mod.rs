@@ -184,7 +184,9 @@ impl Worker {
         let (sequence, next) =
             (committed.proposal.sequence, self.extender.ledger.state().head().sequence.next());
         if sequence > next {
-            return Err(RunError::Folders(format!("block {next} is missing before block {sequence}")));
+            return Err(RunError::Folders(format!(
+                "cannot execute block {sequence}: block {next} is missing"
+            )));
         }
         // A state that was fetched may have overtaken it.
         if sequence < next {
@@ -193,7 +195,7 @@ impl Worker {
         let (mut opened, mut stored) = (Vec::new(), Vec::new());
         for digest in &committed.proposal.batches {
             // The next start forgets a batch that can't be read, and fetches it from the others.
-            let unreadable = || RunError::Folders(format!("a batch of block {sequence} can't be read"));
+            let unreadable = || RunError::Folders(format!("cannot read a batch of block {sequence}"));
             let held = self.batches.get(digest).ok_or_else(unreadable)?;
             let HeldBatch { batch, transactions } = Arc::unwrap_or_clone(held);
             opened.push((batch.origin, transactions));
@@ -211,11 +213,11 @@ impl Worker {
     ) -> Result<(), RunError> {
         let (ledger, snapshots) = (self.extender.ledger.clone(), self.extender.ledger.snapshots.clone());
         if snapshots.is_taking() {
-            done(Err("a snapshot is being taken already".into()));
+            done(Err("a snapshot is already in progress".into()));
             return Ok(());
         }
         let Some(frozen) = ledger.state().freeze()? else {
-            done(Err("no quorum has signed a state of this chain yet".into()));
+            done(Err("the chain has no certified checkpoint yet".into()));
             return Ok(());
         };
         let height = frozen.checkpoint.checkpoint.sequence;
@@ -230,7 +232,7 @@ impl Worker {
             done(taken.as_ref().map(|()| height).map_err(ToString::to_string));
             taken
         });
-        taking.map_err(|_| RunError::Ended("taking a snapshot"))
+        taking.map_err(|_| RunError::Ended("the snapshot thread"))
     }
 
     /// Executes blocks of peers. Users' transactions that were passed over in them wait again.

@@ -45,7 +45,7 @@ impl Mempool {
     pub(crate) fn submit<B: AsRef<[u8]>>(&self, transactions: &[B], source: &Source) -> Vec<Submitted> {
         let unavailable = |why| vec![refused(None, RefusalCode::Unavailable, why); transactions.len()];
         if self.consensus.is_diverged(&self.ledger) {
-            return unavailable("this validator's state is not that of the others");
+            return unavailable("this validator's state has diverged from the other validators'");
         }
         if !self.has_disk_space() {
             return unavailable("the validator's disk is nearly full");
@@ -108,8 +108,8 @@ impl Mempool {
         let next_block = now.0.max(self.clock.now().0);
         if end < now.0 || end > next_block + MAX_VALID_MS {
             let why = format!(
-                "its expiry time must be within a day after the chain's time, but is {} s from it; check the \
-                 clocks and `wmall health`",
+                "the transaction must expire within a day after the chain's time, but its expiry is {} s \
+                 from that time; check the clocks and `wmall health`",
                 (i128::from(end) - i128::from(next_block)) / 1000
             );
             return refused(shown, RefusalCode::NotValidNow, why);

@@ -27,13 +27,13 @@ const MOST_BYTES: usize = 64 << 20;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Refused {
     /// The pool has no room.
-    #[error("the pool is full")]
+    #[error("the mempool is full")]
     Full,
     /// Those who show one token have half of it.
-    #[error("half of the pool has come with this token")]
+    #[error("transactions sent with this token already fill half of the mempool")]
     TooMany,
     /// Its nonce was used, or another transaction waits with it.
-    #[error("nonce {nonce} is used; the lane's next one is {next}")]
+    #[error("nonce {nonce} is already used; the lane's next nonce is {next}")]
     Used {
         /// Its nonce.
         nonce: u64,
@@ -41,7 +41,7 @@ pub(crate) enum Refused {
         next: u64,
     },
     /// Too many before it are missing.
-    #[error("nonce {nonce} is more than {AHEAD} ahead of the lane's next one, {next}")]
+    #[error("nonce {nonce} is {AHEAD} or more ahead of the lane's next nonce, {next}")]
     TooFarAhead {
         /// Its nonce.
         nonce: u64,

@@ -23,7 +23,7 @@ pub(crate) enum Dropped {
     Expired,
     #[error("another transaction used its nonce")]
     Replaced,
-    #[error("the pool was full, and it was waiting for an earlier nonce")]
+    #[error("it was evicted from the full mempool while waiting for an earlier nonce")]
     Evicted,
     #[error("{0}")]
     Skipped(Skipped),

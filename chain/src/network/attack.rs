@@ -26,7 +26,7 @@ pub async fn attack(
 ) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
     let chain = genesis.id();
     let set = ValidatorSet::new(Epoch(0), genesis.validators.iter().map(|v| v.key).collect())?;
-    let seat = set.seat_of(&key.public()).ok_or("the key has no seat")?;
+    let seat = set.seat_of(&key.public()).ok_or("the key is not in the genesis validator set")?;
     let vote = |digest: u8| {
         let (kind, digest) = (VoteKind::Commit, Digest([digest; 32]));
         let vote = Vote { epoch: Epoch(0), kind, view: View(0), sequence: Sequence(8), digest };

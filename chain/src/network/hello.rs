@@ -51,7 +51,7 @@ fn signed(connection: &Connection, end: End, hello: &Hello) -> Result<[u8; 32], 
     let mut derived = [0u8; 32];
     let exported =
         connection.export_keying_material(&mut derived, b"EXPERIMENTAL wmall validator", &[end as u8]);
-    exported.map_err(|_| "TLS derives nothing")?;
+    exported.map_err(|_| "cannot export keying material from the TLS session")?;
     let content = encode(&(derived, hello.chain, hello.key, hello.process));
     Ok(blake3::derive_key("wmall 2026 validator hello v1", &content))
 }
@@ -68,10 +68,10 @@ impl Introduction {
         let bytes = read_frame(stream, MAX_HELLO).await.map_err(|e| e.to_string())?;
         let hello: Hello = decode(&bytes).map_err(|e| e.to_string())?;
         if hello.chain != self.chain.0.0 {
-            return Err("the peer is of another chain".into());
+            return Err("the peer belongs to a different chain".into());
         }
         if !Zip215.check(&hello.key, &signed(connection, end, &hello)?, &hello.signature) {
-            return Err("the peer does not have the key that it shows".into());
+            return Err("the peer's handshake signature does not match its key".into());
         }
         Ok(Peer { key: hello.key, process: hello.process })
     }
@@ -83,7 +83,7 @@ impl Introduction {
             self.say(connection, End::Dialer, &mut send).await?;
             self.hear(connection, End::Acceptor, &mut receive).await
         };
-        tokio::time::timeout(LIMIT, talk).await.map_err(|_| "no introduction in time")?
+        tokio::time::timeout(LIMIT, talk).await.map_err(|_| "the handshake timed out")?
     }
 
     /// Answers on the accepting end, and returns who dialled.
@@ -94,6 +94,6 @@ impl Introduction {
             self.say(connection, End::Acceptor, &mut send).await?;
             Ok(peer)
         };
-        tokio::time::timeout(LIMIT, talk).await.map_err(|_| "no introduction in time")?
+        tokio::time::timeout(LIMIT, talk).await.map_err(|_| "the handshake timed out")?
     }
 }

@@ -24,7 +24,7 @@ async fn a_hostile_validator_changes_nothing_and_is_noted() {
     }
     let (client, topic) = (chain.client(0).await, Subject::Topic("equivocation".into()));
     let noted = client.history(topic, PlaceView::default(), 10).await.unwrap().entries;
-    assert!(!noted.is_empty(), "two votes for one place are not on the chain");
+    assert!(!noted.is_empty(), "the double vote was not recorded on the chain");
     attack.abort();
     for i in 0..3 {
         chain.stop(i).await;

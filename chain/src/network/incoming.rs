@@ -116,7 +116,7 @@ impl Peers {
                 // A peer that sends what is no good is cut off.
                 Some(ended) = tasks.join_next() => {
                     let Ok(Err::<(), String>(why)) = ended else { continue };
-                    tracing::warn!(from = %connection.remote_address(), why, "a validator is cut off");
+                    tracing::warn!(from = %connection.remote_address(), why, "disconnecting a peer that sent invalid data");
                     return;
                 }
             }
@@ -132,7 +132,7 @@ impl Peers {
         if stream.read_exact(&mut class).await.is_err() {
             return Ok(());
         }
-        let class = Class::of(class[0]).ok_or("a stream of an unknown class")?;
+        let class = Class::of(class[0]).ok_or("unknown stream class")?;
         // Bytes of this stream that may wait for the engine. One message may be longer.
         let window = self.socket.window() as usize;
         let (mut rejected, room) = (0, Arc::new(Semaphore::new(window)));
@@ -156,7 +156,7 @@ impl Peers {
                 Ok(heard) => heard,
                 Err(why) => {
                     rejected += 1;
-                    tracing::debug!(why, "a message is refused");
+                    tracing::debug!(why, "rejected a message from a peer");
                     if rejected > MOST_REJECTED {
                         return Err(why);
                     }
@@ -198,7 +198,7 @@ fn check(
     let message = Message::decode(bytes).map_err(|e| e.to_string())?;
     // Among votes a batch would overtake them, and pass the bound of what is on its way to the disk.
     if matches!(message, Message::Batch(_)) != (class == Class::Batches) {
-        return Err("a message on a stream of another class".into());
+        return Err("the message was sent on a stream of another class".into());
     }
     let sets = handles.rules.sets();
     let rules = Rules {
@@ -217,7 +217,7 @@ fn check(
         // A block must stay short enough to be written down, whichever validators made its batches.
         let max = handles.rules.max_batch_bytes();
         if batch.payload.len() > max {
-            return Err(format!("a batch of {} bytes, where {max} are the most", batch.payload.len()));
+            return Err(format!("the batch has {} bytes, but the limit is {max}", batch.payload.len()));
         }
         // One that is on disk was checked when it came first; it may come from several peers.
         if !handles.batches.has(&digest) {

@@ -99,7 +99,7 @@ impl Link {
                 let connection = match self.dial(&socket, address, &own).await {
                     Ok(connection) => connection,
                     Err(why) => {
-                        tracing::debug!(%address, why, "a validator is not reached");
+                        tracing::debug!(%address, why, "cannot connect to a validator");
                         continue;
                     }
                 };
@@ -122,16 +122,16 @@ impl Link {
             self.refused_as_twin.notify_one();
         } else if closed.error_code == NOT_ALLOWED {
             let validator = wmall_chain_api::Hex(self.key);
-            tracing::warn!(%validator, "a validator rejects this node; its operator must add this node's key to `followers.allow`");
+            tracing::warn!(%validator, "a validator rejected this node; its operator must add this node's key to \
+                 `followers.allow`");
         }
     }
 
     async fn dial(&self, socket: &Socket, address: &str, own: &Introduction) -> Result<Connection, String> {
         let _frame = Frame::enter("dialling");
         let resolving = tokio::time::timeout(DIAL_TIMEOUT, tokio::net::lookup_host(address)).await;
-        let resolved =
-            resolving.map_err(|_| "its name is not resolved in time")?.map_err(|e| e.to_string())?;
-        let mut last = format!("{address} leads to no address");
+        let resolved = resolving.map_err(|_| "name resolution timed out")?.map_err(|e| e.to_string())?;
+        let mut last = format!("{address} does not resolve to an IP address");
         for at in Vec::from_iter(resolved) {
             let connecting = match socket.connect(at) {
                 Ok(connecting) => connecting,
@@ -146,11 +146,11 @@ impl Link {
                     peer.map(|peer| (connection, peer))
                 }
                 Ok(Err(error)) => Err(error.to_string()),
-                Err(_) => Err("no answer in time".into()),
+                Err(_) => Err("the connection attempt timed out".into()),
             };
             match connected {
                 Ok((connection, peer)) if peer.key == self.key => return Ok(connection),
-                Ok(_) => last = "another validator answers there".into(),
+                Ok(_) => last = "a peer with a different key is listening at this address".into(),
                 Err(why) => last = why,
             }
         }

@@ -269,7 +269,7 @@ impl Peers {
             let stream = connection.open_bi().await.map_err(|e| e.to_string())?;
             ask(stream, request).await.map_err(|e| e.to_string())
         };
-        tokio::time::timeout(REQUEST_TIMEOUT, asked).await.map_err(|_| "no answer in time")?
+        tokio::time::timeout(REQUEST_TIMEOUT, asked).await.map_err(|_| "the request timed out")?
     }
 
     /// Answers until the endpoint is closed.
@@ -285,7 +285,7 @@ impl Peers {
                 match introduced {
                     Ok(peer) => this.read_from(&connection, peer).await,
                     Err(why) => {
-                        tracing::debug!(from = %connection.remote_address(), why, "a peer is refused")
+                        tracing::debug!(from = %connection.remote_address(), why, "peer handshake failed")
                     }
                 }
                 connection.close(REFUSED, b"");

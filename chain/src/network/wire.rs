@@ -97,7 +97,7 @@ pub(crate) enum Response {
 #[derive(Debug, thiserror::Error)]
 pub(super) enum FrameError {
     /// The stream ended or broke.
-    #[error("the stream ended")]
+    #[error("the stream was closed")]
     Ended,
     /// It is longer than it may be, or makes no sense.
     #[error("malformed frame: {0}")]
@@ -118,7 +118,7 @@ pub(super) async fn read_frame(stream: &mut RecvStream, max: usize) -> Result<Ve
     stream.read_exact(&mut length).await.map_err(|_| FrameError::Ended)?;
     let length = u32::from_le_bytes(length) as usize;
     if length > max {
-        return Err(FrameError::Malformed(format!("{length} bytes, where {max} are the most")));
+        return Err(FrameError::Malformed(format!("it has {length} bytes, but the limit is {max}")));
     }
     let mut bytes = Vec::with_capacity(length.min(FIRST_ROOM));
     while bytes.len() < length {

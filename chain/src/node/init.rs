@@ -32,7 +32,7 @@ pub enum InitError {
     #[error(transparent)]
     Key(#[from] FileError),
     /// There is one already.
-    #[error("{0} belongs to a validator already")]
+    #[error("{0} is already initialised as a validator's data directory")]
     Exists(String),
     /// The system's error.
     #[error("{path}: {source}")]
@@ -113,15 +113,18 @@ impl Born {
     pub(crate) fn read(directory: &Path, key: &KeyFile, chain: &ChainId) -> Result<Self, RunError> {
         let shown = directory.display();
         let text = fs::read(directory.join(BORN))
-            .map_err(|e| RunError::Folders(format!("{shown} is not the folder of a validator: {e}")))?;
+            .map_err(|e| RunError::Folders(format!("{shown} is not a validator's data directory: {e}")))?;
         let born: Self = serde_json::from_slice(&text)
-            .map_err(|e| RunError::Folders(format!("{shown}/{BORN} makes no sense: {e}")))?;
+            .map_err(|e| RunError::Folders(format!("cannot parse {shown}/{BORN}: {e}")))?;
         if born.key != Hex(key.public()) {
-            return Err(RunError::Folders(format!("{shown} belongs to the validator {}", born.key)));
+            return Err(RunError::Folders(format!(
+                "{shown} belongs to a different validator, with key {}",
+                born.key
+            )));
         }
         match born.chain {
             Some(known) if known != Hex::from(chain.0) => Err(RunError::Folders(format!(
-                "{shown} belongs to the chain {known}, and the genesis is another's"
+                "{shown} belongs to chain {known}, but the genesis is for a different chain"
             ))),
             _ => Ok(born),
         }

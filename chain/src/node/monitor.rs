@@ -42,9 +42,9 @@ fn problems(status: &StatusView, lacks_quorum: bool) -> [Problem; 7] {
         let (connected, size, quorum) = (status.connected, status.validators, status.quorum());
         Some(format!("{connected} of {size} validators are connected, and a quorum is {quorum}"))
     } else if status.state == "waiting" {
-        Some("it waits for the archive".into())
+        Some("it is waiting for the archive".into())
     } else {
-        status.is_stalled().then(|| format!("no block has followed block {} for 30 s", status.height))
+        status.is_stalled().then(|| format!("no new block since block {} for 30 s", status.height))
     };
     let free = |is: fn(&wmall_chain_api::DiskView) -> bool| {
         status.disk.filter(is).map(|disk| format!("{} MiB are free", disk.free_bytes >> 20))
@@ -57,8 +57,8 @@ fn problems(status: &StatusView, lacks_quorum: bool) -> [Problem; 7] {
         ("the disk is nearly full; transactions are rejected", free(|disk| disk.full)),
         ("disk space is low; no snapshots are taken", free(|disk| disk.low)),
         ("the chain's time is ahead of the wall clock", ahead),
-        ("this validator waits for its turn to rejoin", wait.map(|ms| format!("{} s left", ms / 1000))),
+        ("this validator is waiting for its turn to rejoin", wait.map(|ms| format!("{} s left", ms / 1000))),
         ("the archive has a gap", archive.gap),
-        ("the archive is too weak; blocks are not pruned", archive.weakness),
+        ("the archive is not durable enough; blocks are not pruned", archive.weakness),
     ]
 }

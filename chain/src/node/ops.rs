@@ -16,31 +16,41 @@ type Reading = fn(&StatusView) -> u64;
 
 /// Gauges that show a value of the status: name, help, value.
 const GAUGES: [(&str, &str, Reading); 23] = [
-    ("wmall_chain_height", "The last executed block.", |s| s.height),
-    ("wmall_chain_final_height", "The last block under a stable checkpoint.", |s| s.final_height),
-    ("wmall_chain_persisted_height", "Up to which block the chain is archived.", |s| s.persisted_height),
-    ("wmall_chain_first_block", "The first block in the validator's own log.", |s| s.first_block),
-    ("wmall_chain_view", "The view of consensus.", |s| s.view),
-    ("wmall_chain_epoch", "The epoch of the validators.", |s| s.epoch),
-    ("wmall_chain_validators", "Validators of the epoch.", |s| s.validators),
-    ("wmall_chain_validators_connected", "Validators that are connected, with this one.", |s| s.connected),
-    ("wmall_chain_quorum", "Validators that have to vote for a block.", StatusView::quorum),
-    ("wmall_chain_abstains", "1 if the validator has a seat and must not vote.", |s| u64::from(s.abstains())),
+    ("wmall_chain_height", "Height of the last executed block.", |s| s.height),
+    ("wmall_chain_final_height", "Height of the last block covered by a stable checkpoint.", |s| {
+        s.final_height
+    }),
+    ("wmall_chain_persisted_height", "Height up to which the chain is archived.", |s| s.persisted_height),
+    ("wmall_chain_first_block", "Height of the oldest block in the validator's block log.", |s| {
+        s.first_block
+    }),
+    ("wmall_chain_view", "Current consensus view number.", |s| s.view),
+    ("wmall_chain_epoch", "Current epoch number.", |s| s.epoch),
+    ("wmall_chain_validators", "Number of validators in the current epoch.", |s| s.validators),
+    ("wmall_chain_validators_connected", "Number of connected validators, including this one.", |s| {
+        s.connected
+    }),
+    ("wmall_chain_quorum", "Number of votes needed to commit a block.", StatusView::quorum),
+    ("wmall_chain_abstains", "1 if the validator is in the validator set but must not vote.", |s| {
+        u64::from(s.abstains())
+    }),
     ("wmall_chain_active", "1 if the validator takes part in consensus.", |s| u64::from(s.state == "active")),
-    ("wmall_chain_waiting_for_archive", "1 if the chain waits for its archive.", |s| {
+    ("wmall_chain_waiting_for_archive", "1 if the chain is paused until the archive catches up.", |s| {
         u64::from(s.state == "waiting")
     }),
-    ("wmall_chain_diverged", "1 if a quorum has another state than the validator.", |s| {
-        u64::from(s.state == "diverged")
-    }),
-    ("wmall_chain_pool_transactions", "Transactions in the pool.", |s| s.pool),
+    (
+        "wmall_chain_diverged",
+        "1 if the validator's state differs from the one that a quorum certified.",
+        |s| u64::from(s.state == "diverged"),
+    ),
+    ("wmall_chain_pool_transactions", "Number of transactions waiting in the mempool.", |s| s.pool),
     ("wmall_chain_disk_free_bytes", "Free bytes on the volume of the data directory.", |s| {
         s.disk.map_or(0, |disk| disk.free_bytes)
     }),
     ("wmall_chain_time_ahead_seconds", "How far the last block's time is ahead of the wall clock.", |s| {
         s.chain_time_ahead_ms / 1000
     }),
-    ("wmall_chain_rejoining", "1 if the validator has lost its votes and has not rejoined.", |s| {
+    ("wmall_chain_rejoining", "1 if the validator has lost its vote log and has not rejoined yet.", |s| {
         s.rejoin.is_some().into()
     }),
     ("wmall_chain_rejoin_wait_seconds", "Time until the validator may ask to rejoin.", |s| {
@@ -53,9 +63,11 @@ const GAUGES: [(&str, &str, Reading); 23] = [
     ("wmall_chain_archive_gap", "1 if archived files are missing from the store.", |s| {
         s.archive.as_ref().is_some_and(|archive| archive.gap.is_some()).into()
     }),
-    ("wmall_chain_archive_weak", "1 if the archive is too weak for the validator to prune.", |s| {
-        s.archive.as_ref().is_some_and(|archive| archive.weakness.is_some()).into()
-    }),
+    (
+        "wmall_chain_archive_weak",
+        "1 if the archive is not durable enough for the validator to prune blocks.",
+        |s| s.archive.as_ref().is_some_and(|archive| archive.weakness.is_some()).into(),
+    ),
     ("wmall_chain_followers_open", "1 if any peer that has the genesis may follow the chain.", |s| {
         s.followers_open.into()
     }),
@@ -85,12 +97,15 @@ impl ValidatorOps {
             gauges: gauges.collect::<Result<_, MetricsError>>()?,
             clock: metrics.ratio(
                 "wmall_chain_clock_off_seconds",
-                "Between the validator's clock and the wall clock.",
+                "Absolute difference between the validator's internal clock and the wall clock.",
             )?,
-            ahead: metrics
-                .ratio("wmall_chain_clock_ahead_of_primary_seconds", "When a proposal last came.")?,
+            ahead: metrics.ratio(
+                "wmall_chain_clock_ahead_of_primary_seconds",
+                "How far the validator's clock is ahead of the primary's, from recent proposals. \
+                     Negative if behind.",
+            )?,
             wanted: metrics
-                .gauge("wmall_chain_block_wanted", "1 if transactions wait that a block could execute.")?,
+                .gauge("wmall_chain_block_wanted", "1 if executable transactions are waiting for a block.")?,
             server: ServerMetrics::new(metrics)?,
             store: store.cloned(),
         })
@@ -106,20 +121,20 @@ impl Ops for ValidatorOps {
         let status = self.api.view();
         let degraded = match status.state.as_str() {
             state if !matches!(state, "active" | "waiting" | "changing" | "watching") => {
-                return Readiness::NotReady(format!("it is {state}"));
+                return Readiness::NotReady(format!("the validator's state is `{state}`"));
             }
             _ if status.disk.is_some_and(|disk| disk.full) => {
-                return Readiness::NotReady("its disk is nearly full, and it rejects transactions".into());
+                return Readiness::NotReady("the disk is nearly full, so transactions are rejected".into());
             }
             _ if status.is_clock_off() => {
-                format!("its clock is {} ms ahead of the primary's", status.clock_ahead_ms)
+                format!("the clock is {} ms ahead of the primary's", status.clock_ahead_ms)
             }
             "active" => return Readiness::Ready,
             "waiting" => format!(
-                "it waits for the archive: {}",
-                status.archive_error.as_deref().unwrap_or("it is slow")
+                "the chain is waiting for the archive: {}",
+                status.archive_error.as_deref().unwrap_or("archiving is slow")
             ),
-            state => format!("it is {state}"),
+            state => format!("the validator's state is `{state}`"),
         };
         Readiness::Degraded(degraded)
     }

@@ -54,7 +54,7 @@ pub(crate) async fn run_on(
     // A replay may take a while.
     let opened = tokio::task::spawn_blocking(move || open(&settings, &disks, &own_key, &genesis)).await;
     let Opened { parts, votes, config: parameters, is_closed } =
-        opened.map_err(|_| RunError::Ended("opening the folder"))??;
+        opened.map_err(|_| RunError::Ended("the task that opens the data directory"))??;
     let _ = inside.send(Arc::downgrade(&parts));
 
     let (own, own_events) = mpsc::unbounded_channel();
@@ -160,7 +160,8 @@ fn open_reader(
 ) -> Result<(BlockReader, Option<Arc<Catalog>>), RunError> {
     let Some(store) = store else { return Ok((parts.reader(None), None)) };
     let catalog = Catalog::open(&parts.ledger.directory);
-    let catalog = Arc::new(catalog.map_err(|e| RunError::Folders(format!("the segment catalog: {e}")))?);
+    let catalog =
+        Arc::new(catalog.map_err(|e| RunError::Folders(format!("cannot open the segment catalog: {e}")))?);
     let pruned = ArchiveReader::new(store.clone(), parts.ledger.chain, catalog.clone());
     Ok((parts.reader(Some(Arc::new(pruned))), Some(catalog)))
 }

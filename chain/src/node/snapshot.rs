@@ -36,7 +36,7 @@ fn take_stopped(config: &Config) -> Result<Sequence, RunError> {
     let _lock = FolderLock::acquire(&config.raw.data_dir)?;
     let (key, genesis) = (KeyFile::load(&config.raw.key)?, GenesisFiles::new(&config.raw.genesis).load()?);
     let ledger = open(config, &real_disks(&config.raw.data_dir), &key, &genesis)?.parts.ledger.clone();
-    let none = || RunError::Snapshot("no quorum has signed a state of this chain yet".into());
+    let none = || RunError::Snapshot("the chain has no certified checkpoint yet".into());
     let frozen = ledger.state().freeze()?.ok_or_else(none)?;
     let height = frozen.checkpoint.checkpoint.sequence;
     if ledger.snapshots.at(height).is_none() {
@@ -53,7 +53,7 @@ pub(crate) fn answers(executor: Executor) -> impl Fn(String) -> Answering + Send
         Box::pin(async move {
             match line.as_str() {
                 SNAPSHOT => executor.snapshot().await.map(|height| height.to_string()),
-                _ => Err(format!("a validator has no command {line:?}")),
+                _ => Err(format!("unknown validator command {line:?}")),
             }
         })
     }

@@ -76,7 +76,9 @@ pub(crate) fn open(
     }
     let fresh = born.begin(directory, &chain)?;
     if is_empty && !fresh {
-        tracing::warn!("this validator does not know its old votes; it stays silent until it has rejoined");
+        tracing::warn!(
+            "this validator has no record of its earlier votes; it will not vote until it has rejoined"
+        );
         let nonce = Nonce(u64::from_le_bytes(wmall_runtime::random::bytes()));
         votes.append_and_wait(&[Record::Amnesia(nonce)])?;
     }
@@ -140,11 +142,11 @@ fn open_votes(
     let open = || VoteLog::open(disk(vote_log::DIRECTORY)?, (chain, born.key()), first);
     match open() {
         Err(RunError::Log { source: wmall_journal::OpenError::Corrupt { position, why }, .. }) => {
-            tracing::error!(?position, why, "the log of votes is damaged");
+            tracing::error!(?position, why, "the vote log is corrupt");
         }
-        Ok((_, Held::Foreign)) => tracing::error!("the log of votes is another validator's"),
+        Ok((_, Held::Foreign)) => tracing::error!("the vote log belongs to another validator"),
         Ok((_, Held::Own)) if !born.may_have_votes() => {
-            tracing::error!("the log of votes is older than its folder, and may lack the last ones");
+            tracing::error!("the vote log is older than the data directory, and may lack the latest votes");
         }
         opened => return opened.map(|(log, held)| (log, held == Held::Nothing)),
     }
@@ -167,14 +169,16 @@ fn open_state(
         match LedgerState::open(Box::new(Buffered::write_back(store)), genesis, inherit) {
             // The folder was empty, or not there.
             Ok(state) if state.head().sequence == Sequence(0) && snapshots.newest().is_some() => {
-                tracing::info!("the state is not here; it is built anew from a snapshot");
+                tracing::info!("the state database is missing; rebuilding it from a snapshot");
             }
             Ok(state) if state.head().sequence.next() < blocks.first() => {
-                tracing::info!("the state is older than the blocks here; it is built anew from a snapshot");
+                tracing::info!(
+                    "the state database is older than the block log; rebuilding it from a snapshot"
+                );
             }
             Ok(state) if state.head().sequence <= durable.low() || state.is_certified() => return Ok(state),
-            Ok(_) => tracing::info!("the state is ahead of the votes; it is built anew from the blocks"),
-            Err(error) => tracing::warn!(%error, "the state is built anew from the blocks"),
+            Ok(_) => tracing::info!("the state database is ahead of the vote log; rebuilding it"),
+            Err(error) => tracing::warn!(%error, "cannot open the state database; rebuilding it"),
         }
     }
     let store = Box::new(Buffered::write_back(LsmStore::create_anew(&path)?));
@@ -186,9 +190,9 @@ fn open_state(
                 let height = snapshot.index.sequence;
                 tracing::warn!(%error, %height, "failed to load a snapshot");
                 // A full disk says nothing of the snapshot.
-                snapshots
-                    .check_room()
-                    .map_err(|full| RunError::Folders(format!("no room for the state: {full}")))?;
+                snapshots.check_room().map_err(|full| {
+                    RunError::Folders(format!("not enough disk space to rebuild the state: {full}"))
+                })?;
                 snapshots.forget(height).map_err(|e| RunError::Folders(e.to_string()))?;
             }
         }
@@ -224,8 +228,8 @@ fn replay(extender: &Extender, durable: &Durable) -> Result<(), RunError> {
         }
         let Some(block) = ledger.blocks.read(next)? else {
             return Err(RunError::Folders(format!(
-                "the block log ends before block {next}, and the votes go by block {low}; \
-                 `wmall validator init --rejoin` begins anew with the blocks of the others"
+                "the block log ends before block {next}, but the vote log has a checkpoint at block {low}; \
+                 run `wmall validator init --rejoin` to fetch the blocks from other validators"
             )));
         };
         extender.conclude(extender.replay_block(block)?)?;
