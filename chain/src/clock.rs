@@ -1,39 +1,39 @@
-//! The validator's clock: the wall clock at the start, moved by the monotonic one. A wall clock that jumps
-//! later is followed slowly, so neither a timeout nor a block's time jumps with it.
+//! The validator's clock. It starts at the wall-clock time and advances with the monotonic clock. If the wall
+//! clock jumps, this clock slews towards it, so that timeouts and block times never jump.
 
 use std::sync::{Mutex, PoisonError};
 use std::time::Instant;
 
 use wmall_rbft::Time;
 
-/// Of so many milliseconds that go by, one may go into following the wall clock.
+/// Slew rate: the clock is corrected by at most one millisecond per this many elapsed milliseconds.
 const SLEW: u64 = 200;
 
 #[derive(Debug)]
 struct Reading {
     at: Instant,
     time_ms: u64,
-    /// Milliseconds gone by that have not earned a step yet.
+    /// Elapsed milliseconds that do not yet add up to a correction step.
     rest_ms: u64,
 }
 
-/// The clock.
+/// A monotonic clock that slowly follows the wall clock.
 #[derive(Debug)]
 pub(crate) struct Clock(Mutex<Reading>);
 
 impl Clock {
-    /// Begins with the wall clock.
+    /// Creates a clock set to the current wall-clock time.
     pub(crate) fn new() -> Self {
         Self(Mutex::new(Reading { at: Instant::now(), time_ms: wmall_runtime::clock::now_ms(), rest_ms: 0 }))
     }
 
-    /// Now, in milliseconds since the Unix epoch. It never goes back.
+    /// Returns the time in milliseconds since the Unix epoch. It never decreases.
     pub(crate) fn now(&self) -> Time {
         let mut last = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         Time(last.read(Instant::now(), wmall_runtime::clock::now_ms()))
     }
 
-    /// Milliseconds between this clock and the wall clock.
+    /// Returns the absolute difference between this clock and the wall clock, in milliseconds.
     pub(crate) fn off_by_ms(&self) -> u64 {
         self.now().0.abs_diff(wmall_runtime::clock::now_ms())
     }
@@ -42,7 +42,7 @@ impl Clock {
 impl Reading {
     fn read(&mut self, at: Instant, wall_ms: u64) -> u64 {
         let passed = at.saturating_duration_since(self.at).as_millis() as u64;
-        // The rest of a millisecond is counted next time.
+        // Carry the fraction of a millisecond over to the next reading.
         self.at += std::time::Duration::from_millis(passed);
         let plain = self.time_ms + passed;
         let step = (self.rest_ms + passed) / SLEW;

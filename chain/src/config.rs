@@ -1,4 +1,4 @@
-//! The configuration of a validator: the file as it is written, then as it has been checked.
+//! A validator's configuration: `RawConfig` is the file as written, and `Config` is the validated form.
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -11,59 +11,61 @@ use wmall_runtime::config::{self, ConfigError};
 use wmall_runtime::logging::{LogConfig, TracesConfig};
 use wmall_runtime::ops::OpsConfig;
 
-/// `validator.toml`.
+/// The contents of `validator.toml`.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct RawConfig {
-    /// This validator's name, for people and logs.
+    /// Name of this validator, shown in logs and status output.
     pub name: NodeName,
-    /// Folder of the genesis. A path is relative to the folder of this file.
+    /// Directory that contains the genesis. Relative paths are resolved against the directory of this file.
     #[serde(default = "default_genesis")]
     pub genesis: PathBuf,
-    /// The validator's secret key.
+    /// Path of the validator's secret key file.
     #[serde(default = "default_key")]
     pub key: PathBuf,
-    /// Folder of its logs and its state.
+    /// Directory for the validator's logs and state.
     #[serde(default = "default_data_dir")]
     pub data_dir: PathBuf,
-    /// UDP address that is bound for the other validators. They reach it at the address in the chain's state.
+    /// UDP address to listen on for other validators. They connect to the address recorded in the chain's
+    /// state.
     pub listen: SocketAddr,
-    /// `HOST:PORT` at which they are to reach it from now on: it tells them. For a validator that has moved.
+    /// `HOST:PORT` that this validator publishes on the chain as its address. Set it after moving the
+    /// validator.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub advertise: Option<Address>,
-    /// Other validators that have moved, with their new addresses: for when so many move at once that no
-    /// quorum is left that could be told by the chain.
+    /// New addresses of other validators that have moved. Needed when so many move together that no quorum
+    /// remains to record the addresses on the chain.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub moved: Vec<MovedValidator>,
-    /// The client's configuration by which blocks are archived in a store, as `wmall user init` writes it.
-    /// Needed if the chain's genesis has an archive.
+    /// Path of the client configuration for the store that holds the archive, as written by
+    /// `wmall user init`. Required if the chain's genesis enables an archive.
     pub archive: Option<PathBuf>,
-    /// Where users are answered; nowhere if absent.
+    /// Settings of the JSON-RPC server for clients. The server is disabled if this is absent.
     pub rpc: Option<RpcConfig>,
-    /// Which peers without a seat may connect. If absent, a validator that `validator init` created with a
-    /// new key accepts none, and an older validator accepts all.
+    /// Which followers (non-voting peers) may connect. If absent, a validator that `validator init` created
+    /// with a new key accepts none, and an older validator accepts all.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub followers: Option<FollowersConfig>,
-    /// Transactions that may wait in the pool.
+    /// Maximum number of transactions waiting in the mempool.
     #[serde(default = "default_pool")]
     pub pool_transactions: usize,
-    /// The operations' HTTP endpoint; none if absent.
+    /// Settings of the HTTP endpoint for metrics and readiness. The endpoint is disabled if this is absent.
     pub ops: Option<OpsConfig>,
-    /// Logs.
+    /// Logging settings.
     #[serde(default)]
     pub log: LogConfig,
-    /// Traces.
+    /// Tracing settings.
     #[serde(default)]
     pub traces: TracesConfig,
 }
 
-/// A validator that is not where the chain's state has it.
+/// A validator whose address differs from the one in the chain's state.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct MovedValidator {
-    /// Its public key, as `wmall chain seats` shows it.
+    /// The validator's public key, as shown by `wmall chain seats`.
     pub key: Hex,
-    /// Where it is now.
+    /// The validator's new address.
     pub address: Address,
 }
 
@@ -82,26 +84,27 @@ pub struct FollowersConfig {
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct RpcConfig {
-    /// TCP address that is bound for users. Others than loopback addresses need `access`.
+    /// TCP address to listen on for clients. Any address other than loopback requires `access`.
     pub listen: SocketAddr,
-    /// TLS and tokens, for users on other machines.
+    /// TLS and access tokens, for clients on other machines.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub access: Option<AccessConfig>,
-    /// Blocks whose transactions are found by account, by topic and, however old, by id. None by default: it
-    /// costs disk and time.
+    /// Number of recent blocks whose transactions are indexed by id, account and topic. The default is 0,
+    /// which disables the index, because it costs disk space and time.
     #[serde(default)]
     pub index_blocks: u64,
 }
 
-/// Files by which users on other machines are let in. A path is relative to the folder of the configuration.
+/// The `[rpc.access]` section: files that secure remote access. Relative paths are resolved against the
+/// directory of the configuration file.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct AccessConfig {
-    /// The certificate that they see, and those that lead from it to an authority: PEM.
+    /// PEM file with the server's certificate and any intermediate certificates.
     pub certificate: PathBuf,
-    /// Its secret key: PEM.
+    /// PEM file with the certificate's private key.
     pub key: PathBuf,
-    /// Names and hashes of tokens, as `wmall chain token` writes them.
+    /// File with the names and hashes of the access tokens, as written by `wmall chain token`.
     pub tokens: PathBuf,
 }
 
@@ -121,15 +124,15 @@ fn default_pool() -> usize {
     50_000
 }
 
-/// A checked configuration.
+/// A validated configuration.
 #[derive(Debug, Clone)]
 pub struct Config {
-    /// The file's values.
+    /// The values from the configuration file.
     pub raw: RawConfig,
 }
 
 impl Config {
-    /// Loads and checks a file.
+    /// Loads and validates a configuration file, and resolves its relative paths.
     pub fn load(path: &Path) -> Result<Self, ConfigError> {
         let mut raw: RawConfig = config::load(path)?;
         for relative in [&mut raw.genesis, &mut raw.key, &mut raw.data_dir] {
@@ -148,7 +151,7 @@ impl Config {
 }
 
 impl RawConfig {
-    /// The defaults, for a validator of this name.
+    /// Returns the default configuration for a validator with this name and listen address.
     pub fn new(name: NodeName, listen: SocketAddr) -> Self {
         Self {
             name,
@@ -168,7 +171,7 @@ impl RawConfig {
         }
     }
 
-    /// The text of a new configuration.
+    /// Renders the configuration as the text of a new `validator.toml`.
     pub fn to_text(&self) -> Result<String, ConfigError> {
         let head = [
             "Validator configuration. Omitted settings have their defaults: see docs/configuration.md.",
@@ -177,7 +180,7 @@ impl RawConfig {
         config::to_text(self, &head, &[])
     }
 
-    /// Checks that the values go together.
+    /// Checks that the settings are valid and consistent.
     pub fn validate(self) -> Result<Config, String> {
         if self.pool_transactions == 0 {
             return Err("`pool_transactions` is 0, so every transaction would be rejected".into());

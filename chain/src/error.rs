@@ -1,4 +1,4 @@
-//! Why a validator does not run, or stopped.
+//! Errors that keep a validator from starting, or stop it.
 
 use std::net::SocketAddr;
 
@@ -11,102 +11,104 @@ use wmall_runtime::FolderError;
 use wmall_runtime::metrics::MetricsError;
 use wmall_runtime::ops::OpsError;
 
-/// The reason.
+/// Why a validator failed to start or had to stop.
 #[derive(Debug, thiserror::Error)]
 pub enum RunError {
-    /// The key or the born-record.
+    /// The key file could not be loaded.
     #[error(transparent)]
     File(#[from] FileError),
-    /// The genesis.
+    /// The genesis could not be loaded, or is invalid.
     #[error(transparent)]
     Genesis(#[from] GenesisError),
-    /// The metrics.
+    /// The metrics could not be registered.
     #[error(transparent)]
     Metrics(#[from] MetricsError),
-    /// The folder is in use, or can't be opened.
+    /// The data directory is locked by another process, or cannot be opened.
     #[error(transparent)]
     Folder(#[from] FolderError),
-    /// A folder was not made, or belongs to another chain or key.
+    /// The data directory is not initialised, belongs to another chain or key, or has unusable contents.
     #[error("{0}")]
     Folders(String),
-    /// The socket by which an operator commands the process.
+    /// The control socket for operators' commands could not be opened.
     #[error("cannot open the control socket in the data directory: {0}")]
     Control(std::io::Error),
-    /// There is no snapshot, for this reason.
+    /// A requested snapshot could not be taken.
     #[error("{0}")]
     Snapshot(String),
     /// The validator cannot resume from the given block.
     #[error("cannot resume: {0}")]
     Resume(String),
-    /// A log can't be opened.
+    /// A log could not be opened.
     #[error("cannot open the `{log}` log: {source}")]
     Log {
-        /// Its name.
+        /// Name of the log: `votes`, `batches` or `blocks`.
         log: &'static str,
         /// The journal's error.
         source: OpenError,
     },
-    /// A write to a log failed: nothing is promised any more.
+    /// A write to a log failed. The validator stops, because it can no longer make its votes or blocks
+    /// durable.
     #[error("cannot write to the `{log}` log: {why}")]
     Write {
-        /// Its name.
+        /// Name of the log: `votes`, `batches` or `blocks`.
         log: &'static str,
         /// The journal's error.
         why: String,
     },
-    /// The state can't be read or written.
+    /// The state database could not be read or written.
     #[error(transparent)]
     View(#[from] StoreError),
-    /// The state makes no sense.
+    /// The state is unreadable or inconsistent.
     #[error(transparent)]
     State(#[from] StateError),
-    /// Nothing can run by the chain's parameters.
+    /// The chain's parameters are not a valid consensus configuration.
     #[error(transparent)]
     Parameters(#[from] ConfigError),
-    /// The socket for the other validators.
+    /// The UDP socket for peer connections could not be bound.
     #[error("cannot listen on UDP {address}: {why}")]
     Listen {
-        /// The address.
+        /// The configured `listen` address.
         address: SocketAddr,
-        /// The system's error, or that of TLS.
+        /// The operating system's or the TLS library's error.
         why: String,
     },
-    /// The operations' endpoint.
+    /// The operations endpoint could not be started.
     #[error(transparent)]
     Ops(#[from] OpsError),
-    /// The interface for users.
+    /// The RPC server's TCP socket could not be bound.
     #[error("cannot listen on {address}: {source}")]
     Endpoint {
-        /// The address.
+        /// The configured `rpc.listen` address.
         address: SocketAddr,
-        /// The system's error.
+        /// The operating system's error.
         source: std::io::Error,
     },
-    /// The certificate, the key or the tokens by which users are let in.
+    /// The certificate, key or token file of `[rpc.access]` could not be loaded.
     #[error("cannot load the files of `[rpc.access]`: {0}")]
     Access(String),
-    /// The configuration names no store for the archive.
+    /// The chain has an archive, but the configuration does not set `archive`.
     #[error("this chain archives its blocks in a store, but the configuration does not set `archive`")]
     NoStore,
-    /// The configuration names a store for nothing.
+    /// The configuration sets `archive`, but the chain has no archive.
     #[error("the configuration sets `archive`, but this chain's genesis does not enable an archive")]
     NoArchive,
-    /// The configuration of the store's client can't be used.
+    /// The client configuration for the archive's store is unusable.
     #[error("cannot load the client configuration for the archive: {0}")]
     Archive(#[from] wmall_runtime::ConfigError),
-    /// Another process signs with this key, or this one has forgotten a vote: two voices are worse than none.
+    /// Another process signs with this key, or the vote log lacks a vote. The validator stops to avoid voting
+    /// twice.
     #[error("{0}")]
     TwoVoices(String),
-    /// The store of the archive is at a feature level at which this release does not run.
+    /// The archive's store is at a feature level that this release does not support.
     #[error("{}; {}", .0.reason, .0.hint)]
     OtherRelease(wmall_proto::RpcError),
-    /// A part of the process has ended.
+    /// A thread or task of the validator failed to start or stopped unexpectedly.
     #[error("{0} failed to start or stopped unexpectedly")]
     Ended(&'static str),
 }
 
 impl RunError {
-    /// The next step for an operator, where it takes one.
+    /// Returns advice for the operator, if there is any for this error.
     pub fn hint(&self) -> Option<&'static str> {
         match self {
             Self::TwoVoices(_) => Some(

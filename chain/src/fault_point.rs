@@ -1,37 +1,38 @@
-//! Places in a validator's work at which tests end its process. They cost nothing in a build for users.
+//! Fault points at which tests can crash the validator's process. They cost nothing without the `testing`
+//! feature.
 
-/// A step that has just changed the validator's folder, or the store.
+/// A point just after a step that changed the data directory or the store.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum FaultPoint {
-    /// A file of a snapshot is durable.
+    /// One file of a snapshot is durable.
     SnapshotFileKept,
     /// The index of a snapshot is durable.
     SnapshotKept,
-    /// The state of a snapshot stands beside the present one.
+    /// A snapshot's state has been built next to the current state.
     StateBuilt,
-    /// That state has taken the place of the present one.
+    /// The snapshot's state has replaced the current state.
     StateReplaced,
-    /// The block log goes on behind the snapshot.
+    /// The block log has been restarted after the snapshot's height.
     LogBegun,
-    /// A segment of the archive is in the folder.
+    /// An archive segment has been downloaded to the data directory.
     SegmentFetched,
-    /// A fetched block is executed, and on its way to the disk.
+    /// A fetched block is executed but may not be durable yet.
     BlockReplayed,
-    /// A chunk of a segment or a tail is on data nodes, and its file is not committed.
+    /// A chunk of a segment or tail segment is on data nodes, but its file is not committed.
     ChunkPut,
 }
 
 #[cfg(feature = "testing")]
 static FATAL: std::sync::OnceLock<String> = std::sync::OnceLock::new();
 
-/// Has the process end, without any tidying, at the fault point of this name, such as `StateBuilt`.
+/// Makes the process exit without cleanup at the fault point with this name, such as `StateBuilt`.
 #[cfg(feature = "testing")]
 pub fn abort_at(point: &str) {
     let _ = FATAL.set(point.into());
 }
 
 impl FaultPoint {
-    /// Ends the process here, if a test has asked for that.
+    /// Exits the process if a test selected this fault point.
     pub(crate) fn reach(self) {
         #[cfg(feature = "testing")]
         if FATAL.get().is_some_and(|point| *point == format!("{self:?}")) {

@@ -1,7 +1,7 @@
-//! Checking signatures: those of many transactions together, in about half the time of one by one; and those
-//! of other validators once, however often they come.
+//! Speeds up signature verification. Transaction signatures are batch-verified, which takes about half the
+//! time of verifying them one by one. Validators' signatures are cached, so each is verified only once.
 //!
-//! By the rules of ZIP-215 all ways agree, so it does not matter to the chain which validator checked how.
+//! Under the ZIP-215 rules, batch and single verification always agree, so validators may use either.
 
 use std::sync::{Mutex, PoisonError};
 
@@ -11,12 +11,13 @@ use rand_core::OsRng;
 use wmall_ledger::{Rejected, Transaction};
 use wmall_rbft::{ChainId, Checker, PublicKey, Zip215};
 
-/// Signatures that are remembered: those of a window of blocks, of more validators than there may be.
+/// Capacity of the signature cache: enough for a window of blocks with more than the maximum number of
+/// validators.
 const REMEMBERED: usize = 1 << 16;
 
-/// Remembers which signatures were good. A view change proves what it has seen prepared by hundreds of votes,
-/// comes from each validator again and again, and most of these votes have come before: where all change
-/// views at once, there would be no end of checking.
+/// A cache of valid signatures. A `ViewChange` carries hundreds of votes, most of them seen before, and every
+/// validator retransmits its own. Without the cache, a view change would overload all validators with
+/// verification.
 pub(crate) struct KnownSignatures(Cache<[u8; 32], ()>);
 
 impl Default for KnownSignatures {
@@ -38,7 +39,7 @@ impl Checker for KnownSignatures {
     }
 }
 
-/// Takes every signature for good, and remembers it for one check of all.
+/// A `Checker` that provisionally accepts every signature, and queues it for one batch verification.
 #[derive(Default)]
 struct Together(Mutex<batch::Verifier>);
 
@@ -56,14 +57,14 @@ impl Together {
     }
 }
 
-/// Reads transactions, and checks all that can be checked of them without the state.
+/// Decodes transactions, and runs all checks that do not need the state. Returns a result for each.
 pub(crate) fn check_each<B: AsRef<[u8]>>(chain: &ChainId, all: &[B]) -> Vec<Result<Transaction, Rejected>> {
     let together = Together::default();
     let check = |checker: &dyn Checker| -> Vec<_> {
         all.iter().map(|bytes| Transaction::check(bytes.as_ref(), chain, checker)).collect()
     };
     let checked = check(&together);
-    // Only one by one does it show which of them is bad.
+    // If batch verification fails, verify one by one to find the bad signatures.
     if together.are_good() { checked } else { check(&Zip215) }
 }
 
@@ -87,8 +88,8 @@ mod tests {
         assert_eq!(known.0.len(), 1);
     }
 
-    /// Found together or one by one, the answer is the same: else validators would disagree about a batch. A
-    /// key of small order has a signature that is good for everything.
+    /// Batch and single verification must agree, or validators would disagree about a batch. The test uses a
+    /// key of small order, which has a signature that is valid for every message.
     #[test]
     fn both_ways_take_what_only_zip_215_takes() {
         let (chain, key) = (ChainId(Digest([7; 32])), KeyFile::generate().unwrap());

@@ -1,4 +1,4 @@
-//! The state of consensus as the other parts see it. Only the consensus driver writes it.
+//! The state of consensus as the other components see it. Only the consensus driver writes it.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
@@ -20,9 +20,9 @@ pub(crate) struct ConsensusReport {
     pub(crate) persisted: u64,
     /// The `state` that the status reports, such as `active`.
     pub(crate) doing: &'static str,
-    /// Whether the validator has lost its votes and has not rejoined yet.
+    /// Whether the validator has lost its vote log and has not rejoined yet.
     pub(crate) has_lost_votes: bool,
-    /// Batches of this validator that are in no executed block yet.
+    /// Number of this validator's batches that are not in an executed block yet.
     pub(crate) open_batches: usize,
     /// Milliseconds by which this validator's clock was ahead of the primary's in recent proposals. Negative
     /// if it was behind.
@@ -50,7 +50,7 @@ impl ConsensusStatus {
         self.report().seat.is_some()
     }
 
-    /// Whether no quorum of peers has responded yet.
+    /// Whether this validator is still waiting for responses from a quorum of peers.
     pub(crate) fn is_isolated(&self) -> bool {
         matches!(self.report().doing, "" | "negotiating" | "locating")
     }

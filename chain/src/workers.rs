@@ -1,9 +1,9 @@
-//! Threads for work that takes long enough to be in the way of other tasks. Each kind of work has a few, and
-//! a line before them, so a flood of one kind delays no other. A party that could fill a line has a
+//! Thread pools for work that would block async tasks. Each kind of work has its own small pool and queue, so
+//! a flood of one kind does not delay the others. A peer or client that could fill a queue is limited by a
 //! [`Share`].
 //!
-//! The bound is one on memory as well. The allocator keeps some mebibytes for each thread that has handled
-//! batches, and the runtime ends no thread as long as it finds work for each now and then (docs/adr/0050).
+//! The fixed pool sizes also bound memory. The allocator retains several MiB for each thread that has handled
+//! batches, and Tokio keeps a blocking thread alive as long as it gets occasional work (docs/adr/0049).
 
 use std::sync::{Arc, LazyLock};
 
@@ -11,15 +11,15 @@ use tokio::runtime::{Builder, Runtime};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::JoinError;
 
-/// Threads of one kind, however many processors there are: the fewest and the most.
+/// Lower and upper bounds on the processor count that sizes the pools.
 const FEWEST: usize = 2;
 const MOST: usize = 16;
 
-/// Asked once, since the answer takes several reads of files.
+/// Number of processors, within those bounds. Cached, because querying it reads several files.
 static PROCESSORS: LazyLock<usize> =
     LazyLock::new(|| std::thread::available_parallelism().map_or(FEWEST, usize::from).clamp(FEWEST, MOST));
 
-/// Waits for a place. The semaphores here are never closed.
+/// Acquires a permit. Never returns `None`, because these semaphores are never closed.
 async fn place(places: &Arc<Semaphore>) -> Option<OwnedSemaphorePermit> {
     places.clone().acquire_owned().await.ok()
 }
@@ -28,33 +28,35 @@ tokio::task_local! {
     static SHARE: Share;
 }
 
-/// The places that one party may have in the lines. Its other work waits behind these, and so behind the work
-/// of all others.
+/// Limits how many jobs one peer or client may have queued or running in the pools. Its further jobs wait
+/// outside the queues, so they cannot delay anyone else's.
 #[derive(Debug, Clone)]
 pub(crate) struct Share(Arc<Semaphore>);
 
 impl Share {
-    /// That of a peer: one place.
+    /// Creates the share of a peer: one job at a time.
     pub(crate) fn of_a_peer() -> Self {
         Self(Arc::new(Semaphore::new(1)))
     }
 
-    /// That of a user's connection: half of the users' threads.
+    /// Creates the share of a client connection: half of the threads that serve clients.
     pub(crate) fn of_a_user() -> Self {
         Self(Arc::new(Semaphore::new(*PROCESSORS)))
     }
 
-    /// Counts all work against this share that a future asks for.
+    /// Runs `future`, and counts every job that it submits to a pool against this share.
     pub(crate) async fn cover<T>(&self, future: impl Future<Output = T>) -> T {
         SHARE.scope(self.clone(), future).await
     }
 }
 
-/// The threads of one kind of work. First come, first served.
+/// A thread pool for one kind of work. Jobs run in order of arrival.
 pub(crate) struct WorkerPool {
-    /// The line is here and not in the runtime, so that a caller who gives up leaves it.
+    /// One permit per thread. Jobs queue here instead of in the runtime, so that a cancelled caller leaves
+    /// the queue.
     turns: Arc<Semaphore>,
-    /// Starts the threads when there is work, and ends idle ones. Without it those of the process serve.
+    /// Starts threads on demand and stops idle ones. If it could not be created, the process's shared pool is
+    /// used.
     runtime: Option<Runtime>,
 }
 
@@ -64,7 +66,7 @@ impl WorkerPool {
         Self { turns: Arc::new(Semaphore::new(threads)), runtime: runtime.ok() }
     }
 
-    /// Does work when it is its turn. Fails if the work has panicked.
+    /// Waits for a free thread and runs `work` on it. Fails if `work` panics.
     pub(crate) async fn run<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> T + Send + 'static,
@@ -75,7 +77,7 @@ impl WorkerPool {
         };
         let turn = place(&self.turns).await;
         let work = move || {
-            // Work goes on when its caller gives up, and keeps its places so long.
+            // The job keeps running if its caller is cancelled, so it holds the permits itself.
             let _places = (own, turn);
             work()
         };
@@ -88,24 +90,25 @@ impl WorkerPool {
 
 impl Drop for WorkerPool {
     fn drop(&mut self) {
-        // The last owner may be a task, or one of these threads. Neither may wait for them.
+        // The pool may be dropped by an async task or by one of its own threads, and neither may block on
+        // shutdown.
         self.runtime.take().into_iter().for_each(Runtime::shutdown_background);
     }
 }
 
-/// The kinds of work. Each has as many threads as there are processors.
+/// The validator's thread pools. Unless noted, each has one thread per processor.
 pub(crate) struct Workers {
-    /// Checks proposals, certificates and other short messages of validators with a seat.
+    /// Verifies proposals, certificates and other small messages from validators.
     pub(crate) votes: WorkerPool,
-    /// Checks their longer ones: views and PQC.
+    /// Verifies large messages from validators: view changes and recovery (`Pqc`) messages.
     pub(crate) views: WorkerPool,
-    /// Checks their batches.
+    /// Verifies batches from validators.
     pub(crate) batches: WorkerPool,
     /// Reads batches, blocks and snapshots for peers, and blocks for the index.
     pub(crate) reads: WorkerPool,
-    /// Checks messages and transactions of peers without a seat.
+    /// Verifies messages and transactions from followers.
     pub(crate) followers: WorkerPool,
-    /// Answers calls of users. It has twice the threads, since many of them wait for the disk.
+    /// Serves clients' RPC calls. It has twice as many threads, because many calls wait for the disk.
     pub(crate) users: WorkerPool,
 }
 

@@ -18,7 +18,7 @@ use crate::error::RunError;
 use crate::storage::state::LedgerState;
 use crate::storage::vote_log::VoteLog;
 
-/// The interval between searches of the archive by a validator that is new, isolated or behind the archive.
+/// Interval between searches of the archive by a validator that is new, isolated or behind the archive.
 const LOOK_AGAIN: Duration = Duration::from_secs(10);
 /// The interval between keep-alives to the supervisor while consensus does not run.
 const KEEP_ALIVE: Duration = Duration::from_secs(1);
@@ -50,7 +50,7 @@ impl Engine {
         Ok(newer)
     }
 
-    /// Withholds votes until the newest of these certificates is reached.
+    /// Withholds votes until the state has reached the newest of these certificates.
     pub(super) fn adopt_at_start(&mut self, newer: &[CertifiedCheckpoint]) {
         let Some(height) = newer.iter().map(|certified| certified.checkpoint.sequence).max() else { return };
         tracing::info!(%height, "the archive has a newer certified checkpoint; catching up before voting");
@@ -137,7 +137,7 @@ impl Engine {
                 if is_due && is_new() {
                     match recovery.begin(&syncer).await {
                         Ok(true) => drop(own.send(LocalEvent::Restored)),
-                        // A young chain has no snapshot.
+                        // A new chain has no snapshot yet.
                         Ok(false) => {}
                         Err(error) => tracing::debug!(%error, "failed to look for a snapshot in the archive"),
                     }
@@ -160,9 +160,9 @@ impl Engine {
     }
 }
 
-/// Has consensus go on from the checkpoint of the state, if that is ahead of the votes: the state was
-/// fetched, or the votes were lost. Every epoch on the way is entered, so that old promises count for
-/// nothing.
+/// Advances the vote log to the state's stable checkpoint if the state is ahead, which happens after a state
+/// transfer or the loss of the vote log. Every skipped epoch is recorded, which voids this validator's
+/// earlier votes.
 pub(crate) fn adopt(votes: &mut VoteLog, state: &LedgerState) -> Result<(), RunError> {
     let Some(stable) = state.stable().filter(|s| s.checkpoint.sequence > votes.durable().low()) else {
         return Ok(());

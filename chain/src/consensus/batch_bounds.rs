@@ -1,38 +1,43 @@
-//! Bounds for the batches of a block, and for the bytes of a batch, while the council changes them.
+//! Limits on the number of batches in a block and on the size of a batch, across parameter changes by the
+//! council.
 //!
-//! Both together bound a block, which must stay short enough to be written down. A primary goes by the former
-//! parameters until it has executed the first block of the new epoch, and batches of before are on their way.
-//! So for a while there are proposals and batches by both, and long batches must not meet a proposal of many.
+//! The product of the two limits bounds the size of a block, which must fit in the block log. A primary uses
+//! the old parameters until it has executed the first block of the new epoch, and batches built under them
+//! are still in flight. Old and new limits therefore coexist for a while, and large batches under one must
+//! never end up in a proposal with the many batches that the other allows.
 
 use wmall_ledger::{MAX_BLOCK_BYTES, MAX_TRANSACTION};
 use wmall_rbft::{Durable, Epoch, Sequence};
 
-/// The bounds. All go by the stable checkpoint: no proposal is more than a window ahead of it.
+/// The current and recent values of `max_batches`. Old values expire relative to the stable checkpoint,
+/// because no proposal is more than one window ahead of it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct BatchBounds {
-    /// The most batches by the parameters in force.
+    /// Maximum number of batches per block under the current parameters.
     present: usize,
-    /// Those of before, each with the first block behind them, the oldest first.
+    /// Previous maximums, oldest first, each with the first block to which it no longer applied.
     former: Vec<(Sequence, usize)>,
-    /// Where the epoch began if this process did not see that: nobody knows what held before.
+    /// The block after which the epoch started, if that was before this process started. The earlier limit is
+    /// then unknown.
     unseen: Option<Sequence>,
-    /// Sequences that proposals may be ahead of the stable checkpoint.
+    /// Size of the consensus window: how many blocks a proposal may be ahead of the stable checkpoint.
     window: u64,
 }
 
 impl BatchBounds {
-    /// For a process that begins where its log ends.
+    /// Creates the limits for a replica that starts from the vote log state `durable`.
     pub(super) fn new(present: usize, window: u64, durable: &Durable) -> Self {
         let unseen = (durable.set.epoch() > Epoch(0)).then_some(durable.base);
         Self::behind(present, window, unseen)
     }
 
-    /// In an epoch behind this block; none for the first epoch.
+    /// Creates the limits for an epoch that started after block `unseen`, or for the first epoch if it is
+    /// `None`.
     fn behind(present: usize, window: u64, unseen: Option<Sequence>) -> Self {
         Self { present, former: Vec::new(), unseen, window }
     }
 
-    /// Other parameters are in force since this block.
+    /// Records that the maximum number of batches is `max` from block `since` on.
     pub(super) fn change(&mut self, since: Sequence, max: usize) {
         let former = std::mem::replace(&mut self.present, max);
         if former != max {
@@ -40,33 +45,36 @@ impl BatchBounds {
         }
     }
 
-    /// Whether something of before this block may still come, so many windows later.
+    /// Whether a limit that was replaced at block `since` still applies, given a grace period of `windows`
+    /// windows.
     fn counts(&self, since: Sequence, windows: u64, stable: Sequence) -> bool {
         since.0 + windows * self.window > stable.0
     }
 
-    /// All that may count, the oldest first.
+    /// Returns the limits that still apply with a grace period of `windows` windows, oldest first.
     fn all(&self, windows: u64, stable: Sequence) -> impl Iterator<Item = usize> {
         let former = self.former.iter().filter(move |(since, _)| self.counts(*since, windows, stable));
         former.map(|(_, max)| *max).chain([self.present])
     }
 
-    /// The most batches that a proposal of another primary may have.
+    /// Returns the maximum number of batches accepted in a proposal from another validator.
     pub(super) fn accepted(&self, stable: Sequence) -> usize {
         self.all(1, stable).fold(0, usize::max)
     }
 
-    /// The most bytes that a batch of another validator may have.
+    /// Returns the maximum size in bytes accepted for a batch from another validator.
     pub(super) fn accepted_bytes(&self, stable: Sequence) -> usize {
         MAX_BLOCK_BYTES / self.all(1, stable).next().unwrap_or(1).max(1)
     }
 
-    /// The most batches of an own proposal. Longer ones of before are in blocks by then.
+    /// Returns the maximum number of batches in this validator's proposals. A higher limit takes effect only
+    /// after two windows, when the larger batches of the old parameters are already in blocks.
     pub(super) fn proposed(&self, stable: Sequence) -> usize {
         self.all(2, stable).fold(usize::MAX, usize::min)
     }
 
-    /// The most bytes of an own batch: validators that are a little behind take it as well.
+    /// Returns the maximum size in bytes of this validator's batches, chosen so that slightly lagging
+    /// validators accept them too.
     pub(super) fn made_bytes(&self, stable: Sequence) -> usize {
         if self.unseen.is_some_and(|since| self.counts(since, 2, stable)) {
             return MAX_TRANSACTION;
@@ -79,7 +87,8 @@ impl BatchBounds {
 mod tests {
     use super::*;
 
-    /// Batches of proposals and bytes of batches, of others and of its own.
+    /// Returns the count and size limits for peers, then for this validator. Sizes are given as batches per
+    /// block.
     fn at(bounds: &BatchBounds, stable: u64) -> [usize; 4] {
         let at = Sequence(stable);
         let [accepted, made] =

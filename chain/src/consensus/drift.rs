@@ -1,21 +1,21 @@
-//! The distance between this validator's clock and the primary's, from the times in proposals.
+//! Estimates the offset between this validator's clock and the primary's from the timestamps of proposals.
 //!
-//! A proposal that is late makes the clock seem ahead. So the quickest of the last few counts, as in the
-//! clock filter of NTP (RFC 5905, section 10).
+//! A delayed proposal makes the local clock look ahead. The estimate is therefore the minimum of the last few
+//! samples, as in NTP's clock filter (RFC 5905, section 10).
 
 use std::collections::VecDeque;
 
 use wmall_rbft::Time;
 
-/// Proposals that count.
+/// Number of recent proposals that the estimate is based on.
 const SAMPLES: usize = 8;
 
-/// The last distances, in milliseconds.
+/// Recent samples of local time minus proposal time, in milliseconds.
 #[derive(Default)]
 pub(super) struct Drift(VecDeque<i64>);
 
 impl Drift {
-    /// Notes the time of a proposal that has come now.
+    /// Adds a sample for a proposal with timestamp `proposed` that arrived at `now`.
     pub(super) fn hear(&mut self, proposed: Time, now: Time) {
         if self.0.len() == SAMPLES {
             self.0.pop_front();
@@ -23,7 +23,7 @@ impl Drift {
         self.0.push_back(now.0.cast_signed().saturating_sub_unsigned(proposed.0));
     }
 
-    /// Milliseconds by which this clock is ahead: less than 0 if it is behind.
+    /// Returns how many milliseconds the local clock is ahead of the primary's. Negative if it is behind.
     pub(super) fn ahead_ms(&self) -> i64 {
         self.0.iter().copied().min().unwrap_or(0)
     }

@@ -1,4 +1,5 @@
-//! Carrying out what consensus asks for: sending, storing, executing, fetching, and acts of this validator.
+//! Carries out the outputs of consensus: sending messages, storing batches, executing blocks, catching up,
+//! and submitting this validator's system transactions (duties).
 
 use std::time::Instant;
 
@@ -16,9 +17,9 @@ use crate::network::Outgoing;
 use crate::status::ConsensusReport;
 use crate::sync::Distance;
 
-/// How long a duty of this validator stays valid.
+/// Validity period of this validator's system transactions, in milliseconds.
 const DUTY_MS: u64 = 60_000;
-/// The lane of its duties.
+/// Nonce lane of this validator's system transactions.
 const DUTIES: u8 = 15;
 
 impl Engine {
@@ -42,7 +43,7 @@ impl Engine {
             }
             Output::Execute(committed) => self.execute(committed),
             Output::SyncState(certificate) => self.sync(certificate, Distance::Far),
-            // An old state would give the request the wrong nonce.
+            // While catching up, the state is stale and the rejoin transaction would get the wrong nonce.
             Output::Rejoin(_) if self.parts.status.adopting().is_some() => {}
             Output::Rejoin(nonce) => self.do_duty(&duties::Act::Rejoin { nonce })?,
             Output::Evidence(evidence) => {
@@ -68,7 +69,7 @@ impl Engine {
     fn send(&self, to: To, message: &Message) {
         let outgoing = Outgoing::from(message);
         self.parts.peers.send(to, &outgoing);
-        // By these a follower learns how far the chain is.
+        // Followers learn the height of the chain from checkpoint messages.
         if matches!((to, message), (To::All, Message::Checkpoint { .. })) {
             self.parts.peers.send_to_followers(&outgoing);
         }
@@ -102,7 +103,8 @@ impl Engine {
         self.parts.executor.execute(committed);
     }
 
-    /// Brings the state to a checkpoint: by the archive, if that is worth the while, and by the others.
+    /// Starts catching up to a checkpoint, from peers and also from the archive if the checkpoint is at least
+    /// `least` ahead. If a catch-up is already running, the checkpoint is queued.
     pub(super) fn sync(&mut self, certificate: Certificate, least: Distance) {
         let wanted = certificate.vote.sequence;
         if self.syncing.is_some() {
@@ -145,7 +147,8 @@ impl Engine {
         self.stable.clear();
         self.early.clear();
         self.fetched.clear();
-        // The new replica knows of no batch that is on its way to the disk: their transactions wait again.
+        // The new replica does not know the batches that are still being written, so requeue their
+        // transactions.
         self.parts.mempool.put_back(std::mem::take(&mut self.submitted).into_values().flatten());
         self.forget_nonces();
         self.allow_batches()?;
@@ -155,12 +158,13 @@ impl Engine {
         Ok(())
     }
 
-    /// Sends an act that the chain needs of this validator.
+    /// Signs a system transaction and adds it to the mempool, unless a simulation shows that it would fail.
     fn do_duty(&self, act: &duties::Act) -> Result<(), RunError> {
         let EngineParts { ledger, clock, mempool, key, .. } = &self.parts;
         let lane = (key.account(), DUTIES);
         let next = ledger.next_nonce(&lane)?;
-        // An idle chain's time lags behind the clock. After the clocks were set back, it is ahead.
+        // Use the later time: the chain's time lags while it is idle, and is ahead after clocks were set
+        // back.
         let now = clock.now().max(ledger.state().head().time.plus(1));
         let until = now.0 + DUTY_MS;
         let unsigned = Unsigned::new(&ledger.chain, lane.0, next, until, act.body());
@@ -170,7 +174,7 @@ impl Engine {
             let place = (state.head().sequence.next(), now);
             state.with_next_rules(|state| estimate(&Modules, state, &transaction, place))?
         };
-        // A refused act would cost one of those that are free.
+        // A failed transaction would still count against the allowance of free transactions.
         if !expected.is_ok_and(|receipt| receipt.code == 0) {
             return Ok(());
         }
@@ -178,8 +182,9 @@ impl Engine {
         Ok(())
     }
 
-    /// Tells the chain of those who have voted for two things, again and again until it has noted them: a
-    /// transaction may end while the chain stands still, and one of two waits for the other's nonce.
+    /// Submits all evidence of double voting that the chain has not recorded yet. Called repeatedly, because
+    /// a transaction may expire while the chain is stalled, and only one at a time can take the lane's next
+    /// nonce.
     pub(super) fn tell_evidence(&mut self) -> Result<(), RunError> {
         let (state, epoch) = (self.parts.ledger.state(), self.replica.epoch());
         let is_old = |evidence: &Evidence| evidence.first.vote.epoch.0 + REMEMBERED < epoch.0;
@@ -194,7 +199,7 @@ impl Engine {
         self.evidence.iter().try_for_each(|e| self.do_duty(&duties::Act::Evidence(e.encode())))
     }
 
-    /// Tells the others where this validator is, if the state has another address.
+    /// Publishes this validator's advertised address on the chain if the state has a different one.
     pub(super) fn tell_address(&self) -> Result<(), RunError> {
         let EngineParts { ledger, status, key, advertise, .. } = &self.parts;
         let known = Reader(&*ledger.state()).address(&key.public())?;
@@ -206,8 +211,8 @@ impl Engine {
         }
     }
 
-    /// Keeps links to the validators of the present epoch: at the addresses in the state, and where the
-    /// configuration knows another one, there.
+    /// Updates the links to the validators of the current epoch. Each is dialled at its address in the state,
+    /// then at any address that `moved` in the configuration gives for it.
     pub(super) fn keep_links(&self) -> Result<(), RunError> {
         let state = self.parts.ledger.state();
         let mut members = Vec::new();

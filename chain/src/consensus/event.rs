@@ -10,22 +10,23 @@ use crate::archive::ArchiveEvent;
 use crate::error::RunError;
 use crate::execution::ExecutedBlock;
 
-/// From this process.
+/// An event from a thread or task of this process.
 #[derive(Debug)]
 pub(crate) enum LocalEvent {
-    /// So many records of the vote log are durable, of those that were written since consensus began.
+    /// A write to the vote log has finished. Holds the start time of the replica that wrote, and the number
+    /// of records.
     VotesSynced(Instant, u64, Result<(), AppendError>),
-    /// A batch of so many bytes is durable.
+    /// A write to the batch log has finished. Holds the batch's digest and its size in bytes.
     BatchStored(Digest, usize, Result<(), AppendError>),
     /// A block has been executed, or the executor has failed.
     Executed(Result<ExecutedBlock, RunError>),
-    /// The state has come to this checkpoint by blocks of peers, or has not.
+    /// A catch-up to this checkpoint has succeeded or failed.
     Synced(Box<Certificate>, Result<(), String>),
-    /// A state was fetched that may be ahead of all that consensus knows.
+    /// The state was restored from a snapshot, and may be ahead of consensus.
     Restored,
-    /// The archive has a checkpoint that a quorum has signed, and that consensus may not know.
+    /// The archive has a certified checkpoint that consensus may not know.
     Found(Box<Certificate>),
     Archive(ArchiveEvent),
-    /// Validators with a seat were asked to take transactions. These wait again.
+    /// A follower's attempt to relay transactions has finished. Holds those that must return to the mempool.
     Relayed(Vec<Transaction>),
 }

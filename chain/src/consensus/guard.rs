@@ -1,12 +1,13 @@
-//! Finds out that this validator has cast a vote which its log does not have: the log was put back to an
-//! older copy, or another process signs with the key. It must not go on, or it might vote twice.
+//! Detects votes by this validator that are missing from its vote log. Either the log was restored from an
+//! older copy, or another process signs with the same key. The validator must then stop voting, or it could
+//! vote twice.
 
 use wmall_ledger::CertifiedCheckpoint;
 use wmall_rbft::{
     Certificate, Durable, Message, PublicKey, Seat, SignedVote, View, ViewChange, Vote, VoteKind,
 };
 
-/// A promise that this validator has given, and its log does not have.
+/// A vote or view change that this validator's key signed, but that its vote log does not contain.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Foreign {
     #[error("this validator voted on block {} in view {}", .0.sequence, .0.view)]
@@ -15,9 +16,9 @@ pub(crate) enum Foreign {
     View(View),
 }
 
-/// A promise of this validator that is not in its log, if a message that was checked has one.
+/// Searches a verified message for a vote or view change by this validator that its vote log lacks.
 pub(crate) fn foreign_promise(durable: &Durable, key: &PublicKey, message: &Message) -> Option<Foreign> {
-    // An amnesiac's old votes are void once it rejoins, and it casts none before.
+    // Skip a validator that lost its vote log: it does not vote until it rejoins, which voids its old votes.
     let own = durable.set.seat_of(key).filter(|_| durable.amnesia.is_none())?;
     let guard = Guard { durable, own };
     let vote = match message {
@@ -70,8 +71,8 @@ impl Guard<'_> {
         (vote.seat == self.own && !self.knows(&vote.vote)).then_some(vote.vote)
     }
 
-    /// Whether the log may have had this vote: it keeps the last one at each sequence above the stable
-    /// checkpoint.
+    /// Whether the vote log can account for this vote. The log keeps only the latest vote for each sequence
+    /// above the stable checkpoint.
     fn knows(&self, vote: &Vote) -> bool {
         let Durable { set, accepted, prepared, .. } = self.durable;
         if vote.epoch != set.epoch() || vote.sequence <= self.durable.low() {
@@ -93,8 +94,8 @@ mod tests {
 
     use super::*;
 
-    /// Only a vote of its own, above the stable checkpoint and not in its log, says that another process has
-    /// the key, or that the log is an old one.
+    /// Only this validator's own vote, above the stable checkpoint and missing from its log, proves a
+    /// duplicate key or a stale log.
     #[test]
     fn a_vote_that_the_log_does_not_have_is_found_out() {
         let keys: Vec<KeyFile> = (0..4).map(|_| KeyFile::generate().unwrap()).collect();

@@ -1,4 +1,4 @@
-//! Messages of other validators, and what they tell of a second process with this one's key.
+//! Handles events from peers, and stops the validator if they show that another process uses its key.
 
 use std::time::{Duration, Instant};
 
@@ -9,17 +9,18 @@ use super::guard::foreign_promise;
 use crate::error::RunError;
 use crate::network::{Inbound, PeerEvent};
 
-/// Peers that name a second process with this key count for so long.
+/// Time after which a peer's latest report of a duplicate process expires.
 const TWIN_FOR: Duration = Duration::from_secs(10);
-/// A peer has to name it for so long: the connections of this validator's former process are gone before
-/// that.
+/// How long a peer must keep reporting a duplicate process for the report to count. Connections left over
+/// from this validator's previous process time out sooner.
 const TWIN_LASTS: Duration = Duration::from_secs(7);
 
 impl Engine {
     pub(super) fn heard(&mut self, (event, _share): Inbound) -> Result<(), RunError> {
         match event {
             PeerEvent::Message(verified) => {
-                // Proposals that waited for a validator while it was away say nothing of its clock.
+                // Sample only current proposals. Those queued while this validator was offline would skew the
+                // estimate.
                 if let Message::PrePrepare { proposal, vote } = verified.message()
                     && self.replica.doing() == "active"
                     && (vote.vote.epoch, vote.vote.view) == (self.replica.epoch(), self.replica.view())
@@ -55,8 +56,8 @@ impl Engine {
         Ok(())
     }
 
-    /// A peer says that another process with this key is connected to it. One correct peer that goes on
-    /// saying so is enough, and F may lie.
+    /// Handles a peer's report that it is connected to another process with this validator's key. Up to F
+    /// peers may lie, so this fails only when more than F keep reporting it.
     fn named_twin(&mut self, peer: PublicKey) -> Result<(), RunError> {
         let now = Instant::now();
         self.twins.retain(|_, (_, last)| now.duration_since(*last) < TWIN_FOR);

@@ -1,5 +1,5 @@
-//! Metrics of consensus that the engine counts by itself. All other metrics of the chain show its status
-//! (`ops.rs`).
+//! Consensus metrics that the engine updates directly. The metrics derived from the validator's status are in
+//! `node/ops.rs`.
 
 use std::collections::BTreeMap;
 use std::time::Instant;
@@ -8,14 +8,14 @@ use prometheus::{HistogramVec, IntCounterVec};
 use wmall_rbft::{Seat, Sequence, ViewCause};
 use wmall_runtime::metrics::{Metrics, MetricsError};
 
-/// From the hand-over of this validator's batch to consensus until its block is committed.
+/// Phase from submitting one of this validator's batches to consensus until its block is committed.
 const ORDER: &str = "order";
-/// From then until the block is executed and on disk.
+/// Phase from a block's commit until it is executed and durable.
 const EXECUTE: &str = "execute";
-/// From then until a stable checkpoint proves it.
+/// Phase from a block's execution until a stable checkpoint covers it.
 const FINALIZE: &str = "finalize";
 
-/// The metrics, and the blocks that are under way.
+/// The engine's metrics, and the start times of the block phases in progress.
 pub(crate) struct EngineMetrics {
     views: IntCounterVec,
     commits: IntCounterVec,
@@ -23,13 +23,14 @@ pub(crate) struct EngineMetrics {
     skipped: IntCounterVec,
     phases: HistogramVec,
     last_turn: Option<(u64, ViewCause)>,
-    /// Blocks that are not executed, and not final. Bounded by the window of consensus.
+    /// Commit time of each block that is not executed yet. `executed` has the execution time of each block
+    /// that is not final yet. The consensus window bounds both.
     committed: BTreeMap<Sequence, Instant>,
     executed: BTreeMap<Sequence, Instant>,
 }
 
 impl EngineMetrics {
-    /// All at zero.
+    /// Registers the metrics.
     pub(crate) fn new(metrics: &Metrics) -> Result<Self, MetricsError> {
         Ok(Self {
             views: metrics.counters(
@@ -70,7 +71,7 @@ impl EngineMetrics {
         })
     }
 
-    /// Counts a view that consensus has asked for since the last look.
+    /// Counts the replica's latest view-change request, unless it is already counted.
     pub(crate) fn look_at_turns(&mut self, last_turn: Option<(u64, ViewCause)>) {
         if let Some((_, cause)) = last_turn.filter(|turn| Some(*turn) != self.last_turn) {
             self.views.with_label_values(&[cause.as_str()]).inc();
@@ -78,35 +79,36 @@ impl EngineMetrics {
         }
     }
 
-    /// An epoch has so many seats.
+    /// Creates the per-validator counters for a validator set of this size.
     pub(crate) fn seats(&self, size: usize) {
         for counters in [&self.commits, &self.refused, &self.skipped] {
             (0..size).for_each(|seat| drop(counters.with_label_values(&[&seat.to_string()])));
         }
     }
 
-    /// A seat has sent a message that is no good.
+    /// Counts an invalid message from the validator with this index.
     pub(crate) fn refuse(&self, seat: Seat) {
         self.refused.with_label_values(&[&seat.0.to_string()]).inc();
     }
 
-    /// A block has passed over a transaction in a batch of this seat.
+    /// Counts a skipped transaction from a batch of the validator with this index.
     pub(crate) fn skip(&self, seat: Seat) {
         self.skipped.with_label_values(&[&seat.0.to_string()]).inc();
     }
 
-    /// A seat has voted for a block.
+    /// Counts a commit vote from the validator with this index.
     pub(crate) fn hear_commit(&self, seat: Seat) {
         self.commits.with_label_values(&[&seat.0.to_string()]).inc();
     }
 
-    /// A quorum has committed a block, with batches that this validator has handed over at these times.
+    /// Records that a block was committed. `handed_over` has the submission times of this validator's batches
+    /// in it.
     pub(crate) fn commit(&mut self, block: Sequence, handed_over: impl IntoIterator<Item = Instant>) {
         handed_over.into_iter().for_each(|at| self.observe(ORDER, at));
         self.committed.insert(block, Instant::now());
     }
 
-    /// A block is executed.
+    /// Records that a block was executed.
     pub(crate) fn execute(&mut self, block: Sequence) {
         if let Some(at) = self.committed.remove(&block) {
             self.observe(EXECUTE, at);
@@ -114,12 +116,12 @@ impl EngineMetrics {
         }
     }
 
-    /// All blocks up to this one are final.
+    /// Records that all blocks up to `last` are final.
     pub(crate) fn finalize(&mut self, last: Sequence) {
         let later = self.executed.split_off(&last.next());
         let done = std::mem::replace(&mut self.executed, later);
         done.into_values().for_each(|at| self.observe(FINALIZE, at));
-        // A state that was fetched has overtaken these.
+        // Forget the blocks that a state transfer skipped.
         self.committed = self.committed.split_off(&last.next());
     }
 

@@ -1,9 +1,13 @@
-//! The one task that owns consensus. It hands every event to the core, has the core's promises made durable
-//! before anything behind them is done, and gives each effect to the part that carries it out.
+//! The consensus driver (the engine): the single task that owns the RBFT state machine. It feeds every event
+//! to the state machine, and passes each output to the component that carries it out.
 //!
-//! The order of a promise: (1) the core's records are appended to the vote log; (2) the log is fdatasync'ed,
-//! once for all events that have come meanwhile; (3) only then the messages behind them are sent
-//! (`wmall_rbft::Outbox`). An error of the log stops the process.
+//! A vote is durable before it is sent:
+//!
+//! 1. The state machine's records are appended to the vote log.
+//! 2. The log is synced with one `fdatasync` for all events that have arrived in the meantime.
+//! 3. Only then are the outputs that follow those records carried out (`wmall_rbft::Outbox`).
+//!
+//! A write error on the vote log stops the process.
 
 mod adoption;
 mod batch_bounds;
@@ -57,21 +61,22 @@ use drift::Drift;
 use pending::Pending;
 use quotas::Quotas;
 
-/// Events that one sync of the vote log may cover.
+/// Maximum number of queued events that are handled together, so that one sync of the vote log covers them.
 const AT_ONCE: usize = 512;
-/// Bytes of batches that may be on their way to the disk. Beyond that peers wait with theirs.
+/// Limit on the bytes of batches that are being written to disk. At the limit, batches from peers stay
+/// queued.
 const MOST_STORING: usize = 16 << 20;
-/// Between looks for transactions that are over, in milliseconds.
+/// Interval between sweeps for expired transactions, in milliseconds.
 const EXPIRE_EVERY_MS: u64 = 10_000;
-/// Batches of this validator that may be in no block yet. Under load its users' transactions wait in the
-/// pool, which can say that it is full, and travel in larger batches.
+/// Maximum number of this validator's batches that are not in an executed block yet. Under load, further
+/// transactions wait in the mempool, which can tell clients that it is full, and then form larger batches.
 const MOST_UNDER_WAY: usize = 8;
-/// How long a user's transactions may wait for others to fill a batch with them.
+/// How long a transaction may wait for more transactions to join its batch.
 const GATHER: Duration = Duration::from_millis(5);
-/// After a batch was not taken for want of room, the next one waits so long.
+/// Delay before the next batch, after consensus or a relay target was too busy to accept one.
 const BUSY_FOR: Duration = Duration::from_millis(100);
 
-/// Channels into the engine.
+/// The channels that deliver events to the engine.
 pub(crate) struct Events {
     pub(crate) own: UnboundedReceiver<LocalEvent>,
     pub(crate) heard: Queues<Receiver<Inbound>>,
@@ -80,7 +85,7 @@ pub(crate) struct Events {
     pub(crate) newer_certificates: oneshot::Receiver<Vec<CertifiedCheckpoint>>,
 }
 
-/// Parts that the engine drives.
+/// The components that the engine drives.
 pub(crate) struct EngineParts {
     pub(crate) ledger: Arc<Ledger>,
     pub(crate) batches: Arc<BatchLog>,
@@ -94,65 +99,70 @@ pub(crate) struct EngineParts {
     pub(crate) votes: VoteLog,
     pub(crate) executor: Executor,
     pub(crate) peers: Arc<Peers>,
-    /// The archive in a store. Without one, what is stable counts as archived.
+    /// Handle for catching up from the archive. `None` if the chain has no archive; stable blocks then count
+    /// as archived.
     pub(crate) recovery: Option<Arc<Recovery>>,
-    /// Where answers of threads and tasks go.
+    /// Channel on which local threads and tasks report back to the engine.
     pub(crate) own: UnboundedSender<LocalEvent>,
-    /// Where the others are to reach this validator; none if that is for the state alone to say.
+    /// Address that this validator publishes on the chain. `None` leaves the address in the state unchanged.
     pub(crate) advertise: Option<String>,
-    /// Other validators that may have moved.
+    /// Addresses from the configuration for other validators that have moved.
     pub(crate) moved: Vec<MovedValidator>,
     pub(crate) metrics: EngineMetrics,
 }
 
-/// The engine.
+/// The consensus driver: runs the RBFT replica and carries out its outputs.
 pub(crate) struct Engine {
     parts: EngineParts,
     replica: Rbft,
     outbox: Outbox,
     /// True until the archive has been consulted and consensus has started.
     is_starting: bool,
-    /// When consensus began, with the present start or with a state that was fetched.
+    /// When the replica was created, at startup or after a state transfer. Also tags its writes to the vote
+    /// log.
     begun: Instant,
-    /// Records that are not appended yet.
+    /// Records that have not been appended to the vote log yet.
     records: Vec<Record>,
-    /// Records appended so far, and those of them that are durable.
+    /// Number of records appended to the vote log since `begun`. `durable` counts those that are synced.
     written: u64,
     durable: u64,
-    /// Stable checkpoints, each with the number of records up to it.
+    /// Stable checkpoints that are not durable yet, each with the value that `durable` must reach.
     stable: VecDeque<(u64, Certificate)>,
     pending: Pending,
     /// Batches of this validator that consensus has not stored yet.
     submitted: BTreeMap<Digest, Vec<Transaction>>,
-    /// Batches of this validator that are in no executed block yet, and when consensus was given each.
+    /// This validator's batches that are not in an executed block yet, with the time each was submitted.
     under_way: BTreeMap<Digest, Instant>,
-    /// No batch is gathered before.
+    /// Earliest time at which the next batch may be built.
     gather_from: Instant,
-    /// The checkpoint that the state is being brought to.
+    /// Target checkpoint of the running catch-up, if any.
     syncing: Option<Sequence>,
-    /// A later one, that comes next.
+    /// Checkpoint that was requested during the running catch-up, and is the next target.
     to_sync: Option<Certificate>,
-    /// The others could not bring the state forward the last time: the archive is asked then, however few
-    /// blocks are missing.
+    /// Whether the last catch-up failed. The next one then uses the archive even if few blocks are missing.
     is_left_alone: bool,
-    /// Peers that name another process with this key, and since when and until when they did.
+    /// Peers that report another process with this validator's key, with the times of their first and latest
+    /// reports.
     twins: BTreeMap<PublicKey, (Instant, Instant)>,
-    /// The epoch whose parameters consensus goes by.
+    /// The epoch whose chain parameters consensus currently uses.
     parameters_of: Epoch,
     bounds: BatchBounds,
-    /// Validators that have voted for two things, until the state has noted them.
+    /// Evidence of double voting that the chain has not recorded yet.
     evidence: Vec<Evidence>,
-    /// Batches of fetched blocks that are on disk here: consensus hears of them with the state at their end.
+    /// Locally stored batches that belong to fetched blocks. Consensus is told that they are done when the
+    /// catch-up ends.
     fetched: BTreeSet<Digest>,
-    /// Executed blocks that consensus is not told of yet, since a fetched state is to come before them.
+    /// Executed blocks that are not reported to consensus yet, because a catch-up to an earlier block must be
+    /// reported first.
     early: BTreeMap<Sequence, ExecutedBlock>,
-    /// Bytes of batches that are not durable yet.
+    /// Bytes of batches that are being written and are not durable yet.
     storing: usize,
-    /// When the pool is next relieved of what is over, and the others' addresses are looked at.
+    /// Time of the next periodic maintenance: expiring transactions, resubmitting evidence and refreshing
+    /// addresses.
     expire_at: Time,
     drift: Drift,
     quotas: Quotas,
-    /// Work beside the engine, which ends with it.
+    /// Background tasks, which are aborted when the engine is dropped.
     tasks: JoinSet<()>,
 }
 
@@ -192,7 +202,7 @@ impl Engine {
         }
     }
 
-    /// Runs until a stop is asked for, or the validator must not go on.
+    /// Runs until shutdown is requested or a fatal error occurs.
     pub(crate) async fn run(mut self, mut events: Events, shutdown: Shutdown) -> Result<(), RunError> {
         let _frame = Frame::enter("consensus");
         let Some(newer) = self.await_comparison(&mut events, &shutdown).await? else { return Ok(()) };
@@ -231,14 +241,14 @@ impl Engine {
                 () = tokio::time::sleep(wait) => self.step(Input::Tick),
                 () = gather => match has_ready {
                     true => self.submit(),
-                    // Others may join the first one.
+                    // Give more transactions time to join the first one.
                     false => self.gather_from = gather_from.max(Instant::now() + GATHER),
                 },
                 Some(event) = events.heard.batches.recv(), if self.storing < MOST_STORING => self.heard(event)?,
                 Some(event) = events.heard.followers.recv() => self.heard(event)?,
                 else => return Err(RunError::Ended("a component of the validator")),
             }
-            // One sync covers all that has come meanwhile.
+            // Handle the queued events too, so that one sync of the vote log covers them all.
             for _ in 0..AT_ONCE {
                 if let Ok(event) = events.own.try_recv() {
                     self.own(event)?;
@@ -252,7 +262,7 @@ impl Engine {
         }
     }
 
-    /// However many votes come, time goes on, and a batch of each kind and a follower get their turns.
+    /// Services timers, incoming and own batches, and followers, so that a flood of votes cannot starve them.
     fn take_turns(&mut self, events: &mut Events) -> Result<(), RunError> {
         let now = self.parts.clock.now();
         if self.replica.next_deadline().is_some_and(|at| at <= now) {
@@ -272,10 +282,10 @@ impl Engine {
         }
         if now >= self.expire_at {
             self.expire_at = now.plus(EXPIRE_EVERY_MS);
-            // A block may be a little behind the clock.
+            // Leave a margin, because a block's time may lag slightly behind the local clock.
             self.parts.mempool.expire(Time(now.0.saturating_sub(EXPIRE_EVERY_MS)), now);
             self.tell_evidence()?;
-            // Some may have moved.
+            // Validators may have changed their addresses.
             self.keep_links()?;
             self.tell_address()?;
         }
@@ -287,9 +297,9 @@ impl Engine {
         let mut batches = Vec::new();
         let log = self.parts.batches.clone();
         for digest in log.all() {
-            // There may be many gigabytes of them.
+            // Keep the supervisor informed: there may be many gigabytes of batches to read.
             wmall_runtime::supervisor::alive();
-            // One that can't be read any more comes from the others again.
+            // Drop an unreadable batch. It will be fetched from peers again.
             let Some(held) = log.get(&digest) else {
                 log.remove(&[digest]);
                 continue;
@@ -307,10 +317,10 @@ impl Engine {
         Ok(())
     }
 
-    /// Notes the transactions of a batch on disk. Returns true if none of them can take effect any more.
+    /// Starts tracking the transactions of a stored batch. Returns true if none of them can execute any more.
     fn enter(&mut self, digest: Digest, held: &HeldBatch, now: Time) -> bool {
         let Self { parts, pending, .. } = self;
-        // A state that can't be read stops the executor; until then nothing counts as done.
+        // An unreadable state stops the executor. Until then, assume that no nonce is used.
         let next = |lane: &Lane| parts.ledger.next_nonce(lane).unwrap_or(0);
         pending.insert(digest, &held.transactions, now, next)
     }
@@ -326,14 +336,14 @@ impl Engine {
         let before = (self.replica.epoch(), self.replica.view());
         let outputs = self.replica.step(self.parts.clock.now(), input);
         if before != (self.replica.epoch(), self.replica.view()) {
-            // The next primary has another clock.
+            // The samples were measured against the previous primary's clock.
             self.drift = Drift::default();
         }
         self.records.extend(self.outbox.take(outputs));
         self.parts.metrics.look_at_turns(self.replica.last_turn());
     }
 
-    /// Has new records made durable, and carries out what need not wait any more.
+    /// Appends new records to the vote log, and carries out the outputs that no longer wait for a sync.
     fn flush(&mut self) -> Result<(), RunError> {
         loop {
             self.append();
@@ -361,7 +371,7 @@ impl Engine {
 
     fn own(&mut self, event: LocalEvent) -> Result<(), RunError> {
         match event {
-            // Nothing waits for those any more.
+            // These records belong to a replica that has been replaced, so nothing waits for them.
             LocalEvent::VotesSynced(begun, _, Ok(())) if begun != self.begun => {}
             LocalEvent::VotesSynced(_, count, Ok(())) => {
                 self.durable += count;
@@ -388,7 +398,7 @@ impl Engine {
             }
             LocalEvent::Archive(ArchiveEvent::NewerCertificates(newer)) => self.adopt_late(&newer),
             LocalEvent::Synced(certificate, outcome) => self.synced(*certificate, outcome)?,
-            // The end of what is under way says where consensus goes on.
+            // When the running catch-up ends, it decides where consensus resumes.
             LocalEvent::Restored if self.syncing.is_some() => {}
             LocalEvent::Restored => self.go_on_from_the_state()?,
             LocalEvent::Relayed(back) => {

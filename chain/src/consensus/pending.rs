@@ -1,5 +1,5 @@
-//! Batches on disk whose transactions may still take effect. Consensus asks no longer for a batch once each
-//! of its transactions has been executed, in whatever batch it was, or has expired.
+//! Tracks the stored batches whose transactions can still execute. A batch is done, and no longer needs to be
+//! proposed, once each of its transactions has expired or had its nonce used, in whichever batch.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
@@ -8,28 +8,29 @@ use wmall_rbft::{Digest, Time};
 
 use crate::storage::ledger::Lane;
 
-/// A transaction of a batch, by its number in it.
+/// A transaction, identified by its batch and its index in that batch.
 type Entry = (Digest, usize);
 
-/// The batches.
+/// Index of the stored transactions that can still execute.
 #[derive(Debug, Default)]
 pub(crate) struct Pending {
-    /// By batch, its transactions that may take effect, with where else they are listed.
+    /// Lane, nonce and expiry time of each transaction, by batch and index. These are its keys in `lanes` and
+    /// `ends`.
     open: HashMap<Digest, BTreeMap<usize, (Lane, u64, u64)>>,
-    /// By lane and nonce.
+    /// The same transactions by lane and nonce.
     lanes: HashMap<Lane, BTreeSet<(u64, Entry)>>,
-    /// By the last block time at which they are valid.
+    /// The same transactions by expiry time, the last block time at which they are valid.
     ends: BTreeSet<(u64, Entry)>,
-    /// Next nonces that the state was asked for, as executed blocks have left them: it takes long to ask.
+    /// Cache of each lane's next nonce, kept up to date as blocks execute. Reading it from the state is slow.
     nonces: HashMap<Lane, u64>,
 }
 
-/// Lanes whose nonces are remembered.
+/// Number of lanes above which the nonce cache is cleared.
 const MOST_NONCES: usize = 100_000;
 
 impl Pending {
-    /// Adds a batch. `next` asks the state for a lane's next nonce. Returns true if none of its transactions
-    /// can take effect any more.
+    /// Adds a batch. `next` reads a lane's next nonce from the state. Returns true if none of the batch's
+    /// transactions can execute any more.
     pub(crate) fn insert(
         &mut self,
         digest: Digest,
@@ -60,7 +61,7 @@ impl Pending {
         done
     }
 
-    /// A lane has come to this next nonce. Returns the batches of which nothing is left.
+    /// Advances a lane to nonce `next`. Returns the batches that this leaves without executable transactions.
     pub(crate) fn advance(&mut self, lane: &Lane, next: u64) -> Vec<Digest> {
         if let Some(known) = self.nonces.get_mut(lane) {
             *known = next.max(*known);
@@ -74,14 +75,16 @@ impl Pending {
         used.into_iter().filter_map(|(_, entry)| self.close(entry)).collect()
     }
 
-    /// The chain has come to this time. Returns the batches of which nothing is left.
+    /// Removes the transactions that expired before block time `now`. Returns the batches that this leaves
+    /// without executable transactions.
     pub(crate) fn expire(&mut self, now: Time) -> Vec<Digest> {
         let later = self.ends.split_off(&(now.0, (Digest([0; 32]), 0)));
         let over = std::mem::replace(&mut self.ends, later);
         over.into_iter().filter_map(|(_, entry)| self.close(entry)).collect()
     }
 
-    /// A transaction takes no effect any more. Returns its batch if it was the last one.
+    /// Removes a transaction that can no longer execute. Returns its batch if it was the last one in that
+    /// batch.
     fn close(&mut self, (digest, number): Entry) -> Option<Digest> {
         let open = self.open.get_mut(&digest)?;
         let (lane, nonce, end) = open.remove(&number)?;
@@ -99,7 +102,7 @@ impl Pending {
         Some(digest)
     }
 
-    /// A batch is gone.
+    /// Stops tracking a batch.
     pub(crate) fn remove(&mut self, digest: &Digest) {
         let numbers: Vec<usize> = self.open.get(digest).into_iter().flat_map(|o| o.keys().copied()).collect();
         for number in numbers {

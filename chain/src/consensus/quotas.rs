@@ -1,28 +1,29 @@
-//! Bytes of batches that single peers may be sent. A short question can ask for many megabytes, which
-//! would take the disk and the network from votes. Consensus asks again for a batch that has not come.
+//! Rate limits for batches sent to individual peers. A small request can ask for many megabytes, which would
+//! take disk and network bandwidth away from votes. Consensus requests a batch again if it does not arrive.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use wmall_rbft::Seat;
 
-/// Bytes a second for each seat, and for all peers without one together: anybody can make more keys.
+/// Rate limits in bytes per second: one for each validator, and one that all followers share, because anyone
+/// can generate more keys.
 const OF_A_SEAT: f64 = (32 << 20) as f64;
 const OF_FOLLOWERS: f64 = (8 << 20) as f64;
-/// A peer may have the bytes of this time at once.
+/// Burst allowance: a peer may use this much time's worth of its rate in advance.
 const BURST: Duration = Duration::from_secs(1);
 
-/// Until when each seat has used its quota.
+/// The time until which each validator has spent its quota. The key `None` stands for all followers.
 #[derive(Default)]
 pub(super) struct Quotas(BTreeMap<Option<Seat>, Instant>);
 
 impl Quotas {
-    /// Whether a peer may be sent another batch, of any length.
+    /// Whether a peer may be sent another batch, whatever its size.
     pub(super) fn allows(&self, seat: Option<Seat>, now: Instant) -> bool {
         self.0.get(&seat).is_none_or(|used| *used < now + BURST)
     }
 
-    /// Counts bytes that a peer was sent.
+    /// Charges bytes sent to a peer against its quota.
     pub(super) fn charge(&mut self, seat: Option<Seat>, bytes: usize, now: Instant) {
         let rate = if seat.is_some() { OF_A_SEAT } else { OF_FOLLOWERS };
         let used = self.0.entry(seat).or_insert(now);

@@ -1,7 +1,6 @@
-//! Transactions of a validator without a seat: a validator that has one takes them, since only its batches
-//! are proposed.
+//! Relays a follower's transactions to a validator, because only validators' batches are proposed.
 //!
-//! A transaction that is lost on the way, with the validator that took it, is sent again by its sender.
+//! If that validator fails and loses a transaction, the client has to submit it again.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,10 +9,10 @@ use wmall_ledger::{Transaction, encode};
 
 use crate::network::{Peers, Request, Response};
 
-/// How long it takes at most, over all peers.
+/// Timeout for one relay attempt, across all peers.
 pub(crate) const LIMIT: Duration = Duration::from_secs(20);
 
-/// Hands transactions to the first validator that takes them. Returns those that wait again.
+/// Sends transactions to the first validator that accepts any of them. Returns those that must be retried.
 pub(crate) async fn relay(peers: Arc<Peers>, transactions: Vec<Transaction>) -> Vec<Transaction> {
     let request = Request::Submit(transactions.iter().map(encode).collect());
     let asked = async {

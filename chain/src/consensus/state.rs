@@ -1,5 +1,5 @@
-//! The progress of the state: blocks that were executed, blocks and states that were fetched, and stable
-//! checkpoints. Consensus hears of each, and goes by the parameters that the state has.
+//! Reports the progress of the state to consensus: executed blocks, finished catch-ups and stable
+//! checkpoints. Also applies the chain parameters from the state.
 
 use std::collections::BTreeSet;
 
@@ -12,8 +12,8 @@ use crate::execution::ExecutedBlock;
 use crate::sync::Distance;
 
 impl Engine {
-    /// Checkpoints whose records are durable: their state may be written over the one of before, and without
-    /// an archive what is stable counts as archived.
+    /// Passes stable checkpoints to the executor once the vote log has them durably, so that their state may
+    /// overwrite the previous one. Without an archive, also reports them to consensus as archived.
     pub(super) fn settle(&mut self) -> Result<(), RunError> {
         while let Some((_, certificate)) = self.stable.pop_front_if(|(after, _)| *after <= self.durable) {
             let sequence = certificate.vote.sequence;
@@ -27,7 +27,8 @@ impl Engine {
         Ok(())
     }
 
-    /// The first block of an epoch puts the parameters in force that the council has set.
+    /// Applies the council's parameters if the state has entered a new epoch. They take effect with its first
+    /// block.
     pub(super) fn take_parameters(&mut self) -> Result<(), RunError> {
         let epoch = self.parts.ledger.state().head().epoch;
         if self.parameters_of != epoch {
@@ -39,7 +40,7 @@ impl Engine {
         Ok(())
     }
 
-    /// Goes by the bounds of batches as they are at the stable checkpoint.
+    /// Applies the batch limits for the current stable checkpoint to the network and to consensus.
     pub(super) fn allow_batches(&mut self) -> Result<(), RunError> {
         let (ledger, peers) = (&self.parts.ledger, &self.parts.peers);
         let stable = Sequence(ledger.heights().stable);
@@ -49,21 +50,22 @@ impl Engine {
         Ok(())
     }
 
-    /// The time of the state and the change of validators that is due by it. Consensus hears when it needs a
-    /// block next.
+    /// Returns the state's block time and its pending validator set change. Also tells consensus when the
+    /// next scheduled operation needs a block.
     pub(super) fn take_change(&mut self) -> Result<(Time, Option<SetChange>), RunError> {
         let state = self.parts.ledger.state();
         let reader = Reader(&*state);
         self.replica.set_wake_at(reader.wake_at()?);
         let (seats, change) = (reader.seats()?, reader.change()?);
-        // With the epoch that it asked for, this validator has its own request behind it.
+        // If consensus is already in the next epoch, the change may be this validator's own completed rejoin.
         if seats.epoch >= self.replica.epoch() {
             self.check_rejoining(change.as_ref())?;
         }
         Ok((state.head().time, change))
     }
 
-    /// Only a validator that has lost its votes rejoins.
+    /// Fails if the change rejoins this validator although it still has its vote log. Another process with
+    /// the same key must have requested that.
     fn check_rejoining(&self, change: Option<&SetChange>) -> Result<(), RunError> {
         let own = self.parts.key.public();
         if change.is_some_and(|change| change.rejoins(&own)) && self.parts.votes.durable().amnesia.is_none() {
@@ -87,7 +89,7 @@ impl Engine {
         Ok(())
     }
 
-    /// Tells consensus of executed blocks, in their order.
+    /// Reports executed blocks to consensus in order, stopping at the first gap.
     fn tell_of_executed(&mut self) {
         while let Some(entry) = self.early.first_entry()
             && *entry.key() <= self.replica.executed().next()
@@ -122,7 +124,7 @@ impl Engine {
             self.sync(next, Distance::Far);
         }
         if let Err(why) = outcome {
-            // Consensus asks again.
+            // Consensus repeats the request.
             tracing::info!(checkpoint = %certificate.vote.sequence, why, "failed to catch up");
             return Ok(());
         }
@@ -132,7 +134,7 @@ impl Engine {
             self.forget_nonces();
         }
         let (fetched, mut open) = (std::mem::take(&mut self.fetched), BTreeSet::new());
-        // Read first: a batch that comes meanwhile is neither open nor done.
+        // List all batches first, so that one stored during the loop below is not mistaken for done.
         let all = self.parts.batches.all();
         for digest in self.parts.batches.open_ones() {
             self.pending.remove(&digest);

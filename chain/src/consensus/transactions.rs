@@ -1,4 +1,4 @@
-//! The way of users' transactions: from the pool into batches, and back where a block has passed them over.
+//! Moves client transactions from the mempool into batches, and back when a block skips them.
 
 use std::time::{Duration, Instant};
 
@@ -11,22 +11,23 @@ use super::{Engine, relay};
 use crate::execution::ExecutedBlock;
 use crate::network::MAX_SUBMITTED;
 
-/// Between looks at a disk that is nearly full.
+/// Interval between checks of free space while the disk is nearly full.
 const FULL_FOR: Duration = Duration::from_secs(1);
 
 impl Engine {
-    /// Makes a batch of what waits in the pool, or has a validator with a seat do so.
+    /// Builds a batch from the mempool and submits it to consensus. A follower relays the transactions
+    /// instead.
     pub(super) fn submit(&mut self) {
         let has_seat = self.replica.set().seat_of(&self.parts.key.public()).is_some();
         let (ledger, mempool, key) = (&self.parts.ledger, &self.parts.mempool, &self.parts.key);
         if !mempool.has_disk_space() {
-            // Votes and the blocks of others need what is left.
+            // Keep the remaining space for votes and for blocks with other validators' batches.
             self.gather_from = Instant::now() + FULL_FOR;
             return;
         }
         let max = Reader(&*ledger.state()).parameters().map_or(0, |p| p.max_batch_bytes as usize);
         let stable = Sequence(ledger.heights().stable);
-        // The others refuse longer ones.
+        // Peers reject larger batches.
         let max = max.min(self.bounds.made_bytes(stable));
         let transactions = mempool.take_batch(if has_seat { max } else { max.min(MAX_SUBMITTED) });
         if transactions.is_empty() {
@@ -42,8 +43,8 @@ impl Engine {
         self.step(Input::Submit(batch));
     }
 
-    /// Lets go of transactions that a block has used up, and has those wait again that it has passed over.
-    /// Returns the batches of which nothing is left.
+    /// Removes the transactions whose nonces a block has used, and requeues those it skipped for a missing
+    /// nonce. Returns the batches that have no executable transactions left.
     pub(super) fn release(&mut self, block: ExecutedBlock) -> Vec<Digest> {
         let ExecutedBlock { time, batches, lanes, skipped, .. } = block;
         self.under_way.retain(|batch, _| !batches.contains(batch));
@@ -59,22 +60,24 @@ impl Engine {
         done
     }
 
-    /// Keeps batches on disk alone of which nothing is left. Those of this validator are under way no more,
-    /// though no block may ever name them: others can have brought their transactions in.
+    /// Evicts done batches from memory; they stay on disk. This validator's batches stop counting as in
+    /// flight even if no block ever includes them, since their transactions may have executed in other
+    /// batches.
     pub(super) fn let_go(&mut self, done: &[Digest]) {
         self.under_way.retain(|batch, _| !done.contains(batch));
         self.parts.batches.unload(done);
     }
 
-    /// Forgets batches and nonces of before: a state has come as a whole, without the blocks that led there.
+    /// Resets the tracked batches and nonces after a snapshot has replaced the state, skipping the blocks in
+    /// between.
     pub(super) fn forget_nonces(&mut self) {
         self.pending = Pending::default();
         self.under_way.clear();
         self.parts.mempool.reload_nonces();
     }
 
-    /// Without a seat no batch of this validator is proposed any more: its users' transactions go another
-    /// way.
+    /// Returns the transactions of this node's batches to the mempool if it is no longer in the validator
+    /// set. Its batches will not be proposed any more, so the transactions have to be relayed.
     pub(super) fn take_back_batches(&mut self) {
         let own = self.parts.key.public();
         if self.replica.set().seat_of(&own).is_some() {
@@ -84,12 +87,12 @@ impl Engine {
         let batches = &self.parts.batches;
         let open = batches.open_ones().into_iter().filter_map(|digest| batches.get(&digest));
         let stored = open.filter(|held| held.batch.origin == own).flat_map(|held| held.transactions.clone());
-        // Some of its batches are on their way to the disk.
+        // Include the batches that are still being written.
         let submitted = std::mem::take(&mut self.submitted).into_values().flatten();
         for transaction in stored.chain(submitted) {
             let unsigned = &transaction.unsigned;
             let lane = (unsigned.sender, unsigned.lane);
-            // A state that can't be read stops the executor.
+            // Read errors are ignored here: an unreadable state stops the executor.
             let is_used = self.parts.ledger.next_nonce(&lane).is_ok_and(|next| unsigned.nonce < next);
             if !is_used && unsigned.valid_until_ms >= now.0 {
                 self.parts.mempool.put_back([transaction]);
@@ -99,7 +102,7 @@ impl Engine {
         self.parts.mempool.wake();
     }
 
-    /// Has a validator with a seat take transactions. Until it has, no more are gathered.
+    /// Relays transactions to a validator in the background. No further batch is built until that finishes.
     pub(super) fn relay(&mut self, transactions: Vec<Transaction>) {
         self.parts.mempool.hand_over(&transactions);
         self.gather_from = Instant::now() + 2 * relay::LIMIT;

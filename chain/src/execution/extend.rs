@@ -1,8 +1,8 @@
-//! Extending the chain by a block: it is executed over the state before it, written to the block log, and
-//! reported once it is durable there.
+//! Extends the chain by one block: executes it on the current state, appends it to the block log, and reports
+//! it once it is durable.
 //!
-//! The state in memory has it at once, so that the next block can be executed while the disk is at work.
-//! Nothing that is written down may be ahead of the log: consensus, users and the state on disk wait for
+//! The in-memory state is updated immediately, so that the next block can execute during the write. Nothing
+//! visible or durable may get ahead of the block log: consensus, clients and the state database wait for
 //! [`Extender::conclude`].
 
 use std::sync::Arc;
@@ -18,32 +18,33 @@ use crate::mempool::{Mempool, SkippedTransaction};
 use crate::storage::block_log::Appending;
 use crate::storage::ledger::{Lane, Ledger};
 
-/// An executed block, as the engine wants to know of it.
+/// The result of executing a block, as reported to the engine.
 #[derive(Debug)]
 pub(crate) struct ExecutedBlock {
     pub(crate) sequence: Sequence,
-    /// The digest that stands for the state behind it.
+    /// Digest of the state after the block.
     pub(crate) state: Digest,
     pub(crate) change: Option<SetChange>,
-    /// When the state needs a block next.
+    /// When the next scheduled operation needs a block, if there is one.
     pub(crate) wake_at: Option<Time>,
     pub(crate) time: Time,
     pub(crate) batches: Vec<Digest>,
-    /// Lanes that went on, with their next nonces.
+    /// Lanes whose nonce advanced, each with its next nonce.
     pub(crate) lanes: Vec<(Lane, u64)>,
-    /// Whether it came from a peer: consensus hears of the state at its end, and not of each block.
+    /// Whether the block was replayed instead of committed by local consensus. Consensus is then told only of
+    /// the checkpoint at the end of the catch-up.
     pub(crate) is_fetched: bool,
-    /// Transactions that it has passed over.
+    /// Transactions that the block skipped.
     pub(crate) skipped: Vec<SkippedTransaction>,
 }
 
-/// Certified checkpoints whose changes may wait in memory while blocks are replayed.
+/// Number of checkpoints whose changes may accumulate in memory while blocks are replayed.
 const LAYERS: u64 = 64;
 
-/// A batch with its origin and its transactions.
+/// A decoded batch: the key of the validator that created it, and its transactions.
 pub(crate) type Opened = (PublicKey, Vec<Transaction>);
 
-/// A block that is executed, and on its way to the disk.
+/// A block that is executed and is being written to the block log.
 pub(crate) struct AddedBlock {
     appending: Appending,
     receipts: Vec<Receipt>,
@@ -51,7 +52,7 @@ pub(crate) struct AddedBlock {
 }
 
 impl AddedBlock {
-    /// Whether it need not be waited for.
+    /// Whether the write has finished, so that `Extender::conclude` will not block.
     pub(crate) fn is_written(&mut self) -> bool {
         self.appending.is_written()
     }
@@ -66,12 +67,13 @@ pub(crate) struct Extender {
 }
 
 impl Extender {
-    /// Whether the state has to be written out behind a replayed block, once that is durable.
+    /// Whether the state must be written to the database after this replayed block is durable, to bound
+    /// memory.
     pub(crate) fn must_settle(&self, block: Sequence) -> bool {
         block.0.is_multiple_of(self.ledger.config.checkpoint_interval * LAYERS)
     }
 
-    /// Waits until a block is durable, and tells users of it. Blocks have to be concluded in their order.
+    /// Waits until a block is durable, then makes it visible to clients. Must be called in block order.
     pub(crate) fn conclude(&self, added: AddedBlock) -> Result<ExecutedBlock, RunError> {
         let AddedBlock { appending, receipts, block } = added;
         self.ledger.blocks.finish(appending)?;
@@ -80,7 +82,8 @@ impl Extender {
         Ok(block)
     }
 
-    /// Executes a block whose header is known to be part of the chain.
+    /// Executes a block whose header is proven to be part of the chain, and fails if the result differs from
+    /// that header.
     pub(crate) fn replay_block(&self, block: StoredBlock) -> Result<AddedBlock, RunError> {
         let proposal = block.proposal();
         let open = |batch: &StoredBatch| {
@@ -96,7 +99,8 @@ impl Extender {
         Ok(added)
     }
 
-    /// Executes the next block, has it written, and makes it part of the state in memory.
+    /// Executes the next block, starts writing it to the block log, and applies it to the in-memory state.
+    /// Fails if `wanted` is given and differs from the resulting block hash.
     pub(crate) fn add_block(
         &self,
         proposal: &Proposal,
@@ -140,7 +144,8 @@ impl Extender {
                 }
                 Outcome::Skipped(id, why) => {
                     let passed = SkippedTransaction { origin, transaction, id, why };
-                    // The one before it may come later, in a batch of another validator: no fault of this one.
+                    // A nonce gap is not the origin's fault: the missing transaction may be in another
+                    // validator's batch.
                     if !passed.is_early() {
                         self.recent.record_skipped(origin);
                     }
@@ -153,7 +158,7 @@ impl Extender {
         let StoredBlock { header, receipts, .. } = stored;
         let (sequence, time, batches) = (header.sequence, header.time, proposal.batches.clone());
         let boundary = sequence.0.is_multiple_of(self.ledger.config.checkpoint_interval);
-        // Before the state says that their nonces are used.
+        // The mempool must learn of these transactions before the state shows their nonces as used.
         self.mempool.begin_block(sequence, &receipts);
         let state = self.ledger.state_mut().add(&header, writes, boundary)?;
         let is_fetched = false;

@@ -1,7 +1,7 @@
-//! Executing blocks: a thread of its own, so that consensus goes on meanwhile.
+//! Executes committed blocks on a dedicated thread, so that consensus keeps running meanwhile.
 //!
-//! While a block is on its way to the disk the next ones are executed (`extend.rs`). Each is reported once it
-//! is durable, so a batch that consensus lets go is always in a durable block.
+//! Later blocks execute while an earlier one is still being written (`extend.rs`). A block is reported only
+//! once it is durable, so consensus never drops a batch before its block is on disk.
 
 mod extend;
 mod recent;
@@ -23,21 +23,21 @@ use crate::storage::batch_log::{BatchLog, HeldBatch};
 use crate::storage::snapshots::{LocalSnapshot, SnapshotError, take};
 use extend::AddedBlock;
 
-/// Blocks that may be on their way to the disk.
+/// Maximum number of executed blocks that are not durable yet.
 const MOST_UNWRITTEN: usize = 4;
 
-/// Work for the executor, done in order.
+/// A task for the executor. Tasks run in order.
 enum Task {
-    /// The next block, as consensus has agreed on it. Its batches are read when it is its turn: a window of
-    /// blocks may wait here.
+    /// Execute the next committed block. Its batches are loaded only when it runs, because a whole window of
+    /// blocks may be queued.
     Execute(Committed),
-    /// A checkpoint has become stable.
+    /// Write the state of a checkpoint that has become stable.
     Stable(Certificate),
-    /// Blocks of peers, whose headers are known to be part of the chain.
+    /// Execute fetched blocks whose headers are proven to be part of the chain.
     Replay { blocks: Vec<StoredBlock>, done: oneshot::Sender<Result<(), String>> },
-    /// The state of a snapshot that is in the validator's folder takes the place of the present one.
+    /// Replace the state with that of a snapshot in the data directory.
     Restore { snapshot: Arc<LocalSnapshot>, done: oneshot::Sender<Result<(), String>> },
-    /// An operator wants a snapshot of the last state that a quorum has signed.
+    /// Take a snapshot of the latest certified state, at an operator's request.
     Snapshot { done: oneshot::Sender<Result<Sequence, String>> },
 }
 
@@ -99,7 +99,7 @@ struct Worker {
     batches: Arc<BatchLog>,
     extender: Extender,
     report: Box<dyn Fn(Result<ExecutedBlock, RunError>) + Send>,
-    /// Executed blocks that are not reported yet, with the votes for them, where this validator heard these.
+    /// Executed blocks that are not reported yet, each with its commit certificate unless it was fetched.
     unwritten: VecDeque<(AddedBlock, Option<Committed>)>,
 }
 
@@ -117,8 +117,8 @@ impl Worker {
         }
     }
 
-    /// The next task. Blocks that are durable are reported before it, and all of them before it is waited
-    /// for.
+    /// Returns the next task, or `None` if all handles are dropped. Reports durable blocks first, and all
+    /// remaining blocks before it waits for a task.
     fn next(&mut self, tasks: &Receiver<Task>) -> Result<Option<Task>, RunError> {
         loop {
             let must_wait = self.unwritten.len() >= MOST_UNWRITTEN;
@@ -134,7 +134,7 @@ impl Worker {
         }
     }
 
-    /// Reports the next block once it is durable. Returns false if there is none.
+    /// Waits until the oldest unreported block is durable, and reports it. Returns false if there is none.
     fn report_next(&mut self) -> Result<bool, RunError> {
         let Some((added, committed)) = self.unwritten.pop_front() else { return Ok(false) };
         let block = self.extender.conclude(added)?;
@@ -144,7 +144,7 @@ impl Worker {
     }
 
     fn perform(&mut self, task: Task) -> Result<(), RunError> {
-        // All else goes by what is durable.
+        // All other tasks need every executed block to be durable first.
         if !matches!(task, Task::Execute(_)) {
             while self.report_next()? {}
         }
@@ -159,20 +159,20 @@ impl Worker {
                     self.take_snapshot(drop)?;
                 }
             }
-            // A receiver that is gone has given up on the answer.
+            // A send fails only if the caller has stopped waiting.
             Task::Snapshot { done } => self.take_snapshot(move |taken| drop(done.send(taken)))?,
             Task::Restore { snapshot, done } => {
-                // The state is as it was, if there is an error.
+                // A failed restore is reported to the caller, and does not stop the executor.
                 let restored = restore_now(&self.extender, &snapshot);
                 if restored.is_err() {
-                    // A half-built state takes room that the logs need.
+                    // Remove the partly built state, which takes disk space that the logs need.
                     self.extender.ledger.state().tidy();
                 }
                 let _ = done.send(restored.map_err(|error| error.to_string()));
             }
             Task::Replay { blocks, done } => {
                 let replayed = self.replay(blocks);
-                // A receiver that is gone has given up on the answer.
+                // A send fails only if the caller has stopped waiting.
                 let _ = done.send(replayed.as_ref().map(|_| ()).map_err(ToString::to_string));
                 replayed?;
             }
@@ -188,13 +188,13 @@ impl Worker {
                 "cannot execute block {sequence}: block {next} is missing"
             )));
         }
-        // A state that was fetched may have overtaken it.
+        // A catch-up may already have covered this block.
         if sequence < next {
             return Ok(());
         }
         let (mut opened, mut stored) = (Vec::new(), Vec::new());
         for digest in &committed.proposal.batches {
-            // The next start forgets a batch that can't be read, and fetches it from the others.
+            // After a restart, an unreadable batch is dropped and fetched from peers again.
             let unreadable = || RunError::Folders(format!("cannot read a batch of block {sequence}"));
             let held = self.batches.get(digest).ok_or_else(unreadable)?;
             let HeldBatch { batch, transactions } = Arc::unwrap_or_clone(held);
@@ -206,7 +206,7 @@ impl Worker {
         Ok(())
     }
 
-    /// Begins a snapshot of the stable state, on a thread of its own. `done` hears of it.
+    /// Starts a snapshot of the stable state on a separate thread. `done` receives its height or the error.
     fn take_snapshot(
         &self,
         done: impl FnOnce(Result<Sequence, String>) + Send + 'static,
@@ -227,7 +227,7 @@ impl Worker {
         }
         let taking = snapshots.take_beside(height, move || {
             let taken = take(&ledger.snapshots, frozen, &ledger.blocks);
-            // The archive waits for it.
+            // Wake the archive task, which waits for new snapshots.
             ledger.announce(|_| {});
             done(taken.as_ref().map(|()| height).map_err(ToString::to_string));
             taken
@@ -235,7 +235,8 @@ impl Worker {
         taking.map_err(|_| RunError::Ended("the snapshot thread"))
     }
 
-    /// Executes blocks of peers. Users' transactions that were passed over in them wait again.
+    /// Executes fetched blocks, and reports each once it is durable. Ignores those that the state already
+    /// includes.
     fn replay(&mut self, blocks: Vec<StoredBlock>) -> Result<(), RunError> {
         for block in blocks {
             let sequence = block.header.sequence;
@@ -256,7 +257,7 @@ impl Worker {
     }
 }
 
-/// Puts the state of a snapshot in the place of an older one.
+/// Replaces the state with that of a snapshot, if the snapshot is newer.
 fn restore_now(
     Extender { ledger, mempool, .. }: &Extender,
     snapshot: &LocalSnapshot,
@@ -270,14 +271,14 @@ fn restore_now(
     if !snapshots.extends(snapshot, &ledger.blocks, stable)? {
         return Err(StateError(ledger.record_fork(stable).into()).into());
     }
-    // One that is being taken reads the state that goes.
+    // A snapshot in progress reads the state that is about to be replaced.
     snapshots.interrupt();
     let new = ledger.state().begin_new()?;
     snapshots.build(snapshot, &new)?;
     FaultPoint::StateBuilt.reach();
     ledger.state_mut().replace(new, (&snapshot.checkpoint, &snapshot.ends))?;
     FaultPoint::StateReplaced.reach();
-    // After a kill between these two the next start does the second.
+    // If the process crashes after replacing the state, the next start performs this step.
     snapshots.begin_log(snapshot, &ledger.blocks)?;
     FaultPoint::LogBegun.reach();
     ledger.state().tidy();

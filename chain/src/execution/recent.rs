@@ -1,4 +1,4 @@
-//! What the executor remembers about recent blocks for RPC clients. It is not stored.
+//! In-memory information about recent blocks, which the executor keeps for RPC clients.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -9,7 +9,7 @@ use wmall_rbft::{Committed, PublicKey};
 pub(crate) struct RecentBlocks {
     /// Commit certificates of the blocks above the stable checkpoint, by height.
     committed: Mutex<BTreeMap<u64, Committed>>,
-    /// Transactions that blocks have skipped since the start, by the validator whose batch had them.
+    /// Number of transactions skipped since startup, by the validator whose batch contained them.
     skipped: Mutex<BTreeMap<PublicKey, u64>>,
 }
 
@@ -33,7 +33,7 @@ impl RecentBlocks {
         *committed = committed.split_off(&(stable + 1));
     }
 
-    /// Returns how many transactions from a validator's batches were skipped since the start.
+    /// Returns how many transactions from a validator's batches were skipped since startup.
     pub(crate) fn skipped(&self, origin: &PublicKey) -> u64 {
         lock(&self.skipped).get(origin).copied().unwrap_or(0)
     }

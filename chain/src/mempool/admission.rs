@@ -1,4 +1,4 @@
-//! Taking transactions in, from users and from validators without a seat, and finding them again.
+//! Admits transactions from clients and followers to the mempool, and looks them up by id.
 
 use wmall_chain_api::{Hex, RefusalCode, Stage, Submitted, TransactionView};
 use wmall_chain_runtime::Modules;
@@ -13,13 +13,13 @@ use super::tracker::Dropped;
 use crate::index::ReceiptPosition;
 use crate::signatures::check_each;
 
-/// Free bytes below which no transactions are taken: room for the next segment of each log, so that votes and
-/// the blocks of others go on for a while.
+/// Free disk space in bytes below which transactions are rejected. It covers the next segment of each log, so
+/// that the validator can keep voting and storing blocks for a while.
 pub(crate) const RESERVED: u64 = 384 << 20;
-/// The least remaining validity of a transaction that pays a fee. One that expires on its way into a block is
-/// stored without paying.
+/// Minimum remaining validity of a transaction that pays a fee, in milliseconds. A transaction that expires
+/// on its way into a block is stored without paying.
 const MIN_VALID_MS: u64 = 5_000;
-/// When a full pool may have room again.
+/// Retry delay suggested to clients after a temporary rejection, in milliseconds.
 const RETRY_AFTER_MS: u64 = 500;
 
 fn refused(id: Option<Hex>, code: RefusalCode, why: impl ToString) -> Submitted {
@@ -33,15 +33,15 @@ fn taken(id: Hex) -> Submitted {
 }
 
 impl Mempool {
-    /// Whether the disk has room for more than votes and blocks of the others: without those the validator would
-    /// have to stop.
+    /// Whether there is enough free disk space to accept transactions. The reserve is for votes and blocks: a
+    /// validator that cannot write those has to stop.
     pub(crate) fn has_disk_space(&self) -> bool {
-        // A disk that can't be asked fails at the next write, which stops the validator.
+        // If free space cannot be queried, the disk counts as full.
         wmall_runtime::volume::free_bytes(&self.ledger.directory).is_ok_and(|free| free >= RESERVED)
     }
 
-    /// Checks transactions, and takes those that may have an effect. It takes long enough to be in the way of
-    /// other tasks.
+    /// Validates transactions, admits those that can execute, and returns a result for each. This is slow
+    /// enough to block other tasks, so call it on a worker thread.
     pub(crate) fn submit<B: AsRef<[u8]>>(&self, transactions: &[B], source: &Source) -> Vec<Submitted> {
         let unavailable = |why| vec![refused(None, RefusalCode::Unavailable, why); transactions.len()];
         if self.consensus.is_diverged(&self.ledger) {
@@ -64,7 +64,7 @@ impl Mempool {
         };
         let id = transaction.unsigned.id();
         let lane = (transaction.unsigned.sender, transaction.unsigned.lane);
-        // A client that has lost the answer sends again.
+        // A known transaction is a retry by a client that missed the response.
         match self.find(&id) {
             None => {}
             Some((_, Some(_))) => return taken(id.into()),
@@ -73,7 +73,7 @@ impl Mempool {
             }
             Some(_) => {
                 if !self.consensus.has_seat() && !self.pool().has(&lane, transaction.unsigned.nonce) {
-                    // Another validator has taken it, and may have lost it.
+                    // It was relayed to a validator, which may have lost it. Relay it again.
                     self.pool().put_back(transaction);
                     self.ready.notify_one();
                 }
@@ -81,19 +81,20 @@ impl Mempool {
             }
         }
         let answer = self.take_new(transaction, id, source, fees);
-        // A block with it may be on its way to the disk, or has got there meanwhile.
+        // The transaction itself may be the cause: its block is being written, or became durable since the
+        // lookup.
         let may_be_used = matches!(answer.code, Some(RefusalCode::NonceUsed | RefusalCode::CannotPay));
         if may_be_used && self.tracker().is_used(&id) { taken(id.into()) } else { answer }
     }
 
-    /// Whether another transaction has used the nonce of this one.
+    /// Whether a different transaction has used this transaction's nonce.
     fn is_replaced(&self, unsigned: &Unsigned, id: &TransactionId) -> bool {
-        // The tracker hears of a block before the state does, so it is asked second.
+        // The tracker learns of a block before the state does, so it is checked second.
         let next = self.ledger.next_nonce(&(unsigned.sender, unsigned.lane));
         next.is_ok_and(|next| next > unsigned.nonce) && !self.tracker().is_used(id)
     }
 
-    /// Takes a transaction that is in no durable block.
+    /// Checks a transaction that is not in a durable block against the state, and adds it to the pool.
     fn take_new(
         &self,
         transaction: Transaction,
@@ -134,11 +135,11 @@ impl Mempool {
             let why = "a transaction that pays a fee must remain valid for at least 5 s";
             return refused(shown, RefusalCode::NotValidNow, why);
         }
-        // Before it is in the pool: it may go from there at once, in favour of another.
+        // Track it before adding it to the pool, where another transaction could evict it immediately.
         let admitted = self.tracker().admit(&transaction.unsigned, &id, claims);
         match admitted {
             Ok(true) => {}
-            // Another call has brought it meanwhile.
+            // A concurrent call has admitted the same transaction.
             Ok(false) => return taken(id.into()),
             // The reserved funds may be released, so this rejection is not final.
             Err(why) => {
@@ -150,7 +151,7 @@ impl Mempool {
         }
         let added = self.pool().add(transaction, next, source);
         match added {
-            // Their senders may send them again.
+            // Clients may submit the evicted transactions again.
             Ok(gone) => gone.iter().for_each(|gone| self.tracker().drop_pending(gone, Dropped::Evicted)),
             Err(why) => {
                 self.tracker().forget(&id);
@@ -166,7 +167,8 @@ impl Mempool {
         taken(id.into())
     }
 
-    /// A transaction as it is known here; none if it is not.
+    /// Returns a transaction's status and, if it is in a block, its position. Returns `None` if it is
+    /// unknown.
     pub(crate) fn find(&self, id: &TransactionId) -> Option<(TransactionView, Option<ReceiptPosition>)> {
         let (place, own) = {
             let tracker = self.tracker();
@@ -203,7 +205,7 @@ mod tests {
         let (mempool, transaction) =
             (chain.parts_of(0).mempool.clone(), decode::<Transaction>(&chain.record(0).0).unwrap());
         let id = transaction.unsigned.id();
-        // Both have looked for it before either has noted it.
+        // Simulates two calls that both looked the transaction up before either recorded it.
         for _ in 0..2 {
             assert_eq!(
                 mempool.take_new(transaction.clone(), id, &Source::default(), &FeeRule::FREE).refused,

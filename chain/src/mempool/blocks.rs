@@ -9,10 +9,10 @@ use wmall_rbft::{PublicKey, Sequence, Time};
 use super::Mempool;
 use crate::storage::ledger::Lane;
 
-/// A transaction that took no effect and has used no nonce.
+/// A transaction that a block skipped. It had no effect and did not use its nonce.
 #[derive(Debug)]
 pub(crate) struct SkippedTransaction {
-    /// The validator that had it in its batch.
+    /// Key of the validator whose batch contained the transaction.
     pub(crate) origin: PublicKey,
     pub(crate) transaction: Transaction,
     pub(crate) id: TransactionId,
@@ -20,7 +20,7 @@ pub(crate) struct SkippedTransaction {
 }
 
 impl SkippedTransaction {
-    /// Whether an earlier nonce of its lane is missing, so that it can execute later.
+    /// Whether the transaction was skipped only for a missing earlier nonce, so that it can execute later.
     pub(crate) fn is_early(&self) -> bool {
         matches!(self.why, Skipped::Gap { .. })
     }
@@ -99,10 +99,10 @@ impl Mempool {
         }
     }
 
-    /// Checks the next transactions of accounts again: a block may have spent their money, or changed their
-    /// keys. Those that a block would pass over now leave the pool.
+    /// Rechecks the first waiting transaction in each lane of these accounts, because a block may have spent
+    /// their funds or changed their keys. Drops those that a block would now skip.
     fn check_again(&self, senders: impl Iterator<Item = AccountId>, now: Time) {
-        // No lock is held while another is waited for.
+        // Release each lock before taking the next.
         let pool = self.pool();
         let waiting: BTreeSet<AccountId> =
             senders.filter(|sender| pool.firsts_of(*sender).next().is_some()).collect();

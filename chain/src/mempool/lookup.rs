@@ -1,4 +1,4 @@
-//! Finds out what has become of a transaction, from everything that this validator holds.
+//! Looks up a transaction's outcome in the tracker, the index and the stored batches.
 
 use wmall_chain_api::{LookupView, Stage, TransactionState};
 use wmall_ledger::{StateError, TransactionId};
@@ -15,7 +15,7 @@ impl Mempool {
     pub(crate) fn lookup(&self, id: &TransactionId) -> Result<LookupView, StateError> {
         let pending = self.tracker().pending(id);
         if let Some((lane, nonce, _)) = pending {
-            // The tracker learns of a block before the state does, so it is asked second.
+            // The tracker learns of a block before the state does, so it is checked second.
             if self.ledger.next_nonce(&lane)? > nonce && !self.tracker().is_used(id) {
                 self.tracker().drop_pending(id, Dropped::Replaced);
             }
@@ -42,7 +42,8 @@ impl Mempool {
         })
     }
 
-    /// Stored batches of any validator can still execute, even after their origin has restarted or failed.
+    /// Looks for the transaction in the stored batches of all validators. These can still execute even if the
+    /// validator that created them has restarted or failed.
     fn lookup_in_batches(&self, id: &TransactionId) -> Result<LookupView, StateError> {
         let Some(unsigned) = self.batches.find_open(id) else {
             return Ok(view(TransactionState::Unknown, None));

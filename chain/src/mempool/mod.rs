@@ -1,7 +1,8 @@
-//! The mempool: admits transactions, keeps them until they are in a batch, and tracks what becomes of them.
+//! The mempool: admits transactions, keeps them until they are in a batch, and tracks their outcome.
 //!
-//! `admission.rs` decides what enters, `pool.rs` orders what waits, and `tracker.rs` answers clients' questions
-//! about a transaction. The pool's lock, the tracker's lock and the state's lock are never held together.
+//! `admission.rs` decides which transactions enter, `pool.rs` orders the waiting ones, and `tracker.rs`
+//! serves clients' status queries. The pool's lock, the tracker's lock and the state's lock are never held
+//! together.
 
 mod admission;
 mod blocks;
@@ -71,17 +72,17 @@ impl Mempool {
         self.pool().len()
     }
 
-    /// Returns the used and the total capacity.
+    /// Returns the number of waiting transactions and the capacity.
     pub(crate) fn usage(&self) -> (u64, u64) {
         self.pool().room()
     }
 
-    /// Whether transactions wait that a block could execute. Those after a missing nonce do not count.
+    /// Whether any waiting transaction is ready for a batch. Those after a missing nonce are not ready.
     pub(crate) fn has_ready(&self) -> bool {
         self.pool().has_ready()
     }
 
-    /// Waits until transactions may have become ready.
+    /// Waits until transactions may have become ready for a batch.
     pub(crate) async fn ready(&self) {
         self.ready.notified().await;
     }
@@ -96,7 +97,7 @@ impl Mempool {
         self.stored.notified()
     }
 
-    /// Removes ready transactions of at most `max_bytes` for a batch.
+    /// Removes and returns ready transactions for a batch of at most `max_bytes`.
     pub(crate) fn take_batch(&self, max_bytes: usize) -> Vec<Transaction> {
         let now = self.ledger.state().head().time;
         let mut pool = self.pool();
@@ -107,7 +108,7 @@ impl Mempool {
         transactions
     }
 
-    /// Returns transactions to the pool that were taken and did not get into a block.
+    /// Requeues transactions that were taken for a batch but did not get into a block.
     pub(crate) fn put_back(&self, transactions: impl IntoIterator<Item = Transaction>) {
         let mut pool = self.pool();
         transactions.into_iter().for_each(|transaction| pool.put_back(transaction));

@@ -1,10 +1,11 @@
-//! Transactions of this validator's users, from their arrival until they are in a batch.
+//! Queues the transactions submitted to this validator until they are taken for a batch.
 //!
-//! A lane's transactions leave in the order of their nonces, and none before the one that comes before it.
-//! Bounds: transactions in all, [`MOST_BYTES`] of them, [`AHEAD`] of one lane, and half of the room for those
-//! who come with one token. Where there is no room, one that can go into the next batch takes the place of
-//! one that waits for others before it. Deliberately absent: gossip. The user's client sends to another
-//! validator if this one is full.
+//! The transactions of a nonce lane leave in nonce order, without gaps. The pool limits the number of
+//! transactions, their total size ([`MOST_BYTES`]) and how far a lane may run ahead of the state ([`AHEAD`]).
+//! Clients that share one access token may use half of the capacity. When the pool is full, a transaction
+//! that is ready for the next batch evicts one that waits for a missing nonce.
+//!
+//! Transactions are not gossiped. If this pool is full, the client tries another validator.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -14,43 +15,44 @@ use wmall_rbft::Time;
 
 use crate::storage::ledger::Lane;
 
-/// The token that a user has shown, by its name; none for those on this machine.
+/// Who submitted a transaction: the name of an access token, or one shared name for all followers. `None` for
+/// local clients, which have no quota.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Source(pub(crate) Option<Arc<str>>);
 
-/// Nonces that a lane's transactions may be ahead of the state.
+/// Maximum number of nonces per lane that the pool accepts, counted from the lane's next nonce in the state.
 pub(crate) const AHEAD: u64 = 64;
-/// Bytes of all transactions that wait.
+/// Maximum total size of the waiting transactions, in bytes.
 const MOST_BYTES: usize = 64 << 20;
 
-/// Why a transaction is not taken.
+/// Why the pool rejected a transaction.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Refused {
-    /// The pool has no room.
+    /// The pool has reached its count or size limit.
     #[error("the mempool is full")]
     Full,
-    /// Those who show one token have half of it.
+    /// The transaction's source already uses half of the pool's capacity.
     #[error("transactions sent with this token already fill half of the mempool")]
     TooMany,
-    /// Its nonce was used, or another transaction waits with it.
+    /// The nonce was already used, or another pending transaction has it.
     #[error("nonce {nonce} is already used; the lane's next nonce is {next}")]
     Used {
-        /// Its nonce.
+        /// Nonce of the rejected transaction.
         nonce: u64,
-        /// The next one.
+        /// Next nonce of the lane, counting transactions that are already in batches.
         next: u64,
     },
-    /// Too many before it are missing.
+    /// The nonce is too far ahead of the lane's next nonce.
     #[error("nonce {nonce} is {AHEAD} or more ahead of the lane's next nonce, {next}")]
     TooFarAhead {
-        /// Its nonce.
+        /// Nonce of the rejected transaction.
         nonce: u64,
-        /// The next one.
+        /// Next nonce of the lane in the state.
         next: u64,
     },
 }
 
-/// A transaction that waits.
+/// A waiting transaction, with its encoded size and its source.
 #[derive(Debug)]
 struct Entry {
     transaction: Transaction,
@@ -58,55 +60,56 @@ struct Entry {
     source: Source,
 }
 
-/// Transactions of one lane.
+/// The waiting transactions and the nonce counters of one lane.
 #[derive(Debug, Default)]
 struct Waiting {
-    /// By nonce.
+    /// Waiting transactions by nonce.
     transactions: BTreeMap<u64, Entry>,
-    /// The nonce behind the last one that left.
+    /// Nonce of the next transaction to take for a batch.
     next: u64,
-    /// The next nonce by the state.
+    /// Next nonce of the lane in the state.
     executed: u64,
-    /// Nonces that have left, and whose fate is not known. Blocks may have their batches in another order.
+    /// Nonces that were taken for a batch and whose outcome is unknown. Blocks may include the batches out of
+    /// order.
     under_way: BTreeSet<u64>,
-    /// Until when what has left may still be executed.
+    /// Latest expiry time of the transactions that were taken for a batch, in Unix milliseconds.
     left_until: u64,
-    /// Whether the lane stands in the queue.
+    /// Whether the lane is in the pool's `queue`.
     queued: bool,
 }
 
-/// The pool.
+/// The transactions that wait for a batch, grouped by nonce lane.
 #[derive(Debug)]
 pub(crate) struct Pool {
     max: usize,
     count: usize,
     bytes: usize,
-    /// Transactions that have come with each token, and their bytes.
+    /// Number and total bytes of the waiting transactions from each source.
     sources: BTreeMap<Source, (usize, usize)>,
     lanes: BTreeMap<Lane, Waiting>,
-    /// Lanes with something to send, each once.
+    /// Lanes that have a transaction ready for a batch. Each lane appears at most once.
     queue: VecDeque<Lane>,
-    /// Lanes whose next transaction is neither here nor under way, with later ones that wait for it.
+    /// Lanes with a nonce gap: later transactions wait for one that is neither in the pool nor in flight.
     gapped: BTreeSet<Lane>,
-    /// Transactions that were over when a batch was made, or became void, until [`Self::expire`] tells of
-    /// them.
+    /// Transactions that were removed because they expired or their nonce was used. The next [`Self::expire`]
+    /// returns them.
     over: Vec<TransactionId>,
 }
 
 impl Pool {
-    /// An empty pool with room for so many.
+    /// Creates an empty pool for at most `max` transactions.
     pub(crate) fn new(max: usize) -> Self {
         let (sources, lanes) = (BTreeMap::new(), BTreeMap::new());
         let (queue, gapped) = (VecDeque::new(), BTreeSet::new());
         Self { max, count: 0, bytes: 0, sources, lanes, queue, gapped, over: Vec::new() }
     }
 
-    /// How many transactions wait, and how many may.
+    /// Returns the number of waiting transactions and the capacity.
     pub(crate) fn room(&self) -> (u64, u64) {
         (self.count as u64, self.max as u64)
     }
 
-    /// Transactions that wait.
+    /// Returns the number of waiting transactions.
     pub(crate) fn len(&self) -> usize {
         self.count
     }
@@ -122,7 +125,7 @@ impl Pool {
         before.iter().for_each(|before| self.left(before));
     }
 
-    /// An entry is in its lane no more.
+    /// Updates the totals after an entry was removed from its lane.
     fn left(&mut self, entry: &Entry) {
         (self.count, self.bytes) = (self.count - 1, self.bytes - entry.bytes);
         if let Some((count, bytes)) = self.sources.get_mut(&entry.source) {
@@ -133,8 +136,8 @@ impl Pool {
         }
     }
 
-    /// Takes a transaction whose signatures were checked. `next` is the lane's next nonce by the state.
-    /// Returns those that went in its favour.
+    /// Adds a transaction whose signatures are verified. `next` is the lane's next nonce in the state.
+    /// Returns the transactions that were evicted to make space.
     pub(crate) fn add(
         &mut self,
         transaction: Transaction,
@@ -160,7 +163,8 @@ impl Pool {
         let can_go = (first..nonce).all(|n| known.is_some_and(|l| l.transactions.contains_key(&n)));
         let mut dropped = Vec::new();
         while self.count >= self.max || self.bytes + bytes > MOST_BYTES {
-            // Else a few users could fill it for a day with transactions that can't be executed.
+            // Without eviction, a few clients could fill the pool for a day with transactions that cannot
+            // execute.
             if let Some(gone) = can_go.then(|| self.drop_gapped()).flatten() {
                 dropped.push(gone);
                 continue;
@@ -179,21 +183,22 @@ impl Pool {
         Ok(dropped.iter().map(|(_, entry)| entry.transaction.unsigned.id()).collect())
     }
 
-    /// Takes an act of this validator, also where users have filled the pool. One that waits already is as
-    /// good.
+    /// Adds a system transaction of this validator, even if the pool is full. Does nothing if a transaction
+    /// with the same nonce is already pending.
     pub(crate) fn add_duty(&mut self, transaction: Transaction, next: u64) {
         if self.add(transaction.clone(), next, &Source::default()) == Err(Refused::Full) {
             self.put_back(transaction);
         }
     }
 
-    /// The first transaction that waits in each lane of an account.
+    /// Returns the first waiting transaction in each lane of an account.
     pub(crate) fn firsts_of(&self, sender: AccountId) -> impl Iterator<Item = &Transaction> {
         let lanes = self.lanes.range((sender, 0)..=(sender, u8::MAX));
         lanes.filter_map(|(_, waiting)| Some(&waiting.transactions.first_key_value()?.1.transaction))
     }
 
-    /// Takes out a transaction that can have no effect any more. Later ones of its lane wait for its nonce.
+    /// Removes a transaction that can no longer execute. Later ones in its lane wait until the nonce is
+    /// filled.
     pub(crate) fn remove(&mut self, lane: &Lane, nonce: u64) {
         if let Some(entry) = self.lanes.get_mut(lane).and_then(|waiting| waiting.transactions.remove(&nonce))
         {
@@ -202,7 +207,7 @@ impl Pool {
         }
     }
 
-    /// Takes out the last transaction of a lane that lacks one before it, if there is such a lane.
+    /// Evicts the last transaction of a lane that has a nonce gap, if there is such a lane.
     fn drop_gapped(&mut self) -> Option<(Lane, Entry)> {
         let lane = *self.gapped.first()?;
         let (_, entry) = self.lanes.get_mut(&lane)?.transactions.pop_last()?;
@@ -211,7 +216,8 @@ impl Pool {
         Some((lane, entry))
     }
 
-    /// Has a lane stand in the queue if it has something to send. To be called after each change of a lane.
+    /// Adds a lane to `queue` if it has a ready transaction, or to `gapped` if it has a nonce gap. Must be
+    /// called after every change to a lane.
     fn enqueue(&mut self, lane: Lane) {
         self.gapped.remove(&lane);
         let Some(waiting) = self.lanes.get_mut(&lane) else { return };
@@ -225,16 +231,16 @@ impl Pool {
         }
     }
 
-    /// A transaction of a batch took no effect for want of one before it, or its batch was not taken: it
-    /// waits again.
+    /// Requeues a transaction that a block skipped for a missing nonce, or whose batch was not accepted.
+    /// Ignores the capacity limits.
     pub(crate) fn put_back(&mut self, transaction: Transaction) {
         let unsigned = &transaction.unsigned;
         let (lane, nonce) = ((unsigned.sender, unsigned.lane), unsigned.nonce);
         if self.has(&lane, nonce) {
-            // Its sender has sent another one in its place.
+            // The sender has already submitted a replacement.
             return;
         }
-        // A lane that was let go meanwhile begins here.
+        // If the lane was removed in the meantime, it restarts at this nonce.
         let new = || Waiting { next: nonce, executed: nonce, ..Waiting::default() };
         let waiting = self.lanes.entry(lane).or_insert_with(new);
         waiting.next = waiting.next.min(nonce);
@@ -244,7 +250,8 @@ impl Pool {
         self.enqueue(lane);
     }
 
-    /// A block has passed over the transaction with this nonce. The lane waits for `next` again.
+    /// Rewinds a lane to `next`, its next nonce in the state, after a block skipped the transaction with
+    /// `nonce`.
     pub(crate) fn fall_back(&mut self, lane: &Lane, nonce: u64, next: u64) {
         let waiting = self.lanes.entry(*lane).or_default();
         waiting.under_way.remove(&nonce);
@@ -252,19 +259,20 @@ impl Pool {
         self.enqueue(*lane);
     }
 
-    /// Stops counting a transaction as under way: another validator gets it, and tells nothing of its fate.
+    /// Stops counting a relayed transaction as in flight. The validator that receives it does not report its
+    /// outcome.
     pub(crate) fn hand_over(&mut self, lane: &Lane, nonce: u64) {
         if self.lanes.get_mut(lane).is_some_and(|waiting| waiting.under_way.remove(&nonce)) {
             self.enqueue(*lane);
         }
     }
 
-    /// Whether a transaction waits here.
+    /// Whether a transaction with this lane and nonce is waiting in the pool.
     pub(crate) fn has(&self, lane: &Lane, nonce: u64) -> bool {
         self.lanes.get(lane).is_some_and(|waiting| waiting.transactions.contains_key(&nonce))
     }
 
-    /// A lane has come to this next nonce in the state. Transactions before it are void.
+    /// Advances a lane to `next`, its next nonce in the state, and drops the transactions with lower nonces.
     pub(crate) fn advance(&mut self, lane: &Lane, next: u64) {
         let Some(waiting) = self.lanes.get_mut(lane) else { return };
         let later = waiting.transactions.split_off(&next);
@@ -273,7 +281,7 @@ impl Pool {
         waiting.executed = waiting.executed.max(next);
         waiting.under_way.retain(|nonce| *nonce >= next);
         if waiting.transactions.is_empty() && !waiting.queued {
-            // A sender may replace those that are under way: another validator may have lost them.
+            // Let the sender replace transactions that are in flight: another validator may have lost them.
             waiting.next = waiting.executed;
             if waiting.under_way.is_empty() {
                 self.lanes.remove(lane);
@@ -284,21 +292,21 @@ impl Pool {
         self.over.extend(void.values().map(|entry| entry.transaction.unsigned.id()));
     }
 
-    /// The lanes that it knows.
+    /// Returns all lanes that the pool tracks.
     pub(crate) fn lanes(&self) -> Vec<Lane> {
         self.lanes.keys().copied().collect()
     }
 
-    /// Takes out as many as a batch has room for, of each lane in turn.
+    /// Removes and returns ready transactions, lane by lane, until the batch reaches `max_bytes`.
     pub(crate) fn take(&mut self, max_bytes: usize, now: Time) -> Vec<Transaction> {
-        // The payload's own count, and a length before each transaction.
+        // The payload has an 8-byte count, and an 8-byte length before each transaction.
         let (mut taken, mut bytes, mut is_full) = (Vec::new(), 8, false);
         while !is_full && let Some(lane) = self.queue.pop_front() {
             let Some(waiting) = self.lanes.get_mut(&lane) else { continue };
             waiting.queued = false;
             let mut gone = Vec::new();
             while let Some(entry) = waiting.transactions.remove(&waiting.next) {
-                // The first one always goes: a batch may be as long as its longest transaction.
+                // Always take the first transaction, even if it exceeds the limit by itself.
                 if bytes + entry.bytes + 8 > max_bytes && !(taken.is_empty() && gone.is_empty()) {
                     waiting.transactions.insert(waiting.next, entry);
                     waiting.queued = true;
@@ -315,7 +323,7 @@ impl Pool {
                     bytes += entry.bytes + 8;
                 }
                 gone.push((entry, is_over));
-                // One that is over stops its lane, until its sender signs anew.
+                // An expired transaction blocks its lane until the sender submits a new one with that nonce.
                 if is_over {
                     break;
                 }
@@ -334,8 +342,8 @@ impl Pool {
         taken
     }
 
-    /// Lets go of what is over. A lane whose last transactions were never executed begins again where the
-    /// state is. Returns all that has gone since the last time for being over or void.
+    /// Removes expired transactions, and rewinds a lane to the state's nonce if all it has in flight has
+    /// expired. Returns every transaction that expired or lost its nonce since the last call.
     pub(crate) fn expire(&mut self, now: Time) -> Vec<TransactionId> {
         let mut over = Vec::new();
         self.lanes.retain(|_, waiting| {
@@ -356,7 +364,7 @@ impl Pool {
         gone
     }
 
-    /// True if a batch would have something in it.
+    /// Whether any transaction is ready for a batch.
     pub(crate) fn has_ready(&self) -> bool {
         !self.queue.is_empty()
     }

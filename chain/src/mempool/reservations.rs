@@ -9,7 +9,7 @@ use std::collections::HashMap;
 
 use wmall_ledger::{AccountId, FeeRule, Reader, State, StateError, Transaction, encode};
 
-/// The units of the fee asset that one transaction can take from one account.
+/// The amount of the fee asset that one transaction can take from one account.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Claim {
     account: AccountId,
@@ -18,7 +18,7 @@ pub(crate) struct Claim {
     balance: u64,
 }
 
-/// A claim that the balance does not cover.
+/// The error for a reservation that the account's balance does not cover.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error(
     "account {account} has {balance} units for fees, and its pending transactions have reserved {reserved} of \
@@ -45,7 +45,7 @@ pub(crate) fn claims(
         Ok::<_, StateError>(Claim { account, units, balance })
     };
     let bytes = encode(transaction).len();
-    // A transaction adds at most one leaf per account that it names, and two of its own.
+    // A transaction adds at most one state trie leaf per account that it names, plus two.
     let leaves = wmall_chain_runtime::accounts(unsigned).len() as u64 + 2;
     let fee =
         claim(unsigned.fee_payer.unwrap_or(unsigned.sender), rule.fee(bytes, leaves).min(unsigned.max_fee))?;
@@ -70,7 +70,8 @@ pub(crate) struct Reservations(HashMap<AccountId, u128>);
 impl Reservations {
     /// Reserves all of the claims or none.
     ///
-    /// An account's first claim always succeeds: a lone transfer of too much fails with a receipt and pays.
+    /// An account's first claim always succeeds: a single transfer that exceeds the balance still pays its
+    /// fee, and fails with a receipt.
     pub(crate) fn reserve(&mut self, claims: &[Claim]) -> Result<(), Overdrawn> {
         for &Claim { account, units, balance } in claims {
             let reserved = self.0.get(&account).copied().unwrap_or(0);

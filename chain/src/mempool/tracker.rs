@@ -1,5 +1,5 @@
-//! Tracks transactions for clients: those that this validator admitted until they are in a block, those of
-//! recent blocks, and those that were recently dropped.
+//! Tracks transactions for clients' status queries: those that this validator admitted and that are not in a
+//! block yet, those in recent blocks, and those that were recently dropped.
 
 use std::collections::{BTreeSet, HashMap, VecDeque};
 
@@ -11,9 +11,10 @@ use super::reservations::{Claim, Overdrawn, Reservations};
 use crate::index::ReceiptPosition;
 use crate::storage::ledger::Lane;
 
-/// Transactions of blocks that are remembered. Older ones are found by their block only.
+/// Maximum number of executed transactions that are remembered. Older ones can be found only through the
+/// index or their block.
 const MOST: usize = 200_000;
-/// Dropped transactions that are remembered.
+/// Maximum number of dropped transactions that are remembered.
 const MAX_DROPPED: usize = 50_000;
 
 /// Why a transaction will not execute unless it is submitted again.
@@ -52,23 +53,23 @@ struct Waiting {
     has_missed_blocks: bool,
 }
 
-/// The table.
+/// The status of pending, recently executed and recently dropped transactions.
 #[derive(Debug, Default)]
 pub(crate) struct Tracker {
     own: HashMap<TransactionId, Waiting>,
-    /// The same transactions by expiry time.
+    /// The transactions in `own`, by expiry time.
     ends: BTreeSet<(u64, TransactionId)>,
     reservations: Reservations,
     /// The transactions that have claims, by lane and nonce.
     claimants: BTreeSet<(Lane, u64, TransactionId)>,
     /// The reason and the expiry time of each dropped transaction.
     dropped: HashMap<TransactionId, (Dropped, u64)>,
-    /// Their ids, oldest first.
+    /// Keys of `dropped`, oldest first.
     drop_order: VecDeque<TransactionId>,
     placed: HashMap<TransactionId, ReceiptPosition>,
-    /// The oldest first.
+    /// Keys of `placed`, oldest first.
     order: VecDeque<TransactionId>,
-    /// Those of blocks that are executed and not durable yet, by height.
+    /// Transactions of the blocks that are executed but not durable yet, with each block's height.
     writing: VecDeque<(u64, Vec<TransactionId>)>,
 }
 
@@ -134,7 +135,8 @@ impl Tracker {
         self.drop_pending(id, if has_expired { Dropped::Expired } else { Dropped::Replaced });
     }
 
-    /// Releases the claims of transactions that have lost their nonce. No block may ever name their batches.
+    /// Drops a lane's transactions whose nonces other transactions have used, and releases their claims. This
+    /// cannot wait for a block to skip them, because their batches may never be proposed.
     pub(crate) fn drop_replaced(&mut self, lane: Lane, next_nonce: u64) {
         let lowest = TransactionId([0; 32]);
         let passed = self.claimants.range((lane, 0, lowest)..(lane, next_nonce, lowest));
@@ -170,17 +172,18 @@ impl Tracker {
         self.own.get(id).map(|waiting| (waiting.lane, waiting.nonce, waiting.valid_until_ms))
     }
 
-    /// A block with these transactions is executed, and on its way to the disk.
+    /// Records the transactions of a block that is executed but not durable yet.
     pub(crate) fn begin(&mut self, height: u64, transactions: Vec<TransactionId>) {
         self.writing.push_back((height, transactions));
     }
 
-    /// Whether a transaction has used its nonce in one of the last blocks.
+    /// Whether this transaction was executed in a recent block, durable or not.
     pub(crate) fn is_used(&self, id: &TransactionId) -> bool {
         self.placed.contains_key(id) || self.writing.iter().any(|(_, writing)| writing.contains(id))
     }
 
-    /// A block of this time is durable. Transactions that are over are forgotten.
+    /// Records the receipts of a durable block, and drops the pending transactions that expired before its
+    /// time.
     pub(crate) fn add(&mut self, (height, time): (u64, Time), receipts: &[Receipt]) {
         while self.writing.pop_front_if(|(writing, _)| *writing <= height).is_some() {}
         let valid = self.ends.split_off(&(time.0, TransactionId([0; 32])));
@@ -202,12 +205,12 @@ impl Tracker {
         }
     }
 
-    /// Its place in the chain, if it has one and is remembered.
+    /// Returns a transaction's position in the chain, if it is in a recent durable block.
     pub(crate) fn place(&self, id: &TransactionId) -> Option<ReceiptPosition> {
         self.placed.get(id).copied()
     }
 
-    /// How far a transaction of a user has come that is in no block yet.
+    /// Returns the stage of a transaction that this validator admitted and that is not in a block yet.
     pub(crate) fn own(&self, id: &TransactionId) -> Option<Stage> {
         self.own.get(id).map(|waiting| waiting.stage)
     }

@@ -1,6 +1,5 @@
-//! A validator that does all that it can against others, for tests and benchmarks: two votes for one place,
-//! rubbish, messages of the greatest length, whole or without an end, and questions and batches without
-//! number.
+//! A Byzantine validator for tests and benchmarks. It sends conflicting votes, garbage, complete and
+//! truncated messages of the maximum size, and floods of requests and batches.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -18,7 +17,7 @@ use super::hello::Introduction;
 use super::socket::Socket;
 use super::wire::{Class, Request, ask, write_frame};
 
-/// Attacks these validators of a chain's first epoch in the name of this key, until the future is dropped.
+/// Attacks `victims` as the first-epoch validator with this key, until the future is dropped.
 pub async fn attack(
     genesis: &Genesis,
     key: &KeyFile,
@@ -43,7 +42,7 @@ pub async fn attack(
     Ok(())
 }
 
-/// A new view that is as long as a message may be. It decodes, and proves nothing.
+/// Builds a `NewView` of the maximum message size. It decodes, but fails verification.
 fn longest_view(seat: Seat) -> Bytes {
     let (epoch, view, signature) = (Epoch(0), View(1), [0; 64]);
     let change = ViewChange { epoch, view, stable: None, prepared: Vec::new(), seat, signature };
@@ -51,7 +50,7 @@ fn longest_view(seat: Seat) -> Bytes {
     Message::NewView(NewView { epoch, view, changes, signature }).encode().into()
 }
 
-/// A batch in good form, whose transaction ended long ago.
+/// Builds a well-formed batch whose transaction expired long ago.
 fn stale_batch(Introduction { chain, key, .. }: &Introduction, nonce: u64) -> Vec<u8> {
     let body = Body { module: u16::MAX, payload: vec![7; 60 << 10] };
     let payload = join_batch(&[key.sign(Unsigned::new(chain, key.account(), nonce, 0, body))]);
@@ -75,9 +74,9 @@ async fn attack_one(socket: Socket, own: Introduction, victim: SocketAddr, votes
             let _ = write_frame(&mut stream, vote.clone()).await;
         }
         match round % 5 {
-            // Rubbish, until it is cut off.
+            // Send garbage until the victim disconnects.
             0 => while write_frame(&mut stream, vec![7; 1000]).await.is_ok() {},
-            // The longest message that there may be, slowly and never whole.
+            // Start a message of the maximum size, and never finish it.
             1 => {
                 let _ = stream.write_all(&(32u32 << 20).to_le_bytes()).await;
                 let _ = stream.write_all(&vec![1; 31 << 20]).await;
@@ -93,7 +92,7 @@ async fn attack_one(socket: Socket, own: Introduction, victim: SocketAddr, votes
                     let _ = write_frame(&mut stream, stale_batch(&own, round << 8 | nonce)).await;
                 }
             }
-            // All blocks, over and over.
+            // Request all blocks repeatedly.
             _ => {
                 for _ in 0..200 {
                     let request = Request::Blocks { from: 1, checkpoint: Sequence(10) };

@@ -1,30 +1,31 @@
-//! The batches that are to go to one peer. Owned by its link.
+//! The queue of batches to send to one peer, owned by the peer's link.
 //!
-//! They wait as digests, and a body is read when the stream has room for it. Consensus says again what seems
-//! to be lost, and to a slow peer all of it seems so: a batch that waits, or is on its way, is not queued
-//! again.
+//! Only digests are queued; a body is read when the stream can take it. Consensus retransmits whatever seems
+//! lost, which for a slow peer is everything, so a batch that is queued or in flight is not queued again.
 
 use std::collections::{HashMap, VecDeque};
 use std::time::{Duration, Instant};
 
 use wmall_rbft::Digest;
 
-/// Batches that are remembered, waiting or sent. Beyond that a new one is left to consensus to repeat.
+/// Maximum number of batches tracked, whether queued or sent. A full queue drops new ones; consensus
+/// retransmits them.
 const MOST: usize = 4096;
-/// How long a batch that was sent counts as on its way: at first, and after doubling with each copy.
+/// How long a sent batch counts as in flight. The time starts at `FIRST_HOLD` and doubles with each
+/// retransmission, up to `LONGEST_HOLD`.
 const FIRST_HOLD: Duration = Duration::from_secs(1);
 const LONGEST_HOLD: Duration = Duration::from_secs(16);
 
 /// A batch that the peer has not reported as stored.
 #[derive(Debug, Clone, Copy)]
 struct Entry {
-    /// Until when it is on its way; none while it waits.
+    /// Time until which the batch counts as in flight. `None` while it is queued.
     held_until: Option<Instant>,
-    /// How long its next copy counts as on its way.
+    /// How long the batch will count as in flight after it is next sent.
     hold: Duration,
 }
 
-/// The queue.
+/// The batches that are queued for one peer or were recently sent to it.
 #[derive(Debug, Default)]
 pub(super) struct BatchQueue {
     waiting: VecDeque<Digest>,
@@ -32,7 +33,7 @@ pub(super) struct BatchQueue {
 }
 
 impl BatchQueue {
-    /// Adds a batch. Returns false if it waits already, is on its way, or finds no room.
+    /// Queues a batch. Returns false if it is already queued or in flight, or if the queue is full.
     pub(super) fn push(&mut self, digest: Digest, now: Instant) -> bool {
         let hold = match self.known.get(&digest) {
             Some(entry) if entry.held_until.is_none_or(|until| now < until) => return false,
@@ -48,7 +49,7 @@ impl BatchQueue {
         true
     }
 
-    /// The next batch to send. It is on its way from now on.
+    /// Returns the next batch to send, and marks it as in flight.
     pub(super) fn pop(&mut self, now: Instant) -> Option<Digest> {
         let digest = self.waiting.pop_front()?;
         if let Some(entry) = self.known.get_mut(&digest) {
@@ -57,7 +58,7 @@ impl BatchQueue {
         Some(digest)
     }
 
-    /// Takes out batches that the peer has stored.
+    /// Removes the batches that the peer has reported as stored.
     pub(super) fn withdraw(&mut self, stored: &[Digest]) {
         let removed = stored.iter().filter_map(|digest| self.known.remove(digest));
         if removed.filter(|entry| entry.held_until.is_none()).count() > 0 {
@@ -65,7 +66,7 @@ impl BatchQueue {
         }
     }
 
-    /// Forgets which batches are on their way: they may have been lost with a connection.
+    /// Forgets which batches are in flight, because they may have been lost with the previous connection.
     pub(super) fn forget_sent(&mut self) {
         self.known.retain(|_, entry| entry.held_until.is_none());
     }

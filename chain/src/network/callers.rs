@@ -1,7 +1,7 @@
-//! Peers that are connected to this validator by connections that they made, and who else may connect.
+//! Tracks the peers with incoming connections, and limits how many may connect.
 //!
-//! Anybody can make a key, so peers without a seat share their places by source address: where all are taken,
-//! the address with the most gives one up.
+//! Anyone can generate keys, so follower slots are shared out by source address. When all slots are taken,
+//! the address that holds the most loses one.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -15,27 +15,28 @@ use super::hello::Peer;
 use super::wire::{REFUSED, TWIN};
 use crate::workers::Share;
 
-/// Peers without a seat that may be connected.
+/// Maximum number of connected followers.
 const FOLLOWERS: usize = 16;
-/// Connections of one peer: an old one may linger when a new one is there.
+/// Maximum number of connections per peer. An old connection may linger after a new one is opened.
 const EACH: usize = 4;
 
-/// A connected peer. Each of its connections holds this, and ends once it is evicted.
+/// A peer with incoming connections. Each of them holds a reference, and closes when the peer is evicted.
 #[derive(Debug)]
 pub(super) struct Caller {
     process: [u8; 16],
     source: IpAddr,
     pub(super) evicted: CancellationToken,
-    /// For checks of its long messages, on whatever connection they come.
+    /// The peer's share of worker threads for verifying large messages, across all its connections.
     pub(super) share: Share,
 }
 
-/// All of them.
+/// All peers with incoming connections, by key.
 #[derive(Debug, Default)]
 pub(super) struct Callers(BTreeMap<PublicKey, Arc<Caller>>);
 
 impl Callers {
-    /// Lets a connection in for as long as the result is held. The error is the reason to close it with.
+    /// Admits a connection, which counts against the limits while the result is held. The error is the code
+    /// to close the connection with.
     pub(super) fn admit(
         &mut self,
         (Peer { key, process }, source): (Peer, IpAddr),
@@ -56,7 +57,8 @@ impl Callers {
         Ok(caller)
     }
 
-    /// Sees to a place for a peer without a seat at this address.
+    /// Ensures that there is a slot for a follower from this address, evicting another follower if that is
+    /// fair.
     fn make_room(&mut self, source: IpAddr, has_seat: impl Fn(&PublicKey) -> bool) -> Result<(), VarInt> {
         let follower_limits = self.0.iter().filter(|(key, _)| !has_seat(key));
         let follower_limits: Vec<(PublicKey, IpAddr)> =
@@ -66,7 +68,7 @@ impl Callers {
         }
         let places = |source: IpAddr| follower_limits.iter().filter(|(_, at)| *at == source).count();
         let max = follower_limits.iter().max_by_key(|(_, at)| places(*at));
-        // With a difference of one, both would take the place from each other without end.
+        // Require a difference of two, or two addresses would keep evicting each other.
         let (key, _) = max.filter(|(_, at)| places(*at) > places(source) + 1).ok_or(REFUSED)?;
         self.0.remove(key).iter().for_each(|caller| caller.evicted.cancel());
         Ok(())

@@ -1,5 +1,5 @@
-//! The share of peers without a seat in a validator's processor, disk and network. Anybody may make a key, so
-//! it is one share for all of them.
+//! Limits the CPU, disk and network bandwidth that followers can use. Anyone can generate keys, so all
+//! followers share one allowance.
 
 use std::net::IpAddr;
 use std::time::Duration;
@@ -11,20 +11,23 @@ use wmall_transport::Room;
 
 use crate::workers::Share;
 
-/// Questions with transactions that are answered at once.
+/// Maximum number of followers' `Submit` requests that are processed concurrently.
 const CHECKED_AT_ONCE: usize = 2;
-/// Bytes a second of blocks and snapshots.
+/// Rate limit for serving blocks and snapshots to followers, in bytes per second.
 const RATE: f64 = (32 << 20) as f64;
-/// Of each source address one question stands in line for those, however many connections it has.
+/// Limits of the queue for block and snapshot requests: one per source address, however many connections it
+/// has.
 const IN_LINE: Bounds = Bounds { room: 256, most: 1, kept: 0, first: 1, reserve: 0 };
 
-/// The share.
+/// The resource limits that all followers share.
 pub(super) struct FollowerLimits {
     checks: Semaphore,
     line: Room<IpAddr>,
-    /// From when on the next answer may be made. The lock is fair, so it is the line itself.
+    /// Earliest time for the next large response. The mutex is fair, so requests are served in order of
+    /// arrival.
     next: Mutex<Instant>,
-    /// Keeps them to one thread, also where a peer leaves amid its answer and asks again.
+    /// Limits followers' reads to one thread, even if a follower disconnects during a read and sends a new
+    /// request.
     reading: Share,
 }
 
@@ -38,13 +41,14 @@ impl FollowerLimits {
         }
     }
 
-    /// Makes an answer that takes checks of signatures.
+    /// Builds a response that needs signature verification, within the concurrency limit.
     pub(super) async fn check(&self, response: impl Future<Output = Option<Vec<u8>>>) -> Option<Vec<u8>> {
         let _share = self.checks.acquire().await.ok()?;
         response.await
     }
 
-    /// Makes a long answer when it is its turn. None if it finds no place in the line in time.
+    /// Builds a large response when the queue and the rate limit allow. Returns `None` if the request gets no
+    /// place in the queue within `limit`.
     pub(super) async fn pace(
         &self,
         (source, limit): (IpAddr, Duration),

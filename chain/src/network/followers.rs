@@ -9,7 +9,7 @@ use wmall_rbft::PublicKey;
 use super::NetworkHandles;
 use crate::config::FollowersConfig;
 
-/// What a peer may do.
+/// The access level of a peer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Access {
     None,
@@ -21,12 +21,12 @@ pub(super) enum Access {
 #[derive(Debug, Default)]
 pub(crate) struct Followers {
     config: Mutex<FollowersConfig>,
-    /// Whether RPC clients need tokens, which a relay would bypass.
+    /// Whether RPC clients need access tokens, which relaying through a follower would bypass.
     has_rpc_tokens: bool,
 }
 
 impl Followers {
-    /// Creates the policy, and has it follow changes by SIGHUP and `wmall node set`.
+    /// Creates the policy, and registers it for live updates through SIGHUP and `wmall node set`.
     pub(crate) fn live(config: &FollowersConfig, has_rpc_tokens: bool) -> Arc<Self> {
         let followers = Arc::new(Self { config: Mutex::new(config.clone()), has_rpc_tokens });
         let changed = followers.clone();

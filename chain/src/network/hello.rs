@@ -1,5 +1,5 @@
-//! The first words on a connection: both ends sign, with their consensus keys, what TLS derives for this
-//! connection alone. So each knows the other's key, and no third party can stand between them.
+//! The handshake that authenticates a connection. Both ends sign keying material exported from the TLS
+//! session with their consensus keys. Each thus learns the other's key, and a man in the middle is detected.
 
 use std::time::Duration;
 
@@ -12,20 +12,20 @@ use wmall_rbft::{Checker, Signer};
 
 use super::wire::{read_frame, write_frame};
 
-/// How long the first words may take.
+/// Timeout for the handshake.
 const LIMIT: Duration = Duration::from_secs(5);
 const MAX_HELLO: usize = 1024;
 
-/// This process, as it introduces itself.
+/// The identity that this process presents in the handshake.
 #[derive(Clone)]
 pub(super) struct Introduction {
     pub(super) chain: ChainId,
     pub(super) key: KeyFile,
-    /// Drawn by each process anew: two that have one key are told apart.
+    /// Random id of this process, which distinguishes two processes that use the same key.
     pub(super) process: [u8; 16],
 }
 
-/// The peer, as it proved to be.
+/// The authenticated identity of a peer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Peer {
     pub(super) key: PublicKey,
@@ -40,7 +40,8 @@ pub(crate) struct Hello {
     signature: Signature,
 }
 
-/// The end that speaks, so that neither can repeat the other's words.
+/// Which end signs a `Hello`. It is bound into the signature, so that neither end can reflect the other's
+/// message.
 #[derive(Debug, Clone, Copy)]
 enum End {
     Dialer = 1,
@@ -76,7 +77,7 @@ impl Introduction {
         Ok(Peer { key: hello.key, process: hello.process })
     }
 
-    /// Introduces the dialing end, and returns who answers.
+    /// Performs the handshake as the dialling end, and returns the peer's identity.
     pub(super) async fn dial(&self, connection: &Connection) -> Result<Peer, String> {
         let talk = async {
             let (mut send, mut receive) = connection.open_bi().await.map_err(|e| e.to_string())?;
@@ -86,7 +87,7 @@ impl Introduction {
         tokio::time::timeout(LIMIT, talk).await.map_err(|_| "the handshake timed out")?
     }
 
-    /// Answers on the accepting end, and returns who dialled.
+    /// Performs the handshake as the accepting end, and returns the peer's identity.
     pub(super) async fn accept(&self, connection: &Connection) -> Result<Peer, String> {
         let talk = async {
             let (mut send, mut receive) = connection.accept_bi().await.map_err(|e| e.to_string())?;

@@ -1,5 +1,5 @@
-//! A validator that lies, floods and asks without end: the others go on, and its two votes are noted on the
-//! chain.
+//! Tests with a Byzantine validator that floods its peers: the chain keeps running and records its double
+//! vote.
 
 use std::sync::Arc;
 
@@ -31,7 +31,7 @@ async fn a_hostile_validator_changes_nothing_and_is_noted() {
     }
 }
 
-/// Any validator can have another one dial itself: it announces that one's address as its own.
+/// Any validator can make another one dial itself, by publishing the victim's address as its own.
 #[tokio::test]
 async fn a_validator_that_dials_itself_is_no_second_process_with_its_key() {
     let chain = Chain::new(4);
@@ -41,7 +41,7 @@ async fn a_validator_that_dials_itself_is_no_second_process_with_its_key() {
     tokio::spawn(peers.clone().serve());
     for (process, is_second) in [(peers.own.process, false), ([7; 16], true)] {
         let connection = peers.socket.connect(raw.listen).unwrap().await.unwrap();
-        // The other end may close before its own words have arrived.
+        // The accepting end may close the connection before its `Hello` arrives.
         let _ = Introduction { process, ..peers.own.clone() }.dial(&connection).await;
         connection.closed().await;
         assert_eq!(matches!(heard.votes.try_recv(), Ok((PeerEvent::OwnKey(_), _))), is_second);

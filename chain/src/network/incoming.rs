@@ -1,4 +1,4 @@
-//! Connections that peers make to this validator: who may, and what is read on them.
+//! Handles incoming connections: checks access, then reads and verifies the peer's messages.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,21 +20,24 @@ use super::{NetworkHandles, Peers, Reached, lock};
 use crate::signatures::check_each;
 use crate::workers::Share;
 
-/// Between messages of a peer without a seat: it has questions, which cost more to answer than to ask.
+/// Delay before each message from a follower is handled. Its messages are requests, which cost more to serve
+/// than to send.
 const FOLLOWER_PAUSE: Duration = Duration::from_millis(20);
-/// Bytes of a message that is checked where it is read: its few signatures cost less than another thread.
+/// Maximum size in bytes of a message that is verified inline. Its few signatures cost less than a hand-off
+/// to a worker thread.
 const SHORT: usize = 256;
-/// Messages that are no good before a peer is cut off.
+/// Number of invalid messages tolerated on one stream before the peer is disconnected.
 const MOST_REJECTED: u32 = 64;
 /// The interval between checks that a connected peer is still allowed.
 const ACCESS_CHECK: Duration = Duration::from_secs(1);
 
 impl Peers {
-    /// Reads what a peer sends on the connection that it made.
+    /// Serves an authenticated incoming connection until it closes.
     pub(super) async fn read_from(self: &Arc<Self>, connection: &Connection, peer: Peer) {
         let Peer { key, process } = peer;
         if key == self.own.key.public() {
-            // A validator dials itself when another one announces its address, by mistake or to stop it.
+            // A validator dials itself if another one publishes its address, by mistake or maliciously. That
+            // is no duplicate.
             if process != self.own.process {
                 let from = connection.remote_address().to_string();
                 let _ = self.heard.votes.send((PeerEvent::OwnKey(from), None)).await;
@@ -51,13 +54,13 @@ impl Peers {
             Ok(caller) => caller,
             Err(reason) => return connection.close(reason, b""),
         };
-        // A peer that is not dialled, for want of a seat in this epoch, is answered where it came from.
+        // A follower is not dialled, so messages to it are sent on this connection.
         let is_member = self.is_member(&key);
         let visitor = (!is_member).then(|| {
             let link = Arc::new(self.new_link(key, FOLLOWER_QUEUE_BYTES));
             let reached = Reached { link: link.clone(), addresses: None, task: None };
             let mut links = lock(&self.links);
-            // An older connection of it may linger, on which nothing arrives any more.
+            // Replace the link of any older connection from this follower, which may be dead.
             if links.get(&key).is_none_or(|known| known.addresses.is_none()) {
                 links.insert(key, reached);
             }
@@ -72,7 +75,7 @@ impl Peers {
         tokio::select! {
             () = answering => {}
             () = self.read_streams(connection, (key, &caller.share)) => {}
-            // It comes again, and is answered another way.
+            // The peer's role has changed. It reconnects and is served in its new role.
             () = self.change_of(&key, is_member) => {}
             () = caller.evicted.cancelled() => {}
             () = self.loss_of_access(&key) => connection.close(NOT_ALLOWED, b""),
@@ -113,7 +116,7 @@ impl Peers {
                         Ok(())
                     });
                 }
-                // A peer that sends what is no good is cut off.
+                // Disconnect a peer that violates the protocol.
                 Some(ended) = tasks.join_next() => {
                     let Ok(Err::<(), String>(why)) = ended else { continue };
                     tracing::warn!(from = %connection.remote_address(), why, "disconnecting a peer that sent invalid data");
@@ -133,7 +136,7 @@ impl Peers {
             return Ok(());
         }
         let class = Class::of(class[0]).ok_or("unknown stream class")?;
-        // Bytes of this stream that may wait for the engine. One message may be longer.
+        // Limit the bytes from this stream that wait for the engine. A single message may exceed the limit.
         let window = self.socket.window() as usize;
         let (mut rejected, room) = (0, Arc::new(Semaphore::new(window)));
         loop {
@@ -169,8 +172,8 @@ impl Peers {
         }
     }
 
-    /// Checks a message on the threads of its kind. A stream has one message at a time in their line, and of
-    /// long messages a peer has one.
+    /// Verifies a message on the worker pool for its kind. Each stream has at most one message queued there,
+    /// and each peer at most one large vote-class message.
     async fn check_in_turn(
         &self,
         (from, class, share): (PublicKey, Class, &Share),
@@ -189,14 +192,15 @@ impl Peers {
     }
 }
 
-/// Checks a message, and the transactions of a batch: so a committed block needs no signature checks again.
+/// Verifies a message and, for a batch, all its transactions, so that executing a block needs no signature
+/// checks.
 fn check(
     handles: &NetworkHandles,
     (from, class): (PublicKey, Class),
     bytes: &[u8],
 ) -> Result<PeerEvent, String> {
     let message = Message::decode(bytes).map_err(|e| e.to_string())?;
-    // Among votes a batch would overtake them, and pass the bound of what is on its way to the disk.
+    // On the vote stream, a batch would get priority and bypass the limit on batches being written to disk.
     if matches!(message, Message::Batch(_)) != (class == Class::Batches) {
         return Err("the message was sent on a stream of another class".into());
     }
@@ -214,12 +218,13 @@ fn check(
         Err(why) => return Err(why.to_string()),
     };
     if let Some((digest, batch)) = verified.batch() {
-        // A block must stay short enough to be written down, whichever validators made its batches.
+        // A block must fit in the block log, whichever validators built its batches.
         let max = handles.rules.max_batch_bytes();
         if batch.payload.len() > max {
             return Err(format!("the batch has {} bytes, but the limit is {max}", batch.payload.len()));
         }
-        // One that is on disk was checked when it came first; it may come from several peers.
+        // A batch may arrive from several peers. If it is already stored, its transactions were verified
+        // before.
         if !handles.batches.has(&digest) {
             let transactions = split_batch(&batch.payload).map_err(|e| e.to_string())?;
             let mut checked = check_each(&handles.ledger.chain, &transactions).into_iter();
@@ -238,11 +243,12 @@ mod tests {
     use super::*;
     use crate::tests::Chain;
 
-    /// The order of the group of ed25519: with it added, the second half of a signature is as good to some.
+    /// The low 16 bytes of the Ed25519 group order. Lax verifiers still accept a signature after the order is
+    /// added to its scalar.
     const ORDER: [u8; 16] =
         [0xed, 0xd3, 0xf5, 0x5c, 0x1a, 0x63, 0x12, 0x58, 0xd6, 0x9c, 0xf7, 0xa2, 0xde, 0xf9, 0xde, 0x14];
 
-    /// Blocks are executed without a look at signatures, so a bad one must not come so far.
+    /// Block execution does not verify signatures, so a bad one must be rejected here.
     #[test]
     fn a_batch_with_one_bad_transaction_is_refused() {
         let chain = Chain::new(4);

@@ -1,7 +1,8 @@
-//! The way to one peer: queues of votes and of batches, and a task that keeps a connection and sends them.
+//! The outgoing link to one peer: a vote queue, a batch queue, and a task that keeps a connection open and
+//! drains them.
 //!
-//! Bounds: a share of `budget.rs` for votes (`vote_queue.rs`). Of batches one body at a time is in memory
-//! (`batch_queue.rs`).
+//! Memory is bounded. Queued votes (`vote_queue.rs`) are limited to the peer's share from `budget.rs`, and
+//! only one batch body is loaded at a time (`batch_queue.rs`).
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -20,25 +21,25 @@ use super::wire::{Class, NOT_ALLOWED, TWIN, write_frame};
 use crate::storage::batch_log::BatchLog;
 use crate::workers::Workers;
 
-/// Bytes of votes that may wait for a follower, which can send requests and never read.
+/// Maximum bytes of messages queued for a follower, which could send requests and never read the responses.
 pub(super) const FOLLOWER_QUEUE_BYTES: usize = 8 << 20;
-/// Between attempts to reach a peer: the first, and the longest.
+/// Initial and maximum backoff between attempts to connect to a peer.
 const FIRST_PAUSE: Duration = Duration::from_millis(50);
 const LONGEST_PAUSE: Duration = Duration::from_secs(2);
 const DIAL_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// The way to one peer.
+/// The send queues and the current connection for one peer.
 pub(super) struct Link {
     pub(super) key: PublicKey,
     batch_log: Arc<BatchLog>,
     workers: Arc<Workers>,
     votes: Mutex<VoteQueue>,
     batches: Mutex<BatchQueue>,
-    /// Told when something is queued, by class.
+    /// Notified when a message is queued, indexed by `Class`.
     added: [Notify; Class::ALL.len()],
-    /// The present connection, for questions.
+    /// The current connection, which requests also use.
     connection: watch::Sender<Option<Connection>>,
-    /// The peer has refused this process, since another one with its key is connected.
+    /// Notified when the peer rejects this process because another one with the same key is connected.
     pub(super) refused_as_twin: Notify,
 }
 
@@ -62,35 +63,36 @@ impl Link {
         self.batches.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Queues a message that is no batch. It may be lost.
+    /// Queues a message other than a batch. Delivery is best effort.
     pub(super) fn push(&self, message: Outgoing) {
         self.votes().push(message, Instant::now());
         self.added[Class::Votes as usize].notify_one();
     }
 
-    /// Queues a batch that is on disk. Returns false if no copy of it is added.
+    /// Queues a stored batch. Returns false if it is already queued or in flight, or if the queue is full.
     pub(super) fn push_batch(&self, digest: Digest) -> bool {
         let is_added = self.batches().push(digest, Instant::now());
         self.added[Class::Batches as usize].notify_one();
         is_added
     }
 
-    /// Takes batches out of the queue that the peer has stored.
+    /// Removes the batches that the peer has reported as stored from the queue.
     pub(super) fn withdraw(&self, stored: &[Digest]) {
         self.batches().withdraw(stored);
     }
 
-    /// The present connection, if there is one.
+    /// Returns the current connection, if any.
     pub(super) fn connection(&self) -> Option<Connection> {
         self.connection.borrow().clone()
     }
 
-    /// The present connection and all later ones.
+    /// Subscribes to changes of the current connection.
     pub(super) fn connections(&self) -> watch::Receiver<Option<Connection>> {
         self.connection.subscribe()
     }
 
-    /// Keeps a connection to the first of these addresses where the peer answers, and sends what is queued.
+    /// Connects to the first of these addresses where the peer responds, and sends queued messages.
+    /// Reconnects forever.
     pub(super) async fn run(&self, socket: Socket, addresses: &[String], own: Introduction) {
         let _frame = Frame::enter("link");
         let mut pause = FIRST_PAUSE;
@@ -157,7 +159,7 @@ impl Link {
         Err(last)
     }
 
-    /// Sends what is queued, until the connection ends.
+    /// Sends queued messages on this connection until it closes.
     pub(super) async fn send_on(&self, connection: &Connection) {
         self.connection.send_replace(Some(connection.clone()));
         self.votes().forget_sent();
@@ -176,7 +178,7 @@ impl Link {
         if stream.write_all(&[class as u8]).await.is_err() {
             return;
         }
-        // Votes overtake bulk on the way.
+        // Votes have priority over batches.
         let _ = stream.set_priority(-(class as i32));
         loop {
             let next = match class {
@@ -193,7 +195,7 @@ impl Link {
         }
     }
 
-    /// The next batch that waits and is still on disk, as a message.
+    /// Returns the next queued batch that is still stored, encoded as a message.
     async fn next_batch(&self) -> Option<Bytes> {
         loop {
             let digest = self.batches().pop(Instant::now())?;

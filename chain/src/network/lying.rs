@@ -1,5 +1,5 @@
-//! Validators that answer another one with made-up checkpoints, blocks and snapshots, once each; then with
-//! the truth. Only tests have them.
+//! Fault injection for tests: makes a validator corrupt its first response of each kind (checkpoint, blocks,
+//! snapshot, file). Later responses are correct.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -8,21 +8,21 @@ use std::sync::Mutex;
 use super::lock;
 use super::wire::Response;
 
-/// The kinds of answers that a validator has lied in, by its folder.
+/// The kinds of response that each lying validator has already corrupted, by data directory.
 static LIARS: Mutex<BTreeMap<PathBuf, BTreeSet<&str>>> = Mutex::new(BTreeMap::new());
 
-/// Has the validator with this folder lie.
+/// Makes the validator with this data directory corrupt its next response of each kind.
 pub fn begin_lying(directory: &Path) {
     lock(&LIARS).insert(directory.to_path_buf(), BTreeSet::new());
 }
 
-/// Has it tell the truth again. Returns the kinds of answers that it has lied in.
+/// Stops the corruption, and returns the kinds of response that were corrupted.
 #[cfg(test)]
 pub(crate) fn end(directory: &Path) -> BTreeSet<&'static str> {
     lock(&LIARS).remove(directory).unwrap()
 }
 
-/// Changes an answer, if it comes from a liar who has not lied in such a one yet.
+/// Corrupts a response if the validator is set to lie and has not corrupted one of this kind yet.
 pub(super) fn twist(directory: &Path, mut response: Response) -> Response {
     let mut liars = lock(&LIARS);
     let Some(told) = liars.get_mut(directory) else { return response };

@@ -1,8 +1,10 @@
-//! The other validators: a link to each that has a seat, and responses to them and to allowed followers.
+//! The peer-to-peer network: keeps a link to every other validator, and serves validators and allowed
+//! followers.
 //!
-//! Each validator dials every other one and sends on the connection that it made; it reads on those that
-//! others made. Peers without a seat are answered on their own connections. Messages are checked where they
-//! are read, on as many processors as there are, and a peer whose messages are no good is cut off.
+//! Each validator dials every other one. It sends on the connections that it opened and receives on those
+//! that it accepted. Followers are not dialled, so messages to them use the connections that they opened.
+//! Incoming messages are verified in parallel before they reach the engine, and a peer that keeps sending
+//! invalid ones is disconnected.
 
 #[cfg(any(test, feature = "testing"))]
 pub(crate) mod attack;
@@ -57,15 +59,15 @@ pub(crate) use self::rules::MessageRules;
 pub(crate) use self::vote_queue::Outgoing;
 pub(crate) use self::wire::{MAX_SUBMITTED, Request, Response};
 
-/// Connections whose ends have not introduced themselves yet, by source address.
+/// Limits on incoming connections that have not completed the handshake, in total and per source address.
 const INTRODUCTIONS: Bounds = Bounds { room: 256, most: 128, kept: 64, first: 16, reserve: 0 };
-/// How long a question may take.
+/// Timeout for a request to or from a peer.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A link, and the task that keeps it connected.
 struct Reached {
     link: Arc<Link>,
-    /// None for a peer that has come by itself.
+    /// Addresses at which the peer is dialled. `None` for a follower, which connects by itself.
     addresses: Option<Vec<String>>,
     task: Option<JoinHandle<()>>,
 }
@@ -79,7 +81,7 @@ impl Drop for Reached {
 /// Responds to a peer's request, on a worker thread. The flag is true if the peer is a follower.
 pub(crate) type Responder = Arc<dyn Fn(Request, bool) -> Response + Send + Sync>;
 
-/// What the network needs of the other parts.
+/// Handles to the other components that the network needs.
 #[derive(Clone)]
 pub(crate) struct NetworkHandles {
     pub(crate) rules: Arc<MessageRules>,
@@ -95,7 +97,7 @@ pub(crate) struct Peers {
     own: Introduction,
     socket: Socket,
     links: Mutex<BTreeMap<PublicKey, Reached>>,
-    /// Counts how often the members among them have changed.
+    /// Incremented whenever the set of dialled validators is updated.
     changed: watch::Sender<u64>,
     callers: Mutex<Callers>,
     introductions: Room<IpAddr>,
@@ -109,7 +111,7 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 impl Peers {
-    /// Binds the socket.
+    /// Binds the UDP socket for peer connections.
     pub(crate) fn bind(
         address: SocketAddr,
         key: KeyFile,
@@ -135,8 +137,8 @@ impl Peers {
         }))
     }
 
-    /// Keeps links to these validators, each at the first of its addresses where it answers, and to no
-    /// others.
+    /// Sets the validators to keep links to, and drops the links to any others. Each is connected at the
+    /// first of its addresses that responds.
     pub(crate) fn keep(self: &Arc<Self>, members: &[(PublicKey, Vec<String>)]) {
         let own = self.own.key.public();
         let peers = members.iter().filter(|(key, _)| *key != own).count();
@@ -165,17 +167,18 @@ impl Peers {
         self.changed.send_modify(|changes| *changes += 1);
     }
 
-    /// Reports a peer that is connected to another process with this validator's key.
+    /// Notifies the engine whenever this peer reports that it is connected to another process with this
+    /// validator's key.
     async fn watch(&self, link: &Link) {
         loop {
             link.refused_as_twin.notified().await;
-            // An engine that is gone needs no report.
+            // A send fails only if the engine has stopped.
             let _ = self.heard.votes.send((PeerEvent::Twin(link.key), None)).await;
         }
     }
 
-    /// Reads what a peer sends on the connection that was made to it: answers, where this validator has no
-    /// seat.
+    /// Reads what a peer sends back on the connection that this node opened. That is how a follower receives
+    /// messages.
     async fn hear_back(self: &Arc<Self>, link: &Link) {
         let (mut connections, share) = (link.connections(), Share::of_a_peer());
         loop {
@@ -193,12 +196,12 @@ impl Peers {
         &self.handles.rules
     }
 
-    /// Bytes of the smaller buffer of the socket.
+    /// Returns the size in bytes of the socket's send or receive buffer, whichever is smaller.
     pub(crate) fn buffer_bytes(&self) -> u64 {
         self.socket.udp.buffer_bytes as u64
     }
 
-    /// Messages that wait for the engine, by queue: its name, how many they are, and how many may wait.
+    /// Returns the name, length and capacity of each queue to the engine.
     pub(crate) fn queues(&self) -> [(&'static str, u64, u64); 3] {
         let Queues { votes, batches, followers } = &self.heard;
         [("votes", votes), ("batches", batches), ("followers", followers)].map(|(name, queue)| {
@@ -207,7 +210,7 @@ impl Peers {
         })
     }
 
-    /// Validators that are reached now.
+    /// Returns the keys of the validators that are currently connected.
     pub(crate) fn connected(&self) -> Vec<PublicKey> {
         let links = lock(&self.links);
         let members = links.values().filter(|reached| reached.addresses.is_some());
@@ -215,7 +218,7 @@ impl Peers {
         live.map(|reached| reached.link.key).collect()
     }
 
-    /// Returns the keys of the connected peers that have no seat.
+    /// Returns the keys of the connected followers.
     pub(crate) fn connected_followers(&self) -> Vec<PublicKey> {
         let links = lock(&self.links);
         links.values().filter(|reached| reached.addresses.is_none()).map(|reached| reached.link.key).collect()
@@ -236,32 +239,32 @@ impl Peers {
         }
     }
 
-    /// Sends a message that is no batch. It may be lost.
+    /// Sends a message other than a batch. Delivery is best effort.
     pub(crate) fn send(&self, to: To, message: &Outgoing) {
         self.each_link(to, |link| link.push(message.clone()));
     }
 
-    /// Sends a message to those without a seat, who follow the chain.
+    /// Sends a message to all connected followers.
     pub(crate) fn send_to_followers(&self, message: &Outgoing) {
         let links = lock(&self.links);
         let followers = links.values().filter(|reached| reached.addresses.is_none());
         followers.for_each(|reached| reached.link.push(message.clone()));
     }
 
-    /// Sends a batch that is on disk. Returns to how many peers: one that has it on its way gets no other
-    /// copy.
+    /// Queues a stored batch for sending, and returns for how many peers it was queued. A peer for which it
+    /// is already queued or in flight gets no second copy.
     pub(crate) fn send_batch(&self, to: To, digest: Digest) -> usize {
         let mut copies = 0;
         self.each_link(to, |link| copies += usize::from(link.push_batch(digest)));
         copies
     }
 
-    /// Sends a peer none of these batches any more: it has stored them.
+    /// Cancels sending these batches to a peer that has reported them as stored.
     pub(crate) fn withdraw(&self, peer: &PublicKey, stored: &[Digest]) {
         self.each_link(To::One(*peer), |link| link.withdraw(stored));
     }
 
-    /// Asks one of the connected peers.
+    /// Sends a request to a connected peer and waits for the response.
     pub(crate) async fn ask(&self, peer: &PublicKey, request: &Request) -> Result<Response, String> {
         let connection = lock(&self.links).get(peer).and_then(|reached| reached.link.connection());
         let connection = connection.ok_or("not connected")?;
@@ -272,7 +275,7 @@ impl Peers {
         tokio::time::timeout(REQUEST_TIMEOUT, asked).await.map_err(|_| "the request timed out")?
     }
 
-    /// Answers until the endpoint is closed.
+    /// Accepts and serves incoming connections until the endpoint is closed.
     pub(crate) async fn serve(self: Arc<Self>) {
         while let Some(incoming) = self.socket.udp.main.accept().await {
             let Some((incoming, introducing)) = admit(incoming, &self.introductions) else { continue };
@@ -299,12 +302,12 @@ impl Peers {
         let _ = tokio::time::timeout(Duration::from_secs(2), self.socket.udp.close()).await;
     }
 
-    /// Whether this validator dials the peer by itself.
+    /// Whether the peer is a validator of the current epoch, which this node dials.
     fn is_member(&self, key: &PublicKey) -> bool {
         lock(&self.links).get(key).is_some_and(|reached| reached.addresses.is_some())
     }
 
-    /// Returns once a peer has become a member, or is one no more.
+    /// Waits until a peer joins or leaves the set of dialled validators.
     async fn change_of(&self, key: &PublicKey, was_member: bool) {
         let mut changed = self.changed.subscribe();
         while self.is_member(key) == was_member && changed.changed().await.is_ok() {}

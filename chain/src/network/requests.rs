@@ -12,7 +12,7 @@ use super::followers::Access;
 use super::wire::{Class, Request, read_request, write_frame};
 use super::{Peers, REQUEST_TIMEOUT};
 
-/// Behind the priorities of all classes of messages.
+/// Stream priority of responses, lower than that of every message class.
 const LAST: i32 = -(Class::ALL.len() as i32);
 
 impl Peers {
@@ -22,7 +22,7 @@ impl Peers {
         (mut send, mut receive): (SendStream, RecvStream),
         turn: &Mutex<()>,
     ) {
-        // One question at a time is in memory for each connection, and its answer.
+        // Keep only one request and its response in memory per connection.
         let _turn = turn.lock().await;
         let answered = async {
             let Ok(request) = read_request(&mut receive).await else { return };
@@ -31,7 +31,7 @@ impl Peers {
             {
                 return tracing::warn!(key = %Hex(*from), "rejected transactions from a peer that is not in `followers.allow`");
             }
-            // Votes and batches overtake blocks and snapshots on the way.
+            // Votes and batches have priority over blocks and snapshots.
             let _ = send.set_priority(LAST);
             let Some(bytes) = self.make_response(request, (!self.is_member(from)).then_some(address)).await
             else {
@@ -45,7 +45,8 @@ impl Peers {
         let _ = tokio::time::timeout(REQUEST_TIMEOUT, answered).await;
     }
 
-    /// The bytes of an answer. `stranger` is the source address of a peer without a seat.
+    /// Builds and encodes the response to a request. `follower` is the peer's source address if it is a
+    /// follower.
     async fn make_response(&self, request: Request, follower: Option<IpAddr>) -> Option<Vec<u8>> {
         let has_transactions = matches!(request, Request::Submit(_));
         let is_long = matches!(request, Request::Blocks { .. } | Request::File { .. });

@@ -1,5 +1,5 @@
-//! A validator's UDP socket. Each connection is set up for the way to its peer: on one machine datagrams are
-//! as large as UDP allows, and a batch costs few of them.
+//! The validator's UDP socket. Each QUIC connection is tuned for the path to its peer: within one machine,
+//! datagrams are as large as UDP allows, so a batch needs few of them.
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -11,19 +11,19 @@ use wmall_transport::{Sockets, tune_path};
 use super::budget::MAX_WINDOW;
 use super::tls;
 
-/// The socket, with the settings of both sides.
+/// The socket, with the QUIC configurations for accepting and for dialling.
 #[derive(Clone)]
 pub(super) struct Socket {
     pub(super) udp: Arc<Sockets>,
     server: ServerConfig,
     client: ClientConfig,
-    /// The window for votes and batches, which flow from the side that dials. Responses flow the other way and
-    /// keep the full window, because they are read immediately.
+    /// Flow-control window in bytes for votes and batches, which flow from the side that dials. Responses
+    /// flow the other way and keep the full window, because they are read immediately.
     window: Arc<AtomicU32>,
 }
 
 impl Socket {
-    /// Binds an address. Needs a tokio runtime around it.
+    /// Binds the socket. Must be called within a Tokio runtime.
     pub(super) fn bind(address: SocketAddr) -> Result<Self, String> {
         let (server, client) = tls::configs()?;
         let udp = Arc::new(Sockets::open(address).map_err(|e| e.to_string())?);
@@ -35,7 +35,7 @@ impl Socket {
         self.window.load(Ordering::Relaxed)
     }
 
-    /// Sets the window of connections that are made from now on.
+    /// Sets the flow-control window for new connections.
     pub(super) fn set_window(&self, bytes: u32) {
         self.window.store(bytes, Ordering::Relaxed);
     }
@@ -46,7 +46,7 @@ impl Socket {
         Arc::new(config)
     }
 
-    /// Dials a peer, in either address family.
+    /// Dials a peer over IPv4 or IPv6.
     pub(super) fn connect(&self, peer: SocketAddr) -> Result<Connecting, String> {
         let mut config = self.client.clone();
         config.transport_config(self.transport(peer.ip(), self.window(), MAX_WINDOW));
@@ -54,7 +54,7 @@ impl Socket {
         endpoint.connect_with(config, peer, tls::SERVER_NAME).map_err(|e| e.to_string())
     }
 
-    /// Lets a peer in.
+    /// Accepts an incoming connection.
     pub(super) fn accept(&self, incoming: Incoming) -> Result<Connecting, String> {
         let mut config = self.server.clone();
         config.transport_config(self.transport(incoming.remote_address().ip(), MAX_WINDOW, self.window()));

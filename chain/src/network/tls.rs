@@ -1,5 +1,5 @@
-//! TLS between validators. Certificates are made for each process and prove nothing: who a peer is, its
-//! consensus key says, by a signature over what both ends of this one connection have derived (`hello.rs`).
+//! TLS configuration for peer connections. Each process generates a self-signed certificate, which proves
+//! nothing. Peers are authenticated by their consensus keys, in the handshake of `hello.rs`.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,16 +14,16 @@ use rustls::{DigitallySignedStruct, SignatureScheme};
 use super::budget::MAX_WINDOW;
 use super::wire::Class;
 
-/// Version of the protocol between validators.
+/// Name and version of the protocol between validators.
 const ALPN: &[u8] = b"wmall-chain/1";
 pub(super) const SERVER_NAME: &str = "validator";
-/// A peer that says nothing for so long is gone.
+/// Idle timeout, after which a connection counts as dead.
 const IDLE: Duration = Duration::from_secs(4);
 const KEEP_ALIVE: Duration = Duration::from_secs(1);
-/// Questions that a peer may have open.
+/// Maximum number of concurrent request streams that a peer may open on one connection.
 const QUESTIONS: u32 = 16;
 
-/// Takes every certificate.
+/// A certificate verifier that accepts any certificate.
 #[derive(Debug)]
 struct Any;
 
@@ -63,7 +63,7 @@ impl ServerCertVerifier for Any {
     }
 }
 
-/// The bounds of a connection, with the bytes that may be in transit in each direction.
+/// Returns the QUIC limits of a connection. `send` and `receive` are the flow-control windows in bytes.
 pub(super) fn transport(send: u32, receive: u32) -> TransportConfig {
     let mut config = TransportConfig::default();
     config
@@ -82,7 +82,7 @@ fn text(error: impl ToString) -> String {
     error.to_string()
 }
 
-/// The settings of both sides, without those of the way to a peer.
+/// Returns the server and client configurations, without the tuning for a particular peer.
 pub(super) fn configs() -> Result<(ServerConfig, ClientConfig), String> {
     let own = rcgen::generate_simple_self_signed(vec![SERVER_NAME.into()]).map_err(text)?;
     let key = PrivatePkcs8KeyDer::from(own.signing_key.serialize_der());

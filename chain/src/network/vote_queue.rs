@@ -1,9 +1,9 @@
-//! The messages other than batches that are to go to one peer. Owned by its link.
+//! The queue of messages other than batches to send to one peer, owned by the peer's link.
 //!
-//! Any of them may be lost, since consensus says again twice a second what seems to be missing. So the oldest
-//! go when the queue is full. Views and PQC answers have hundreds of kilobytes under load, and their copies
-//! would leave a slow peer no time for anything else: a new one takes the place of the one that waits, and
-//! the same one goes more rarely (docs/adr/0050).
+//! Any message may be dropped, because consensus retransmits what seems to be missing twice a second. A full
+//! queue drops its oldest messages. Under load, view-change and recovery (`Pqc`) messages reach hundreds of
+//! kilobytes, and their retransmissions would saturate a slow peer. A new one therefore replaces the queued
+//! one of its kind, and identical retransmissions are delayed (docs/adr/0049).
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};
@@ -11,14 +11,16 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use wmall_rbft::Message;
 
-/// Bytes within which proposals, certificates and lists of digests stay. Any other message is a long one.
+/// Size in bytes above which a message counts as large. Proposals, certificates and digest lists stay within
+/// it.
 pub(super) const USUAL: usize = 16 << 10;
-/// How long a long message counts as on its way: at first, and after doubling with each copy. The longest is
-/// half of a new view's first deadline, so a replica that has missed the view asks again in time.
+/// How long a sent large message counts as in flight. The time starts at `FIRST_HOLD` and doubles with each
+/// retransmission, up to `LONGEST_HOLD`. That is half of a new view's first timeout, so a replica that missed
+/// the view can still request it in time.
 const FIRST_HOLD: Duration = Duration::from_secs(1);
 const LONGEST_HOLD: Duration = Duration::from_secs(2);
 
-/// Kinds of messages of which the newest is all that a peer needs.
+/// Kinds of message for which a peer needs only the newest.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Kind {
     ViewChange,
@@ -31,7 +33,7 @@ enum Kind {
 #[derive(Debug, Clone)]
 pub(crate) struct Outgoing {
     bytes: Bytes,
-    /// Only of a long message of such a kind.
+    /// Kind and hash, used for deduplication. Set only for a large message that has a `Kind`.
     name: Option<(Kind, blake3::Hash)>,
 }
 
@@ -59,18 +61,18 @@ impl From<&Message> for Outgoing {
     }
 }
 
-/// The last long message of a kind that was sent.
+/// The last large message of one kind that was sent.
 struct Sent {
     hash: blake3::Hash,
     at: Instant,
     hold: Duration,
 }
 
-/// The queue.
+/// The messages queued for one peer, and the large ones recently sent to it.
 pub(super) struct VoteQueue {
     messages: VecDeque<Outgoing>,
     bytes: usize,
-    /// Bytes that may wait. One message may be longer.
+    /// Maximum total size of the queued messages, in bytes. A single message may exceed it.
     max_bytes: usize,
     sent: BTreeMap<Kind, Sent>,
 }
@@ -80,7 +82,7 @@ impl VoteQueue {
         Self { messages: VecDeque::new(), bytes: 0, max_bytes, sent: BTreeMap::new() }
     }
 
-    /// Adds a message, unless it is a long one that is on its way.
+    /// Queues a message, unless it is large and an identical one is in flight.
     pub(super) fn push(&mut self, message: Outgoing, now: Instant) {
         if self.sent_before(&message).is_some_and(|sent| now < sent.at + sent.hold) {
             return;
@@ -96,7 +98,7 @@ impl VoteQueue {
         }
     }
 
-    /// The next message to send. It is on its way from now on.
+    /// Returns the next message to send, and marks a large one as in flight.
     pub(super) fn pop(&mut self, now: Instant) -> Option<Bytes> {
         let message = self.take_oldest()?;
         if let Some((kind, hash)) = message.name {
@@ -106,7 +108,7 @@ impl VoteQueue {
         Some(message.bytes)
     }
 
-    /// Forgets which messages are on their way: they may have been lost with a connection.
+    /// Forgets which messages are in flight, because they may have been lost with the previous connection.
     pub(super) fn forget_sent(&mut self) {
         self.sent.clear();
     }
@@ -133,7 +135,7 @@ mod tests {
         Outgoing::new(vec![byte; length], None)
     }
 
-    /// The first byte of each message that comes out of a queue which was given these.
+    /// Pushes these messages, drains the queue, and returns the first byte of each message that came out.
     fn sent(queue: &mut VoteQueue, messages: &[Outgoing], now: Instant) -> Vec<u8> {
         messages.iter().for_each(|message| queue.push(message.clone(), now));
         let sent = std::iter::from_fn(|| queue.pop(now)).map(|bytes| bytes[0]).collect();

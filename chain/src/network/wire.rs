@@ -1,5 +1,5 @@
-//! Frames between validators: a length and the bytes. One stream for each class of messages, so that a flood
-//! in one never delays another.
+//! The wire format between peers: length-prefixed frames. Each class of messages has its own stream, so that
+//! a flood in one class never delays another.
 
 use bincode::{Decode, Encode};
 use bytes::Bytes;
@@ -11,29 +11,30 @@ use wmall_rbft::{Digest, MAX_BATCH_BYTES, MAX_MESSAGE, Sequence};
 
 use crate::storage::snapshots::LocalSnapshot;
 
-/// The most bytes of transactions in one question.
+/// Maximum bytes of transactions in one `Submit` request.
 pub(crate) const MAX_SUBMITTED: usize = 256 << 10;
-/// The most bytes of a question.
+/// Maximum size of a request, in bytes.
 const MAX_REQUEST: usize = MAX_SUBMITTED + (16 << 10);
-/// The most bytes of a message of a peer without a seat.
+/// Maximum size of a message from a follower, in bytes.
 const MAX_OF_FOLLOWER: usize = 64 << 10;
-/// The most bytes of a message with a batch: its payload, and room for its origin and signature.
+/// Maximum size of a batch message in bytes: the payload, plus space for its origin and signature.
 const MAX_OF_BATCH: usize = MAX_BATCH_BYTES + 256;
-/// The most bytes of an answer: a block of the largest size.
+/// Maximum size of a response in bytes, enough for the largest block.
 const MAX_RESPONSE: usize = 320 << 20;
-/// Bytes of a frame that room is taken for at once: a batch of the usual size is not copied as it grows.
+/// Maximum initial allocation for a frame, in bytes. A batch of the usual size fits without reallocation.
 const FIRST_ROOM: usize = 272 << 10;
 
-/// Reasons by which connections are closed: the peer is a second process with one key, and all others.
+/// Close code: another process with the peer's key is already connected. `REFUSED` is the code for
+/// unspecified reasons.
 pub(super) const TWIN: VarInt = VarInt::from_u32(1);
 pub(super) const REFUSED: VarInt = VarInt::from_u32(2);
-/// The peer is not a validator and not an allowed follower.
+/// Close code: the peer is neither a validator nor an allowed follower.
 pub(super) const NOT_ALLOWED: VarInt = VarInt::from_u32(3);
 
-/// Kinds of streams, by their first byte.
+/// Class of a message stream, sent as the stream's first byte.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Class {
-    /// Votes, views, and questions about them.
+    /// Votes, view changes and all other consensus messages except batches.
     Votes = 0,
     /// Batches of transactions.
     Batches = 1,
@@ -47,64 +48,66 @@ impl Class {
     }
 }
 
-/// A question, on a stream of its own.
+/// A request to a peer. Each request uses its own bidirectional stream.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub(crate) enum Request {
-    /// The body of a checkpoint.
+    /// Requests the checkpoint at this sequence.
     Checkpoint(Sequence),
-    /// Blocks from a height on.
+    /// Requests consecutive blocks.
     Blocks {
-        /// The first.
+        /// Height of the first block.
         from: u64,
-        /// The checkpoint whose history they are to be proven in.
+        /// The checkpoint against whose history root the blocks must be proven.
         checkpoint: Sequence,
     },
-    /// Transactions to take, of a validator without a seat.
+    /// Relays encoded transactions from a follower.
     Submit(Vec<Vec<u8>>),
-    /// Where the present segment of the archive begins.
+    /// Requests the start of the archive's current segment.
     Segment,
-    /// The newest snapshot of the state.
+    /// Requests the peer's newest state snapshot.
     Snapshot,
-    /// Bytes of a file of a snapshot.
+    /// Requests part of a snapshot file.
     File {
-        /// The file.
+        /// Id of the file.
         file: FileId,
-        /// The first of them.
+        /// Offset of the first byte to return.
         offset: u64,
     },
 }
 
-/// The answer.
+/// A peer's response to a [`Request`].
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub(crate) enum Response {
-    /// The peer does not have it.
+    /// The peer does not have the requested data.
     Nothing,
-    /// To [`Request::Checkpoint`].
+    /// Response to [`Request::Checkpoint`].
     Checkpoint(Box<Checkpoint>),
-    /// To [`Request::Blocks`]: some of them, and the way from the last one's hash to the history root.
+    /// Response to [`Request::Blocks`]: a run of blocks, and the Merkle path from the last one's hash to the
+    /// history root.
     Blocks(Vec<StoredBlock>, Vec<Digest>),
-    /// To [`Request::Submit`]: for each whether it is worth another try.
+    /// Response to [`Request::Submit`]: for each transaction, whether it was rejected temporarily and should
+    /// be retried.
     Submitted(Vec<bool>),
-    /// To [`Request::Segment`].
+    /// Response to [`Request::Segment`].
     Segment(Box<SegmentStart>),
-    /// To [`Request::Snapshot`].
+    /// Response to [`Request::Snapshot`].
     Snapshot(Box<LocalSnapshot>),
-    /// To [`Request::File`]: some bytes; none behind the last.
+    /// Response to [`Request::File`]: the next bytes, or none at the end of the file.
     File(Vec<u8>),
 }
 
-/// Why a frame can't be read.
+/// Why a frame could not be read or written.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum FrameError {
-    /// The stream ended or broke.
+    /// The stream was closed or failed.
     #[error("the stream was closed")]
     Ended,
-    /// It is longer than it may be, or makes no sense.
+    /// The frame is too large or cannot be decoded.
     #[error("malformed frame: {0}")]
     Malformed(String),
 }
 
-/// Writes a frame. Its bytes are handed on, and not copied.
+/// Writes a frame without copying its bytes.
 pub(super) async fn write_frame(stream: &mut SendStream, bytes: impl Into<Bytes>) -> Result<(), FrameError> {
     let bytes = bytes.into();
     let length = u32::try_from(bytes.len()).map_err(|e| FrameError::Malformed(e.to_string()))?;
@@ -112,7 +115,8 @@ pub(super) async fn write_frame(stream: &mut SendStream, bytes: impl Into<Bytes>
     stream.write_all_chunks(&mut parts).await.map_err(|_| FrameError::Ended)
 }
 
-/// Reads a frame. Beyond [`FIRST_ROOM`], room is taken as its bytes come, not as its length claims.
+/// Reads a frame of at most `max` bytes. Beyond [`FIRST_ROOM`], memory is allocated as data arrives, not from
+/// the declared length.
 pub(super) async fn read_frame(stream: &mut RecvStream, max: usize) -> Result<Vec<u8>, FrameError> {
     let mut length = [0u8; 4];
     stream.read_exact(&mut length).await.map_err(|_| FrameError::Ended)?;
@@ -129,7 +133,7 @@ pub(super) async fn read_frame(stream: &mut RecvStream, max: usize) -> Result<Ve
     Ok(bytes)
 }
 
-/// Reads a message of a class. A peer without a seat has only short ones to send.
+/// Reads a message, with the size limit of its class. Followers may send only small messages.
 pub(super) async fn read_message(
     stream: &mut RecvStream,
     (class, has_seat): (Class, bool),

@@ -1,4 +1,4 @@
-//! Finds what would keep a validator from starting, without changing anything.
+//! Checks for problems that would keep a validator from starting, without changing anything.
 
 use wmall_chain_api::{GenesisFiles, KeyFile};
 use wmall_client::ClientConfig;
@@ -13,7 +13,7 @@ use crate::rpc::Access;
 
 /// Checks the files and addresses that the configuration names. Returns whether the validator is initialised.
 ///
-/// The validator may be running, so locks and ports that are in use are no error.
+/// The validator may be running, so locks and ports that are in use are not errors.
 pub fn check(config: &Config) -> Result<bool, Box<dyn std::error::Error>> {
     let raw = &config.raw;
     listeners::check([("listen", Some(raw.listen))])?;
@@ -38,7 +38,8 @@ pub fn check(config: &Config) -> Result<bool, Box<dyn std::error::Error>> {
     Ok(is_initialised)
 }
 
-/// Loads the configuration of the store's client. It must be given exactly if the chain has an archive.
+/// Loads the client configuration for the archive's store. It must be set if and only if the chain has an
+/// archive.
 pub(crate) fn archive_store(config: &Config, genesis: &Genesis) -> Result<Option<ClientConfig>, RunError> {
     match (&genesis.archive, &config.raw.archive) {
         (Some(_), None) => Err(RunError::NoStore),

@@ -1,7 +1,9 @@
-//! `wmall validator init`: the key, the folder, and the record of whether this key can have voted before.
+//! `wmall validator init`: creates the key, the data directory, and the record of whether the key may have
+//! voted before.
 //!
-//! A validator that can't know its old votes must cast none (`wmall_rbft::Record::Amnesia`). So a key counts
-//! as new only where it was made by the same `init` as the folder, and only until the first start.
+//! A validator that does not know its earlier votes must not vote (`wmall_rbft::Record::Amnesia`). A key
+//! therefore counts as new only if the same `init` created both it and the data directory, and only until the
+//! first start.
 
 use std::fs;
 use std::path::Path;
@@ -17,44 +19,44 @@ use crate::storage::vote_log::DIRECTORY;
 
 const BORN: &str = "born.json";
 
-/// How a folder is made.
+/// Options for initialising a validator's data directory.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct InitOptions {
-    /// In the place of one that is there: its votes are put aside, and the validator stays silent until it
-    /// has rejoined.
+    /// Allows reinitialising an existing data directory. Its vote log is moved aside, and the validator does
+    /// not vote until it has rejoined.
     pub rejoin: bool,
 }
 
-/// Why there is no folder.
+/// Why a data directory could not be initialised.
 #[derive(Debug, thiserror::Error)]
 pub enum InitError {
-    /// The key.
+    /// The key file could not be read or written.
     #[error(transparent)]
     Key(#[from] FileError),
-    /// There is one already.
+    /// The directory is already initialised.
     #[error("{0} is already initialised as a validator's data directory")]
     Exists(String),
-    /// The system's error.
+    /// A file system operation failed.
     #[error("{path}: {source}")]
     Io {
-        /// The file or folder.
+        /// Path of the file or directory.
         path: String,
-        /// The error.
+        /// The underlying I/O error.
         source: std::io::Error,
     },
 }
 
-/// The record.
+/// Contents of `born.json`, the identity record that ties a data directory to one key and one chain.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Born {
     version: u8,
     key: Hex,
-    /// The chain; none before the first start.
+    /// Id of the chain. `None` before the first start.
     chain: Option<Hex>,
-    /// Whether the key can't have voted before.
+    /// Whether the key is new, so that it cannot have voted yet.
     fresh: bool,
-    /// Whether the validator was created with a new key and without a `[followers]` section. Validators that
-    /// predate that section lack this field and stay open.
+    /// Whether the validator was created with a new key and without a `[followers]` section, and so rejects
+    /// followers by default. Records that lack this field accept any follower.
     #[serde(default)]
     closed: bool,
 }
@@ -63,7 +65,7 @@ fn at(path: &Path) -> impl FnOnce(std::io::Error) -> InitError + '_ {
     |source| InitError::Io { path: path.display().to_string(), source }
 }
 
-/// Makes the validator's folder, and its key if there is none. Returns the public key.
+/// Creates the validator's data directory, and its key if there is none. Returns the public key.
 pub fn init(config: &Config, options: InitOptions) -> Result<Hex, InitError> {
     let (directory, key_path) = (&config.raw.data_dir, &config.raw.key);
     if Born::exists(directory) && !options.rejoin {
@@ -87,7 +89,7 @@ pub fn init(config: &Config, options: InitOptions) -> Result<Hex, InitError> {
     Ok(born.key)
 }
 
-/// Moves a log of votes out of the way, for inquiry. The one that was there before goes.
+/// Moves the vote log to `votes.former` for later inspection, replacing any log that is already there.
 pub(crate) fn put_votes_aside(directory: &Path) -> std::io::Result<()> {
     let (votes, aside) = (directory.join(DIRECTORY), directory.join("votes.former"));
     if !votes.exists() {
@@ -109,7 +111,7 @@ impl Born {
         directory.join(BORN).exists()
     }
 
-    /// Reads the record of a folder, which must be that of this key and chain.
+    /// Reads a data directory's identity record. Fails if it belongs to another key or chain.
     pub(crate) fn read(directory: &Path, key: &KeyFile, chain: &ChainId) -> Result<Self, RunError> {
         let shown = directory.display();
         let text = fs::read(directory.join(BORN))
@@ -134,8 +136,8 @@ impl Born {
         self.key.0
     }
 
-    /// Whether this folder can have written a log of votes. A fresh one does so just before its first start
-    /// is noted, any other only behind that.
+    /// Whether a vote log in this directory can have been written here. With a new key, the log is created
+    /// just before the first start is recorded; otherwise only afterwards.
     pub(crate) fn may_have_votes(&self) -> bool {
         self.fresh || self.chain.is_some()
     }
@@ -144,12 +146,13 @@ impl Born {
         self.closed
     }
 
-    /// Whether the key can't have voted before.
+    /// Whether the key is new, so that it cannot have voted yet.
     pub(crate) fn is_fresh(&self) -> bool {
         self.fresh
     }
 
-    /// Notes the first start: from now on the key may have voted. Returns whether it can't have voted before.
+    /// Records a start on this chain, after which the key may have voted. Returns whether the key was new
+    /// until now.
     pub(crate) fn begin(&mut self, directory: &Path, chain: &ChainId) -> Result<bool, RunError> {
         self.chain = Some(chain.0.into());
         let fresh = std::mem::take(&mut self.fresh);

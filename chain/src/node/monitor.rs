@@ -8,7 +8,8 @@ use wmall_chain_api::StatusView;
 use crate::rpc::Api;
 
 const INTERVAL: Duration = Duration::from_secs(1);
-/// Checks without a quorum before the halt is logged. Peers need a moment to connect after a start.
+/// Number of consecutive checks without a quorum before a halt is logged. Peers need a moment to connect
+/// after startup.
 const GRACE_CHECKS: u32 = 5;
 
 /// A problem's log message, and its details while it lasts.

@@ -1,4 +1,4 @@
-//! The answers of a validator to its operations endpoint: readiness, and the chain as metrics.
+//! Provides a validator's readiness and chain metrics to the operations endpoint.
 
 use prometheus::{Gauge, IntGauge};
 use wmall_chain_api::StatusView;
@@ -8,13 +8,13 @@ use wmall_runtime::{Ops, Readiness};
 
 use crate::rpc::Api;
 
-/// The role, as `/version` and the metrics name it.
+/// Role name that `/version` and the metrics report.
 pub(crate) const ROLE: &str = "validator";
 
-/// The value of a gauge.
+/// Computes a gauge's value from the validator's status.
 type Reading = fn(&StatusView) -> u64;
 
-/// Gauges that show a value of the status: name, help, value.
+/// Gauges derived from the validator's status: name, help text and value.
 const GAUGES: [(&str, &str, Reading); 23] = [
     ("wmall_chain_height", "Height of the last executed block.", |s| s.height),
     ("wmall_chain_final_height", "Height of the last block covered by a stable checkpoint.", |s| {
@@ -73,7 +73,7 @@ const GAUGES: [(&str, &str, Reading); 23] = [
     }),
 ];
 
-/// The answers.
+/// The validator's implementation of the operations endpoint.
 pub(crate) struct ValidatorOps {
     api: Api,
     gauges: Vec<(IntGauge, Reading)>,
@@ -81,7 +81,7 @@ pub(crate) struct ValidatorOps {
     ahead: Gauge,
     wanted: IntGauge,
     server: ServerMetrics,
-    /// Has the certificate for the archive's store.
+    /// Client configuration for the archive's store, used to report when its certificate expires.
     store: Option<ClientConfig>,
 }
 
@@ -147,7 +147,7 @@ impl Ops for ValidatorOps {
         self.wanted.set(self.api.wants_block().into());
         self.ahead.set(status.clock_ahead_ms as f64 / 1e3);
         self.clock.set(self.api.clock_off_by_ms() as f64 / 1e3);
-        // Without one the validator reaches no store.
+        // The validator needs this certificate to reach the store. An unreadable one is reported as expired.
         let certificate = self.store.as_ref().map(|store| store.certificate_left().unwrap_or_default());
         self.server.show(certificate, self.api.buffer_bytes(), self.api.queues());
         None

@@ -16,7 +16,7 @@ use crate::storage::reader::{BlockReader, PrunedBlocks};
 use crate::sync::{Server, SyncStatus, Syncer};
 use crate::workers::Workers;
 
-/// The parts that exist once the data directory is open. Only start-up code and tests see all of them.
+/// The components that exist once the data directory is open. Only start-up code and tests see all of them.
 pub(crate) struct Parts {
     pub(crate) mempool: Arc<Mempool>,
     /// `None` if `rpc.index_blocks` is 0.

@@ -19,7 +19,8 @@ use crate::error::RunError;
 ///
 /// # Errors
 ///
-/// Changes nothing and fails if the validator is running, has recorded a fork, or has another last final block.
+/// Fails without changing anything if the validator is running, has recorded a fork, or its last final block
+/// is not `height`.
 pub fn resume(config: &Config, height: u64) -> Result<(), RunError> {
     let directory = &config.raw.data_dir;
     let _lock = FolderLock::acquire(directory)?;

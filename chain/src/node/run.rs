@@ -1,4 +1,4 @@
-//! Running a validator: its parts, connected, until it is to stop.
+//! Starts and connects a validator's components, and runs them until shutdown.
 
 use std::sync::{Arc, Weak};
 
@@ -28,16 +28,16 @@ use crate::rpc;
 use crate::storage::reader::BlockReader;
 use crate::sync::Recovery;
 
-/// Runs until a stop is asked for. The error tells why it can't go on.
+/// Runs a validator until shutdown is requested or a fatal error occurs.
 ///
-/// Its future is boxed, so that it is compiled here and not again in each program that runs one.
+/// The future is boxed so that it is compiled once here, instead of in every program that runs a validator.
 pub fn run(config: Config, shutdown: Shutdown) -> Running<RunError> {
     let disks = real_disks(&config.raw.data_dir);
     Box::pin(run_on(config, disks, shutdown, oneshot::channel().0))
 }
 
-/// Runs a validator whose logs are on other disks than its folder's. Tests and benchmarks get its parts
-/// through `inside`.
+/// Runs a validator with its logs on the given `disks`. Tests and benchmarks receive its components through
+/// `inside`.
 pub(crate) async fn run_on(
     config: Config,
     disks: Disks,
@@ -51,7 +51,7 @@ pub(crate) async fn run_on(
     let _lock = FolderLock::acquire(&config.raw.data_dir)?;
     let control = Control::bind(&config.raw.data_dir).map_err(RunError::Control)?;
     let (own_key, settings) = (key.clone(), config.clone());
-    // A replay may take a while.
+    // Opening may replay many blocks, so it runs on a blocking thread.
     let opened = tokio::task::spawn_blocking(move || open(&settings, &disks, &own_key, &genesis)).await;
     let Opened { parts, votes, config: parameters, is_closed } =
         opened.map_err(|_| RunError::Ended("the task that opens the data directory"))??;
@@ -136,7 +136,7 @@ pub(crate) async fn run_on(
         outcome = Engine::new(engine, replica).run(events, shutdown.clone()) => outcome,
         refused = outgrown => Err(RunError::OtherRelease(refused)),
     };
-    // Answers to users and operators end with the engine.
+    // Stop the RPC and operations servers along with the engine.
     shutdown.request();
     serving.abort();
     tasks.abort_all();

@@ -1,5 +1,5 @@
-//! A snapshot when an operator wants one: of the last state that a quorum has signed, for a successor or for
-//! a copy. A validator that runs takes it itself, and the chain goes on meanwhile.
+//! Takes a snapshot of the latest certified state at an operator's request, to start a successor chain or to
+//! make a copy. A running validator takes the snapshot itself, without pausing the chain.
 
 use std::time::Duration;
 
@@ -14,14 +14,16 @@ use crate::error::RunError;
 use crate::execution::Executor;
 use crate::storage::snapshots::take;
 
-/// The command, as it is sent to the process.
+/// The command that is sent over the control socket.
 const SNAPSHOT: &str = "snapshot";
-/// How long that may take: a state may have hundreds of millions of accounts.
+/// Timeout for the command. A state may have hundreds of millions of accounts.
 const LIMIT: Duration = Duration::from_secs(6 * 3600);
 
-/// Takes a snapshot of the last state that a quorum has signed, and keeps it in the validator's folder.
-/// Returns the height of its block. Fails if no quorum has signed a state yet, if the disk fails, or if a
-/// running validator does not answer within six hours.
+/// Takes a snapshot of the latest certified state, stores it in the validator's data directory, and returns
+/// its height.
+///
+/// Fails if the chain has no certified checkpoint yet, if the disk fails, or if a running validator does not
+/// respond within six hours.
 pub fn take_snapshot(config: &Config) -> Result<Sequence, RunError> {
     let refused = |why: &dyn std::fmt::Display| RunError::Snapshot(why.to_string());
     match command(&config.raw.data_dir, SNAPSHOT, LIMIT) {
@@ -31,7 +33,7 @@ pub fn take_snapshot(config: &Config) -> Result<Sequence, RunError> {
     }
 }
 
-/// Takes it of a validator that does not run.
+/// Takes the snapshot directly from the data directory of a stopped validator.
 fn take_stopped(config: &Config) -> Result<Sequence, RunError> {
     let _lock = FolderLock::acquire(&config.raw.data_dir)?;
     let (key, genesis) = (KeyFile::load(&config.raw.key)?, GenesisFiles::new(&config.raw.genesis).load()?);
@@ -46,7 +48,7 @@ fn take_stopped(config: &Config) -> Result<Sequence, RunError> {
     Ok(height)
 }
 
-/// The answers of a validator that runs to commands of its operator.
+/// Returns the handler for operators' commands on the control socket.
 pub(crate) fn answers(executor: Executor) -> impl Fn(String) -> Answering + Send + Sync + 'static {
     move |line| {
         let executor = executor.clone();

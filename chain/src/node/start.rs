@@ -1,4 +1,5 @@
-//! From a validator's folder to its parts: logs, state and blocks, as consensus begins with them.
+//! Opens a validator's data directory, and recovers the logs and the state to the point where consensus
+//! starts.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -29,25 +30,26 @@ use crate::storage::snapshots::{Inherited, Snapshots};
 use crate::storage::state::LedgerState;
 use crate::storage::vote_log::{self, Held, VoteLog};
 
-/// The last blocks whose transactions are found again at start, and the most bytes that are read for them.
+/// Limits on the recent blocks, by count and by bytes, that are read at startup so that their transactions
+/// can be looked up.
 const RECALLED_BLOCKS: usize = 1000;
 const RECALLED_BYTES: usize = 64 << 20;
 
-/// The logs and the state of a validator.
+/// The result of opening a validator's data directory.
 pub(crate) struct Opened {
     pub(crate) parts: Arc<Parts>,
     pub(crate) votes: VoteLog,
-    /// By the parameters that are in force.
+    /// Consensus configuration from the current chain parameters.
     pub(crate) config: wmall_rbft::Config,
     /// Whether unlisted followers are rejected when the configuration has no `[followers]` section.
     pub(crate) is_closed: bool,
 }
 
-/// Opens the disk of a log, by the log's name.
+/// Opens the disk that holds the log with the given name.
 pub(crate) type Disks = Arc<dyn Fn(&'static str) -> std::io::Result<Arc<dyn Disk>> + Send + Sync>;
 
-/// Each log in a folder of its own, below that of the validator. Batches and blocks leave room for votes: on
-/// a full disk the validator stops at one of those, and can start again.
+/// Returns `Disks` that keep each log in its own subdirectory of `directory`. The batch and block logs leave
+/// space free for the vote log, so a full disk fails one of them first and the validator can still restart.
 pub(crate) fn real_disks(directory: &Path) -> Disks {
     let directory = directory.to_path_buf();
     Arc::new(move |log| {
@@ -56,7 +58,7 @@ pub(crate) fn real_disks(directory: &Path) -> Disks {
     })
 }
 
-/// Opens the folder, and brings the state to where consensus begins.
+/// Opens the data directory, and replays blocks up to the stable checkpoint, where consensus starts.
 pub(crate) fn open(
     config: &Config,
     disks: &Disks,
@@ -71,7 +73,8 @@ pub(crate) fn open(
     let first = first.map_err(wmall_chain_api::GenesisError::from)?;
     let (mut votes, is_empty) = open_votes(directory, &disk, (&chain, &born), &first)?;
     if is_empty && born.is_fresh() {
-        // A log that holds something was not lost, though the chain may be silent for long yet.
+        // Write a first record, so that a later start does not take the log for lost if no vote was cast by
+        // then.
         votes.append_and_wait(&[Record::Archived(Sequence(0))])?;
     }
     let fresh = born.begin(directory, &chain)?;
@@ -93,8 +96,7 @@ pub(crate) fn open(
     let state = open_state(directory, (genesis, inherited.as_ref()), (votes.durable(), &snapshots), &blocks)?;
     adopt(&mut votes, &state)?;
     let head = state.head();
-    // A kill may have come between the state of a snapshot and the log that begins behind it, or before that
-    // state was built.
+    // After a crash during a restore, the state may be at a snapshot that the block log does not reach yet.
     if let Some(snapshot) = snapshots.at(head.sequence)
         && !blocks.reaches(head.sequence)?
     {
@@ -131,8 +133,8 @@ pub(crate) fn open(
     Ok(Opened { parts: Arc::new(parts), votes, config: parameters.config(), is_closed: born.is_closed() })
 }
 
-/// A log of votes that is damaged, or was brought here, is as good as none: the validator has forgotten.
-/// Returns the log, and whether it is empty.
+/// Opens the vote log, and returns it and whether it is empty. A log that is damaged or was copied here is
+/// moved aside and treated as lost.
 fn open_votes(
     directory: &Path,
     disk: &dyn Fn(&'static str) -> Result<Arc<dyn Disk>, RunError>,
@@ -154,9 +156,11 @@ fn open_votes(
     Ok((open()?.0, true))
 }
 
-/// The state as the view has it; else that of the newest snapshot, or that of the genesis. One that is ahead
-/// of the votes has to be that of a certified checkpoint, from which consensus can go on. The view is written
-/// out now and then: after a kill it may be behind the first block that is still here.
+/// Opens the state database, or rebuilds it from the newest usable snapshot or from the genesis.
+///
+/// A state that is ahead of the vote log is kept only if it is at a certified checkpoint, from which
+/// consensus can resume. The database is flushed only periodically, so after a crash it may be older than the
+/// first block in the block log, and is then rebuilt too.
 fn open_state(
     directory: &Path,
     (genesis, inherited): (&Genesis, Option<&Inherited>),
@@ -167,7 +171,7 @@ fn open_state(
     let inherit = |state: &_| inherited.map_or(Ok(()), |inherited| inherited.build(state));
     if let Some(store) = LsmStore::open_trusted(&path) {
         match LedgerState::open(Box::new(Buffered::write_back(store)), genesis, inherit) {
-            // The folder was empty, or not there.
+            // The state directory was empty or missing.
             Ok(state) if state.head().sequence == Sequence(0) && snapshots.newest().is_some() => {
                 tracing::info!("the state database is missing; rebuilding it from a snapshot");
             }
@@ -189,7 +193,7 @@ fn open_state(
             Err(error) => {
                 let height = snapshot.index.sequence;
                 tracing::warn!(%error, %height, "failed to load a snapshot");
-                // A full disk says nothing of the snapshot.
+                // If the disk is full, the snapshot may be fine and must not be deleted.
                 snapshots.check_room().map_err(|full| {
                     RunError::Folders(format!("not enough disk space to rebuild the state: {full}"))
                 })?;
@@ -200,13 +204,13 @@ fn open_state(
     Ok(state)
 }
 
-/// Finds the transactions of the last blocks again: users whose connection broke ask for them, and would else
-/// be told that their nonces are used.
+/// Loads the receipts of recent blocks into the mempool's tracker. Without them, a client that resubmits a
+/// transaction after the restart would be told that its nonce is used.
 fn recall(ledger: &Ledger, mempool: &Mempool) {
     let (mut recalled, mut bytes) = (Vec::new(), 0);
     let mut height = ledger.state().head().sequence;
     while height > Sequence(0) && recalled.len() < RECALLED_BLOCKS && bytes < RECALLED_BYTES {
-        // A block that can't be read is no reason not to start: this is for the users' comfort alone.
+        // This is only a convenience for clients, so an unreadable block does not prevent startup.
         let Ok(Some(block)) = ledger.blocks.read(height) else { break };
         bytes += block.payload_bytes();
         recalled.push((height, block.header.time, block.receipts));
@@ -218,7 +222,7 @@ fn recall(ledger: &Ledger, mempool: &Mempool) {
         .for_each(|(height, time, receipts)| mempool.record_block(height, time, &receipts));
 }
 
-/// Brings the state to the stable checkpoint by the block log: consensus begins there.
+/// Replays the block log until the state reaches the stable checkpoint, where consensus starts.
 fn replay(extender: &Extender, durable: &Durable) -> Result<(), RunError> {
     let (ledger, low) = (&extender.ledger, durable.low());
     loop {
@@ -236,7 +240,7 @@ fn replay(extender: &Extender, durable: &Durable) -> Result<(), RunError> {
         if extender.must_settle(next) {
             ledger.state_mut().settle()?;
         }
-        // The checkpoint that ended an epoch proves who validates in the next one, to clients and to new
+        // Keep the last checkpoint of each epoch: it proves the next validator set to clients and new
         // validators.
         if let Some(ended) = durable.ended.values().find(|ended| ended.vote.sequence == next) {
             ledger.state_mut().make_stable(ended)?;

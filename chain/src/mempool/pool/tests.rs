@@ -1,4 +1,4 @@
-//! The order in which transactions leave the pool, and its bounds.
+//! Tests of the pool's ordering and limits.
 
 use wmall_ledger::{Body, Unsigned};
 use wmall_rbft::{ChainId, Digest};
@@ -36,21 +36,21 @@ fn a_lane_leaves_in_order_and_waits_for_what_is_missing() {
     add(&mut pool, transaction(1, 6), 5).unwrap();
     assert_eq!(taken(&mut pool, 1 << 20), [(1, 6), (1, 7), (1, 8)]);
     assert_eq!(pool.len(), 0);
-    // A batch that was not taken comes back, and those that were executed elsewhere are void.
+    // A rejected batch is requeued, and its transactions that were executed elsewhere are dropped.
     for nonce in 6..9 {
         pool.put_back(transaction(1, nonce));
     }
     pool.advance(&(AccountId([1; 32]), 0), 8);
     assert_eq!(taken(&mut pool, 1 << 20), [(1, 8)]);
     assert_eq!(pool.expire(Time(500)), [6, 7].map(|nonce| transaction(1, nonce).unsigned.id()));
-    // Also once nothing else of the lane is left.
+    // Requeuing also works after the lane was removed.
     pool.advance(&(AccountId([1; 32]), 0), 9);
     pool.put_back(transaction(1, 10));
     pool.put_back(transaction(1, 9));
     assert_eq!(taken(&mut pool, 1 << 20), [(1, 9), (1, 10)]);
 }
 
-/// The first of a lane could not pay. The later ones must not fill block after block.
+/// The lane's first transaction could not pay. The later ones must not be put into block after block.
 #[test]
 fn a_lane_waits_for_a_nonce_that_is_free_again() {
     let mut pool = Pool::new(10);
@@ -109,7 +109,7 @@ fn a_transaction_that_can_be_executed_takes_the_place_of_one_that_waits_for_othe
     assert_eq!(add(&mut pool, transaction(7, 0), 0), Err(Refused::Full), "all can be executed");
     assert_eq!(taken(&mut pool, 1 << 20), [(1, 0), (4, 0), (5, 0), (5, 1)]);
     assert_eq!((pool.len(), pool.gapped.len()), (0, 0));
-    // A lane of which a part has left may lack one as well.
+    // A lane can also develop a gap after some of its transactions were taken.
     for (sender, nonce) in [(2, 0), (2, 2), (3, 1), (3, 2)] {
         add(&mut pool, transaction(sender, nonce), 0).unwrap();
     }
@@ -145,7 +145,7 @@ fn long_transactions_of_one_token_leave_room_for_others_and_for_duties() {
     assert_eq!(pool.len(), 5);
 }
 
-/// Blocks have had the batches of a lane in another order. Its sender has left no gap.
+/// Blocks included a lane's batches out of order. That is not a nonce gap, so nothing may be evicted.
 #[test]
 fn a_transaction_keeps_its_place_while_the_one_before_it_is_under_way() {
     let (mut pool, lane) = (Pool::new(1), (AccountId([1; 32]), 0));
@@ -157,7 +157,7 @@ fn a_transaction_keeps_its_place_while_the_one_before_it_is_under_way() {
     pool.fall_back(&lane, 2, 1);
     pool.put_back(transaction(1, 2));
     assert_eq!(add(&mut pool, transaction(2, 0), 0), Err(Refused::Full));
-    // The one before it could not pay: now there is a gap.
+    // The preceding transaction could not pay, which does leave a gap.
     pool.fall_back(&lane, 1, 1);
     assert_eq!(add(&mut pool, transaction(2, 0), 0), Ok(()));
 }
