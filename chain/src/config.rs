@@ -208,7 +208,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn paths_go_by_the_file_and_a_wildcard_is_not_advertised() {
+    fn paths_are_relative_to_the_file_and_wildcard_advertise_is_rejected() {
         let directory = tempfile::tempdir().unwrap();
         let load = |more: &str| {
             let path = directory.path().join("validator.toml");

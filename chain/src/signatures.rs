@@ -13,7 +13,7 @@ use wmall_rbft::{ChainId, Checker, PublicKey, Zip215};
 
 /// Capacity of the signature cache: enough for a window of blocks with more than the maximum number of
 /// validators.
-const REMEMBERED: usize = 1 << 16;
+const SIGNATURE_CACHE_SIZE: usize = 1 << 16;
 
 /// A cache of valid signatures. A `ViewChange` carries hundreds of votes, most of them seen before, and every
 /// validator retransmits its own. Without the cache, a view change would overload all validators with
@@ -22,7 +22,7 @@ pub(crate) struct KnownSignatures(Cache<[u8; 32], ()>);
 
 impl Default for KnownSignatures {
     fn default() -> Self {
-        Self(Cache::new(REMEMBERED))
+        Self(Cache::new(SIGNATURE_CACHE_SIZE))
     }
 }
 
@@ -41,9 +41,9 @@ impl Checker for KnownSignatures {
 
 /// A `Checker` that provisionally accepts every signature, and queues it for one batch verification.
 #[derive(Default)]
-struct Together(Mutex<batch::Verifier>);
+struct BatchChecker(Mutex<batch::Verifier>);
 
-impl Checker for Together {
+impl Checker for BatchChecker {
     fn check(&self, key: &PublicKey, bytes: &[u8], signature: &wmall_rbft::Signature) -> bool {
         let item = (VerificationKeyBytes::from(*key), Signature::from_bytes(signature), bytes);
         self.0.lock().unwrap_or_else(PoisonError::into_inner).queue(item);
@@ -51,21 +51,21 @@ impl Checker for Together {
     }
 }
 
-impl Together {
-    fn are_good(self) -> bool {
+impl BatchChecker {
+    fn verify_all(self) -> bool {
         self.0.into_inner().unwrap_or_else(PoisonError::into_inner).verify(OsRng).is_ok()
     }
 }
 
 /// Decodes transactions, and runs all checks that do not need the state. Returns a result for each.
 pub(crate) fn check_each<B: AsRef<[u8]>>(chain: &ChainId, all: &[B]) -> Vec<Result<Transaction, Rejected>> {
-    let together = Together::default();
+    let together = BatchChecker::default();
     let check = |checker: &dyn Checker| -> Vec<_> {
         all.iter().map(|bytes| Transaction::check(bytes.as_ref(), chain, checker)).collect()
     };
     let checked = check(&together);
     // If batch verification fails, verify one by one to find the bad signatures.
-    if together.are_good() { checked } else { check(&Zip215) }
+    if together.verify_all() { checked } else { check(&Zip215) }
 }
 
 #[cfg(test)]
@@ -91,7 +91,7 @@ mod tests {
     /// Batch and single verification must agree, or validators would disagree about a batch. The test uses a
     /// key of small order, which has a signature that is valid for every message.
     #[test]
-    fn both_ways_take_what_only_zip_215_takes() {
+    fn batch_and_single_verification_both_follow_zip_215() {
         let (chain, key) = (ChainId(Digest([7; 32])), KeyFile::generate().unwrap());
         let body = Body { module: 2, payload: vec![1] };
         let sign = |nonce| key.sign(Unsigned::new(&chain, key.account(), nonce, 1000, body.clone()));

@@ -12,12 +12,13 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::JoinError;
 
 /// Lower and upper bounds on the processor count that sizes the pools.
-const FEWEST: usize = 2;
-const MOST: usize = 16;
+const MIN_THREADS: usize = 2;
+const MAX_THREADS: usize = 16;
 
 /// Number of processors, within those bounds. Cached, because querying it reads several files.
-static PROCESSORS: LazyLock<usize> =
-    LazyLock::new(|| std::thread::available_parallelism().map_or(FEWEST, usize::from).clamp(FEWEST, MOST));
+static PROCESSORS: LazyLock<usize> = LazyLock::new(|| {
+    std::thread::available_parallelism().map_or(MIN_THREADS, usize::from).clamp(MIN_THREADS, MAX_THREADS)
+});
 
 /// Acquires a permit. Never returns `None`, because these semaphores are never closed.
 async fn place(places: &Arc<Semaphore>) -> Option<OwnedSemaphorePermit> {
@@ -35,12 +36,12 @@ pub(crate) struct Share(Arc<Semaphore>);
 
 impl Share {
     /// Creates the share of a peer: one job at a time.
-    pub(crate) fn of_a_peer() -> Self {
+    pub(crate) fn new_for_peer() -> Self {
         Self(Arc::new(Semaphore::new(1)))
     }
 
     /// Creates the share of a client connection: half of the threads that serve clients.
-    pub(crate) fn of_a_user() -> Self {
+    pub(crate) fn new_for_client() -> Self {
         Self(Arc::new(Semaphore::new(*PROCESSORS)))
     }
 
@@ -142,8 +143,8 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_party_with_endless_work_holds_up_no_other_though_it_gives_up_and_asks_again() {
-        let (pool, greedy, mut ends) = (WorkerPool::new("test", 2), Share::of_a_peer(), Vec::new());
+    async fn cancelled_jobs_still_count_against_their_share() {
+        let (pool, greedy, mut ends) = (WorkerPool::new("test", 2), Share::new_for_peer(), Vec::new());
         for _ in 0..5 {
             let (end, ended) = channel::<()>();
             ends.push(end);

@@ -24,26 +24,26 @@ use wmall_proto::rpc::{Ack, Condition};
 use wmall_proto::{BucketName, ErrorCode, ObjectName};
 use wmall_rbft::{ChainId, Epoch, Sequence};
 
-use super::calls::{while_moving, within};
-use super::candidates::{Candidates, PAGE, Placed, ReportedNames};
+use super::calls::{with_progress_timeout, within};
+use super::candidates::{Candidates, PAGE, ReportedNames, StoredFile};
 use super::error::ArchiveError;
 use super::pipe::Pipe;
 use crate::fault_point::FaultPoint;
 use crate::storage::file_id::{file_id, seal};
 
 /// Minimum retention period of the long-term bucket, in milliseconds.
-const LEAST_RETENTION_MS: u64 = 365 * 86_400_000;
+const MIN_BUCKET_RETENTION_MS: u64 = 365 * 86_400_000;
 /// Number of chunks of a file that are read back before it counts as archived.
 const SAMPLE: usize = 2;
 /// Maximum number of names to try when storing one file.
 const TRIES: usize = 3;
 /// Sizes in bytes for partial reads of a segment: the prefix that holds its header (`START`), the suffix that
-/// is read first for its table (`TABLE`), the largest table (`MOST_TABLE`), and the largest run of blocks
-/// between two waypoints of the table (`MOST_PART`).
+/// is read first for its table (`TABLE`), the largest table (`MAX_TABLE_BYTES`), and the largest run of blocks
+/// between two waypoints of the table (`MAX_BLOCK_RUN_BYTES`).
 const START: u64 = 8 << 10;
 const TABLE: u64 = 64 << 10;
-const MOST_TABLE: u64 = 16 << 20;
-const MOST_PART: u64 = 256 << 20;
+const MAX_TABLE_BYTES: u64 = 16 << 20;
+const MAX_BLOCK_RUN_BYTES: u64 = 256 << 20;
 
 /// The properties of the store on which pruning depends.
 pub(crate) struct Protection {
@@ -85,7 +85,7 @@ impl Buckets {
             return Ok(());
         }
         let long = within(self.store.bucket(self.long.clone())).await?;
-        if long.rules.retention_ms < LEAST_RETENTION_MS {
+        if long.rules.retention_ms < MIN_BUCKET_RETENTION_MS {
             return Err(ArchiveError::Retention(self.long.clone()));
         }
         within(self.store.bucket(self.short.clone())).await?;
@@ -159,26 +159,30 @@ impl Buckets {
     }
 
     /// Logs a file that failed verification, once per name.
-    pub(crate) fn report(&self, placed: Placed) {
+    pub(crate) fn report(&self, placed: StoredFile) {
         self.reported.report(placed.object);
     }
 
     /// Looks up a file by its archive name, with or without a random suffix.
-    pub(crate) async fn find(&self, name: &ArchiveName) -> Result<Option<Placed>, ArchiveError> {
+    pub(crate) async fn find(&self, name: &ArchiveName) -> Result<Option<StoredFile>, ArchiveError> {
         self.find_in(self.bucket_of(name.kind), name).await
     }
 
-    async fn find_in(&self, bucket: &BucketName, name: &ArchiveName) -> Result<Option<Placed>, ArchiveError> {
+    async fn find_in(
+        &self,
+        bucket: &BucketName,
+        name: &ArchiveName,
+    ) -> Result<Option<StoredFile>, ArchiveError> {
         self.candidates([bucket], name.to_string(), (None, None)).next().await
     }
 
     /// Uploads the file at `path` under its archive name.
-    pub(crate) async fn put(&self, name: &ArchiveName, path: &Path) -> Result<Placed, ArchiveError> {
+    pub(crate) async fn put(&self, name: &ArchiveName, path: &Path) -> Result<StoredFile, ArchiveError> {
         self.put_in(self.bucket_of(name.kind), name, &mut File::open(path).await?).await
     }
 
     /// Uploads `bytes` under a name derived from their kind, height and content: to the long-term bucket if
-    /// `is_for_good`, otherwise to the short-term one.
+    /// `is_permanent`, otherwise to the short-term one.
     pub(crate) async fn put_bytes(
         &self,
         (kind, at): (Kind, Sequence),
@@ -205,11 +209,11 @@ impl Buckets {
         bucket: &BucketName,
         name: &ArchiveName,
         content: &mut R,
-    ) -> Result<Placed, ArchiveError> {
+    ) -> Result<StoredFile, ArchiveError> {
         let (from, mut object) = (seal(content), name.object()?);
         let has_blocks = matches!(name.kind, Kind::Segment | Kind::Tail);
         for _ in 0..TRIES {
-            let put = while_moving(async |progress| {
+            let put = with_progress_timeout(async |progress| {
                 let options = PutOptions {
                     chunk_size: Some(CHUNK_SIZE),
                     ack: Ack::Quorum,
@@ -228,7 +232,7 @@ impl Buckets {
             match put.await {
                 Err(ArchiveError::Store(error)) if error.code() == ErrorCode::PreconditionFailed => {}
                 put => {
-                    return put.map(|_| Placed {
+                    return put.map(|_| StoredFile {
                         name: *name,
                         object,
                         written_ms: wmall_runtime::clock::now_ms(),
@@ -249,7 +253,10 @@ impl Buckets {
 
     /// Checks that the object still points to the file, that enough disks attest to its chunks, and that a
     /// sample of them can be read.
-    pub(crate) async fn check(&self, Placed { name, object, .. }: &Placed) -> Result<Manifest, ArchiveError> {
+    pub(crate) async fn check(
+        &self,
+        StoredFile { name, object, .. }: &StoredFile,
+    ) -> Result<Manifest, ArchiveError> {
         let source = Source::Object(self.bucket_of(name.kind).clone(), object.clone());
         let (manifest, _) = within(self.store.manifest(&source)).await?;
         if manifest.id() != name.file {
@@ -267,7 +274,7 @@ impl Buckets {
     /// Reads a file directly from the data nodes into `path`, for when the metadata nodes no longer know it.
     pub(crate) async fn salvage(&self, manifest: &Manifest, path: &Path) -> Result<(), ArchiveError> {
         let mut file = File::create(path).await?;
-        while_moving(|progress| self.store.salvage(manifest, &mut file, Some(progress))).await
+        with_progress_timeout(|progress| self.store.salvage(manifest, &mut file, Some(progress))).await
     }
 
     /// Reads only a segment's header, so that an invalid file can be rejected without a full download.
@@ -293,15 +300,15 @@ impl Buckets {
         let mut wanted = TABLE;
         let table = loop {
             let end = size.saturating_sub(wanted)..size;
-            let bytes = collect(self.get(name, Some(end), MOST_TABLE).await?).await?;
+            let bytes = collect(self.get(name, Some(end), MAX_TABLE_BYTES).await?).await?;
             match SegmentTable::read(&bytes)? {
                 Ok(table) => break table,
-                Err(more) if more > wanted && more <= MOST_TABLE.min(size) => wanted = more,
+                Err(more) if more > wanted && more <= MAX_TABLE_BYTES.min(size) => wanted = more,
                 Err(_) => return Err(missing()),
             }
         };
         let place = table.place(height).ok_or_else(missing)?;
-        let bytes = collect(self.get(name, Some(place.bytes.clone()), MOST_PART).await?).await?;
+        let bytes = collect(self.get(name, Some(place.bytes.clone()), MAX_BLOCK_RUN_BYTES).await?).await?;
         let mut reader = SegmentReader::resume(&bytes[..], chain, &place);
         loop {
             let block = reader.next_block()?.ok_or_else(missing)?;

@@ -11,7 +11,7 @@ use super::error::ArchiveError;
 const LIMIT: Duration = Duration::from_secs(60);
 
 /// Awaits a call that reports progress, and fails if it reports none for [`LIMIT`].
-pub(super) async fn while_moving<T, F: Future<Output = Result<T, ClientError>>>(
+pub(super) async fn with_progress_timeout<T, F: Future<Output = Result<T, ClientError>>>(
     call: impl FnOnce(Progress) -> F,
 ) -> Result<T, ArchiveError> {
     let moved = Arc::new(Mutex::new(Instant::now()));
@@ -33,5 +33,5 @@ pub(super) async fn while_moving<T, F: Future<Output = Result<T, ClientError>>>(
 
 /// Awaits a call that does not report progress, with a timeout of [`LIMIT`].
 pub(super) async fn within<T>(call: impl Future<Output = Result<T, ClientError>>) -> Result<T, ArchiveError> {
-    while_moving(|_| call).await
+    with_progress_timeout(|_| call).await
 }

@@ -18,12 +18,12 @@ use super::error::ArchiveError;
 pub(crate) const PAGE: u32 = 100;
 
 /// How long a listing may take to return a page or the next usable file.
-pub(crate) const FIRST_ANSWER: Duration = Duration::from_secs(3);
+pub(crate) const PAGE_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Maximum number of candidates that are collected in one pass, to be tried newest first. `LISTING` limits
+/// Maximum number of candidates that are collected in one pass, to be tried newest first. `LISTING_TIME_LIMIT` limits
 /// the time that the pass may take.
-pub(crate) const MOST_NEWEST: usize = 256;
-const LISTING: Duration = Duration::from_secs(60);
+pub(crate) const MAX_CANDIDATES: usize = 256;
+const LISTING_TIME_LIMIT: Duration = Duration::from_secs(60);
 
 /// Maximum number of names that are remembered, so that an invalid file is read only once. Beyond this, the
 /// lowest names are forgotten.
@@ -51,8 +51,12 @@ impl NameSet {
     }
 
     /// Remembers `name` as invalid if `error` is permanent. Returns any other error to the caller.
-    pub(crate) fn pass_over(&mut self, name: &ArchiveName, error: ArchiveError) -> Result<(), ArchiveError> {
-        if !error.is_for_good() {
+    pub(crate) fn skip_if_invalid(
+        &mut self,
+        name: &ArchiveName,
+        error: ArchiveError,
+    ) -> Result<(), ArchiveError> {
+        if !error.is_permanent() {
             return Err(error);
         }
         tracing::warn!(%name, %error, "skipping an invalid segment in the archive");
@@ -63,7 +67,7 @@ impl NameSet {
 
 /// An archive file, with the name of the object that points to it.
 #[derive(Debug, Clone)]
-pub(crate) struct Placed {
+pub(crate) struct StoredFile {
     pub(crate) name: ArchiveName,
     pub(crate) object: ObjectName,
     /// When the object was written, in Unix milliseconds. Its retention period starts then.
@@ -96,7 +100,7 @@ pub(crate) struct Candidates<'a> {
     from: Option<ObjectName>,
     until: Option<ObjectName>,
     after: Option<ObjectName>,
-    page: VecDeque<Placed>,
+    page: VecDeque<StoredFile>,
 }
 
 impl<'a> Candidates<'a> {
@@ -111,7 +115,7 @@ impl<'a> Candidates<'a> {
     }
 
     /// Returns the next file, or `None` at the end of the listing.
-    pub(crate) async fn next(&mut self) -> Result<Option<Placed>, ArchiveError> {
+    pub(crate) async fn next(&mut self) -> Result<Option<StoredFile>, ArchiveError> {
         loop {
             if let Some(placed) = self.page.pop_front() {
                 return Ok(Some(placed));
@@ -130,7 +134,7 @@ impl<'a> Candidates<'a> {
             for entry in entries {
                 match entry.name.as_str().parse::<ArchiveName>() {
                     Ok(name) if name.file == entry.record.file => {
-                        self.page.push_back(Placed {
+                        self.page.push_back(StoredFile {
                             name,
                             object: entry.name,
                             written_ms: entry.record.modified_ms,
@@ -142,12 +146,12 @@ impl<'a> Candidates<'a> {
         }
     }
 
-    /// Returns the next file that satisfies `fits`, or `None` if none is found within [`LISTING`].
+    /// Returns the next file that satisfies `fits`, or `None` if none is found within [`LISTING_TIME_LIMIT`].
     pub(crate) async fn find(
         &mut self,
         fits: impl Fn(&ArchiveName) -> bool,
-    ) -> Result<Option<Placed>, ArchiveError> {
-        let until = Instant::now() + LISTING;
+    ) -> Result<Option<StoredFile>, ArchiveError> {
+        let until = Instant::now() + LISTING_TIME_LIMIT;
         while let Some(placed) = self.next_before(until).await? {
             if fits(&placed.name) {
                 return Ok(Some(placed));
@@ -160,39 +164,39 @@ impl<'a> Candidates<'a> {
     ///
     /// There can be any number of invalid names, so this fails with a timeout only if the store returns no
     /// names at all.
-    async fn next_before(&mut self, until: Instant) -> Result<Option<Placed>, ArchiveError> {
+    async fn next_before(&mut self, until: Instant) -> Result<Option<StoredFile>, ArchiveError> {
         while Instant::now() < until {
             let before = self.after.clone();
-            match tokio::time::timeout(FIRST_ANSWER, self.next()).await {
+            match tokio::time::timeout(PAGE_TIMEOUT, self.next()).await {
                 Ok(next) => return next,
                 Err(_) if self.after != before => {}
-                Err(_) => return Err(ArchiveError::Late(FIRST_ANSWER)),
+                Err(_) => return Err(ArchiveError::Late(PAGE_TIMEOUT)),
             }
         }
         Ok(None)
     }
 
-    /// Passes each file to `take`, in name order. Stops early, without an error, after [`LISTING`], because a
+    /// Passes each file to `take`, in name order. Stops early, without an error, after [`LISTING_TIME_LIMIT`], because a
     /// hostile validator may have added any number of invalid names.
-    pub(crate) async fn each(mut self, mut take: impl FnMut(Placed)) -> Result<(), ArchiveError> {
-        let until = Instant::now() + LISTING;
+    pub(crate) async fn each(mut self, mut take: impl FnMut(StoredFile)) -> Result<(), ArchiveError> {
+        let until = Instant::now() + LISTING_TIME_LIMIT;
         while let Some(placed) = self.next_before(until).await? {
             take(placed);
         }
         Ok(())
     }
 
-    /// Collects the newest files that satisfy `fits`, at most [`MOST_NEWEST`], oldest first.
+    /// Collects the newest files that satisfy `fits`, at most [`MAX_CANDIDATES`], oldest first.
     pub(crate) async fn newest(
         self,
         fits: impl Fn(&ArchiveName) -> bool,
-    ) -> Result<Vec<Placed>, ArchiveError> {
+    ) -> Result<Vec<StoredFile>, ArchiveError> {
         let mut newest = VecDeque::new();
-        let add = |placed: Placed| {
+        let add = |placed: StoredFile| {
             if fits(&placed.name) {
                 newest.push_back(placed);
             }
-            if newest.len() > MOST_NEWEST {
+            if newest.len() > MAX_CANDIDATES {
                 newest.pop_front();
             }
         };

@@ -14,7 +14,7 @@ use wmall_ledger::{CertifiedCheckpoint, LightClient};
 use wmall_rbft::{Epoch, Sequence, Zip215};
 
 use super::buckets::Buckets;
-use super::candidates::{MOST_NEWEST, NameSet};
+use super::candidates::{MAX_CANDIDATES, NameSet};
 use super::context::ArchiveContext;
 use super::error::ArchiveError;
 use super::proofs::{follow, local_client, read_proof};
@@ -39,7 +39,7 @@ struct Comparison<'a> {
     agreed: Sequence,
     /// Certificates that have been read.
     seen: NameSet,
-    /// Verified certificates above the local stable checkpoint, sorted by height. At most [`MOST_NEWEST`].
+    /// Verified certificates above the local stable checkpoint, sorted by height. At most [`MAX_CANDIDATES`].
     newer: Vec<CertifiedCheckpoint>,
     /// Validator sets that were learnt from the archive's epoch records.
     clients: BTreeMap<Epoch, LightClient>,
@@ -105,14 +105,14 @@ impl Comparison<'_> {
                 let examined = timeout(READ_TIMEOUT, self.examine(&placed.name)).await;
                 match examined.unwrap_or(Err(ArchiveError::Late(READ_TIMEOUT))) {
                     Err(error @ ArchiveError::Conflict(_)) => return Err(error),
-                    Err(error) if !error.is_for_good() => failure = Some(error),
+                    Err(error) if !error.is_permanent() => failure = Some(error),
                     _ => {
                         self.seen.add(placed.name);
                         self.has_read = true;
                     }
                 }
             }
-            if found.len() < MOST_NEWEST || failure.is_some() {
+            if found.len() < MAX_CANDIDATES || failure.is_some() {
                 break;
             }
         }
@@ -137,7 +137,7 @@ impl Comparison<'_> {
             self.context.ledger.check_final(height, &hash).map_err(ArchiveError::Conflict)?;
             self.agreed = self.agreed.max(height);
         }
-        self.newer.drain(..self.newer.len().saturating_sub(MOST_NEWEST));
+        self.newer.drain(..self.newer.len().saturating_sub(MAX_CANDIDATES));
         Ok(())
     }
 

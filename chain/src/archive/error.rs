@@ -54,7 +54,7 @@ pub(crate) enum ArchiveError {
 
 impl ArchiveError {
     /// Whether the error is permanent for the file, so that reading it again cannot succeed.
-    pub(crate) fn is_for_good(&self) -> bool {
+    pub(crate) fn is_permanent(&self) -> bool {
         match self {
             Self::NotProven(_) | Self::Segment(_) | Self::Snapshot(_) => true,
             Self::Store(error) => error.code() == ErrorCode::NotFound,

@@ -25,7 +25,7 @@ use crate::network::{Request, Response};
 
 /// Timeout for asking a peer where the open segment starts. Peers are asked again before each file is
 /// fetched.
-const ASKING: Duration = Duration::from_secs(1);
+const SEGMENT_QUERY_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl Archiver {
     /// Takes one step towards completing a draft that needs block `lacking`. Returns true if the next round
@@ -51,7 +51,7 @@ impl Archiver {
         // A snapshot from a peer may be ahead of the archive.
         let Some(name) = found else { return Ok(false) };
         if let Err(error) = self.fill_from(&name).await {
-            self.invalid.pass_over(&name, error)?;
+            self.invalid.skip_if_invalid(&name, error)?;
         }
         Ok(true)
     }
@@ -62,7 +62,10 @@ impl Archiver {
         let (mut asking, mut starts) = (JoinSet::new(), Vec::new());
         for peer in self.peers.connected() {
             let peers = self.peers.clone();
-            asking.spawn(timeout(ASKING, async move { peers.ask(&peer, &Request::Segment).await }));
+            asking.spawn(timeout(
+                SEGMENT_QUERY_TIMEOUT,
+                async move { peers.ask(&peer, &Request::Segment).await },
+            ));
         }
         while let Some(response) = asking.join_next().await {
             if let Ok(Ok(Ok(Response::Segment(start)))) = response {

@@ -53,7 +53,7 @@ use crate::network::Peers;
 use crate::storage::ledger::Ledger;
 use crate::storage::reader::BlockReader;
 use buckets::Buckets;
-use candidates::{FIRST_ANSWER, NameSet, Placed};
+use candidates::{NameSet, PAGE_TIMEOUT, StoredFile};
 use draft::{Draft, Extent};
 use error::ArchiveError;
 use proofs::put_proof;
@@ -75,7 +75,7 @@ const CHECK_TAIL: Duration = Duration::from_secs(3);
 const PAUSE: Duration = Duration::from_secs(2);
 /// Time limit for removing outdated tails in one round. A hostile validator may have added any number of
 /// names among them.
-const TIDYING: Duration = Duration::from_secs(2);
+const TAIL_REMOVAL_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long final blocks may stay unarchived before they are written as a tail segment, in milliseconds.
 const TAIL_AFTER_MS: u64 = 5_000;
 
@@ -261,7 +261,7 @@ impl Archiver {
         let _frame = Frame::enter("round");
         self.buckets.check_rules().await?;
         // On timeout, the next round continues the removal. A failure must not hold up archiving.
-        if let Ok(Err(error)) = tokio::time::timeout(TIDYING, self.remove_outdated()).await {
+        if let Ok(Err(error)) = tokio::time::timeout(TAIL_REMOVAL_TIMEOUT, self.remove_outdated()).await {
             tracing::warn!(%error, "cannot remove outdated tail segments");
             self.outdated = None;
         }
@@ -286,7 +286,7 @@ impl Archiver {
             self.with_draft(|draft, _| draft.seal()).await?;
             return Ok(true);
         }
-        if stable <= self.verified() || self.take_tail(stable).await? {
+        if stable <= self.verified() || self.accept_peer_tail(stable).await? {
             return Ok(false);
         }
         let oldest = self.draft.as_ref().and_then(|draft| draft.time_of(self.verified().next()));
@@ -360,7 +360,7 @@ impl Archiver {
 
     /// Looks for another validator's tail that extends beyond the verified height. Returns true if one was
     /// verified and accepted.
-    async fn take_tail(&mut self, stable: Sequence) -> Result<bool, ArchiveError> {
+    async fn accept_peer_tail(&mut self, stable: Sequence) -> Result<bool, ArchiveError> {
         let first = self.draft.as_ref().map(Draft::first);
         let interval = self.context.ledger.config.checkpoint_interval;
         let fits = |name: &ArchiveName| {
@@ -369,7 +369,7 @@ impl Archiver {
         };
         let found = self.buckets.between(Kind::Tail, self.verified().next(), stable)?.newest(fits);
         // There can be any number of invalid names. They must not delay this validator's own tail.
-        let mut found = tokio::time::timeout(FIRST_ANSWER, found).await.unwrap_or(Ok(Vec::new()))?;
+        let mut found = tokio::time::timeout(PAGE_TIMEOUT, found).await.unwrap_or(Ok(Vec::new()))?;
         let Some(theirs) = found.pop() else { return Ok(false) };
         // Every cut uses the same local file, so the next one overwrites the pending file.
         self.due = None;
@@ -383,7 +383,7 @@ impl Archiver {
     }
 
     /// Verifies that the store holds a file durably, then reports the archived height to consensus.
-    async fn accept(&mut self, placed: &Placed) -> Result<(), ArchiveError> {
+    async fn accept(&mut self, placed: &StoredFile) -> Result<(), ArchiveError> {
         let manifest = self.buckets.check(placed).await?;
         let name = placed.name;
         self.tail = Some(name).filter(|name| name.kind == Kind::Tail);

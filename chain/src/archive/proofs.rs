@@ -31,7 +31,7 @@ pub(crate) async fn follow(
                     ends.push(end);
                     break;
                 }
-                Err(error) if error.is_for_good() => buckets.report(placed),
+                Err(error) if error.is_permanent() => buckets.report(placed),
                 Err(error) => failed = error,
             }
         }

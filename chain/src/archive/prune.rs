@@ -91,7 +91,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_copy_or_an_ending_retention_is_weak() {
+    fn single_copy_or_expiring_retention_prevents_pruning() {
         const DAY: u64 = 86_400_000;
         let judge = |survives_node_loss, retention_ms, age_days: u64| {
             let bucket = "chain".parse().unwrap();

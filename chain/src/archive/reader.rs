@@ -21,7 +21,7 @@ use crate::storage::ledger::Ledger;
 use crate::storage::reader::PrunedBlocks;
 
 /// Maximum number of concurrent block reads. Each can be large.
-const AT_ONCE: usize = 4;
+const MAX_CONCURRENT_READS: usize = 4;
 
 /// Reads single blocks and whole segments from the archive.
 pub(crate) struct ArchiveReader {
@@ -39,7 +39,14 @@ pub(crate) struct ArchiveReader {
 impl ArchiveReader {
     pub(crate) fn new(store: ClientConfig, chain: ChainId, catalog: Arc<Catalog>) -> Self {
         let (buckets, invalid) = (OnceCell::new(), Mutex::default());
-        Self { store, chain, catalog, buckets, invalid, readers: Arc::new(Semaphore::new(AT_ONCE)) }
+        Self {
+            store,
+            chain,
+            catalog,
+            buckets,
+            invalid,
+            readers: Arc::new(Semaphore::new(MAX_CONCURRENT_READS)),
+        }
     }
 
     fn invalid(&self) -> MutexGuard<'_, NameSet> {
@@ -74,7 +81,7 @@ impl ArchiveReader {
         if let Some(name) = self.catalog.covering(height) {
             match buckets.block(&name, height, &self.chain).await {
                 Ok(block) if blocks.is_hash_of(height, &block.header.hash())? => return Ok(block),
-                Err(error) if !error.is_for_good() => return Err(error),
+                Err(error) if !error.is_permanent() => return Err(error),
                 // After a restore of the store, another file may contain the block.
                 _ => {}
             }
@@ -93,7 +100,7 @@ impl ArchiveReader {
                     )),
                     Err(error) => error,
                 };
-                self.invalid().pass_over(&placed.name, why)?;
+                self.invalid().skip_if_invalid(&placed.name, why)?;
             }
         }
         Err(ArchiveError::NotProven(format!("no file in the archive contains block {height}")))

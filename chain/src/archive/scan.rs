@@ -180,7 +180,7 @@ impl Sealed<'_> {
                     self.catalog.add(name, &self.buckets.manifest(name).await?)?;
                     return Ok(true);
                 }
-                Err(error) if error.is_for_good() => invalid.add(*name),
+                Err(error) if error.is_permanent() => invalid.add(*name),
                 Err(error) => return Err(error),
             }
         }

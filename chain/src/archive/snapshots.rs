@@ -22,7 +22,7 @@ use crate::storage::ledger::Ledger;
 use crate::storage::snapshots::{LocalSnapshot, Snapshots};
 
 /// Time limit for one pass of removing old snapshots. A hostile validator may have added any number of names.
-const REMOVING: Duration = Duration::from_secs(60);
+const SNAPSHOT_REMOVAL_TIMEOUT: Duration = Duration::from_secs(60);
 /// The interval between checks that the newest snapshot is still in the store.
 const CHECK: Duration = Duration::from_secs(5);
 
@@ -123,7 +123,7 @@ async fn keep(
     // Keep this snapshot even if newer local ones have replaced it, since none of those is archived yet.
     let removing = buckets.remove(&[Kind::Snapshot, Kind::Part, Kind::History], oldest.min(sequence));
     // On timeout, the removal continues after the next snapshot.
-    tokio::time::timeout(REMOVING, removing).await.unwrap_or(Ok(()))
+    tokio::time::timeout(SNAPSHOT_REMOVAL_TIMEOUT, removing).await.unwrap_or(Ok(()))
 }
 
 /// Waits until all files of a snapshot are in the store, or until this validator's turn has come.

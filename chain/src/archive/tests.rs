@@ -89,7 +89,7 @@ async fn an_origin_that_signs_a_batch_twice_leaves_segments_equal() {
 async fn a_diverged_validator_serves_no_state_archives_nothing_and_says_so() {
     let mut chain = archived_chain();
     let parts = chain.start_open(3).await;
-    parts.ledger.state_mut().spoil();
+    parts.ledger.state_mut().corrupt();
     (0..3).for_each(|i| chain.start(i));
     chain.wait(3, "it takes part", |s| s.state == "active" && s.connected == 4).await;
     assert_eq!(parts.archive_context().turn(Sequence(1)), None, "the archive has not been compared yet");

@@ -17,7 +17,7 @@ use super::status::{ArchivePart, Gap};
 const TICK: Duration = Duration::from_secs(3);
 const SCAN_INTERVAL: Duration = Duration::from_secs(600);
 /// Maximum number of missing items that the status lists by name. The rest are only counted.
-const NAMED: usize = 3;
+const MAX_NAMED_GAPS: usize = 3;
 
 struct Upkeep<'a> {
     sealed: Sealed<'a>,
@@ -58,8 +58,8 @@ pub(super) async fn upkeep(sealed: Sealed<'_>, genesis_time: Time) {
 
 fn gap_of(missing: &[Missing]) -> Option<Gap> {
     let first_block = missing.iter().map(Missing::first_block).min()?;
-    let named: Vec<String> = missing.iter().take(NAMED).map(ToString::to_string).collect();
-    let more = missing.len().saturating_sub(NAMED);
+    let named: Vec<String> = missing.iter().take(MAX_NAMED_GAPS).map(ToString::to_string).collect();
+    let more = missing.len().saturating_sub(MAX_NAMED_GAPS);
     let more = if more > 0 { format!(" and {more} more files") } else { String::new() };
     Some(Gap { first_block: Some(first_block), description: format!("{}{more}", named.join(", ")) })
 }

@@ -19,7 +19,7 @@ use crate::storage::state::LedgerState;
 use crate::storage::vote_log::VoteLog;
 
 /// Interval between searches of the archive by a validator that is new, isolated or behind the archive.
-const LOOK_AGAIN: Duration = Duration::from_secs(10);
+const ARCHIVE_POLL_INTERVAL: Duration = Duration::from_secs(10);
 /// The interval between keep-alives to the supervisor while consensus does not run.
 const KEEP_ALIVE: Duration = Duration::from_secs(1);
 
@@ -39,7 +39,7 @@ impl Engine {
         events: &mut Events,
         shutdown: &Shutdown,
     ) -> Result<Option<Vec<CertifiedCheckpoint>>, RunError> {
-        self.keep_links()?;
+        self.update_links()?;
         self.show();
         let newer = tokio::select! {
             newer = &mut events.newer_certificates => Some(newer.unwrap_or_default()),
@@ -124,7 +124,7 @@ impl Engine {
     /// blocks, has no quorum of peers, or is behind a certificate in the archive.
     ///
     /// A new validator starts from the newest snapshot, since the validators of the genesis may have left.
-    pub(super) fn go_on_by_the_archive(&mut self) {
+    pub(super) fn spawn_archive_follower(&mut self) {
         let EngineParts { syncer, archive, own, recovery, .. } = &self.parts;
         let Some(recovery) = recovery.clone() else { return };
         let (syncer, archive, own) = (syncer.clone(), archive.clone(), own.clone());
@@ -152,7 +152,7 @@ impl Engine {
                 }
                 // One search covers one epoch, so adoption continues as soon as a checkpoint is reached.
                 let reached = heights.wait_for(|now| now.stable > stable && status.adopting().is_some());
-                let _ = tokio::time::timeout(LOOK_AGAIN, reached).await;
+                let _ = tokio::time::timeout(ARCHIVE_POLL_INTERVAL, reached).await;
                 let is_behind = archive.is_archive_ahead_of(heights.borrow().stable);
                 is_due = is_new() || is_behind || status.is_isolated();
             }

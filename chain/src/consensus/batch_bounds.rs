@@ -75,7 +75,7 @@ impl BatchBounds {
 
     /// Returns the maximum size in bytes of this validator's batches, chosen so that slightly lagging
     /// validators accept them too.
-    pub(super) fn made_bytes(&self, stable: Sequence) -> usize {
+    pub(super) fn own_batch_bytes(&self, stable: Sequence) -> usize {
         if self.unseen.is_some_and(|since| self.counts(since, 2, stable)) {
             return MAX_TRANSACTION;
         }
@@ -92,12 +92,12 @@ mod tests {
     fn at(bounds: &BatchBounds, stable: u64) -> [usize; 4] {
         let at = Sequence(stable);
         let [accepted, made] =
-            [bounds.accepted_bytes(at), bounds.made_bytes(at)].map(|bytes| MAX_BLOCK_BYTES / bytes);
+            [bounds.accepted_bytes(at), bounds.own_batch_bytes(at)].map(|bytes| MAX_BLOCK_BYTES / bytes);
         [bounds.accepted(at), accepted, bounds.proposed(at), made]
     }
 
     #[test]
-    fn long_batches_wait_until_no_proposal_of_many_is_left() {
+    fn batch_size_grows_only_after_the_old_count_limit_expires() {
         let mut bounds = BatchBounds::behind(64, 40, None);
         bounds.change(Sequence(101), 8);
         assert_eq!(at(&bounds, 140), [64, 64, 8, 64]);
@@ -106,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn proposals_of_many_wait_until_no_long_batch_is_left() {
+    fn batch_count_grows_only_after_the_old_size_limit_expires() {
         let mut bounds = BatchBounds::behind(8, 40, None);
         bounds.change(Sequence(101), 64);
         assert_eq!(at(&bounds, 140), [64, 8, 8, 64]);
@@ -115,9 +115,9 @@ mod tests {
     }
 
     #[test]
-    fn a_process_that_does_not_know_the_bounds_of_before_makes_short_batches() {
+    fn batches_stay_small_while_the_previous_limits_are_unknown() {
         let bounds = BatchBounds::behind(8, 40, Some(Sequence(100)));
-        assert_eq!(bounds.made_bytes(Sequence(179)), MAX_TRANSACTION);
-        assert_eq!(bounds.made_bytes(Sequence(180)), MAX_BLOCK_BYTES / 8);
+        assert_eq!(bounds.own_batch_bytes(Sequence(179)), MAX_TRANSACTION);
+        assert_eq!(bounds.own_batch_bytes(Sequence(180)), MAX_BLOCK_BYTES / 8);
     }
 }

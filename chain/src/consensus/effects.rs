@@ -11,16 +11,16 @@ use wmall_rbft::{Batch, Certificate, Committed, Digest, Evidence, Message, Outbo
 use super::adoption::adopt;
 use super::batch_bounds::BatchBounds;
 use super::event::LocalEvent;
-use super::{BUSY_FOR, Engine, EngineParts};
+use super::{BUSY_BACKOFF, Engine, EngineParts};
 use crate::error::RunError;
 use crate::network::Outgoing;
 use crate::status::ConsensusReport;
 use crate::sync::Distance;
 
 /// Validity period of this validator's system transactions, in milliseconds.
-const DUTY_MS: u64 = 60_000;
+const DUTY_VALIDITY_MS: u64 = 60_000;
 /// Nonce lane of this validator's system transactions.
-const DUTIES: u8 = 15;
+const DUTY_LANE: u8 = 15;
 
 impl Engine {
     pub(super) fn perform(&mut self, output: Output) -> Result<(), RunError> {
@@ -31,7 +31,7 @@ impl Engine {
             Output::SendBatch { to, digest } => self.send_batch(to, digest),
             Output::StoreBatch(digest, batch) => self.store(digest, batch),
             Output::Busy(digest) => {
-                self.gather_from = Instant::now() + BUSY_FOR;
+                self.gather_from = Instant::now() + BUSY_BACKOFF;
                 self.under_way.remove(&digest);
                 self.parts.mempool.put_back(self.submitted.remove(&digest).into_iter().flatten());
                 self.parts.mempool.wake();
@@ -45,10 +45,10 @@ impl Engine {
             Output::SyncState(certificate) => self.sync(certificate, Distance::Far),
             // While catching up, the state is stale and the rejoin transaction would get the wrong nonce.
             Output::Rejoin(_) if self.parts.status.adopting().is_some() => {}
-            Output::Rejoin(nonce) => self.do_duty(&duties::Act::Rejoin { nonce })?,
+            Output::Rejoin(nonce) => self.submit_duty(&duties::Act::Rejoin { nonce })?,
             Output::Evidence(evidence) => {
                 self.evidence.push(*evidence);
-                self.tell_evidence()?;
+                self.submit_evidence()?;
             }
             Output::Diverged { sequence, ours, theirs } => {
                 tracing::error!(%sequence, %ours, %theirs, "the local state differs from a quorum's; this validator has stopped voting");
@@ -59,8 +59,8 @@ impl Engine {
                 let mut sets = (*self.parts.peers.rules().sets()).clone();
                 sets.insert(set);
                 self.parts.peers.rules().set_sets(sets);
-                self.keep_links()?;
-                self.take_back_batches();
+                self.update_links()?;
+                self.requeue_own_batches();
             }
         }
         Ok(())
@@ -125,7 +125,7 @@ impl Engine {
 
     /// Restarts consensus from a fetched state, if that is ahead of it. The state may be of a later epoch,
     /// whose validators this replica does not know yet.
-    pub(super) fn go_on_from_the_state(&mut self) -> Result<(), RunError> {
+    pub(super) fn restart_from_fetched_state(&mut self) -> Result<(), RunError> {
         let EngineParts { ledger, peers, key, votes, .. } = &mut self.parts;
         if ledger.restored() <= self.replica.executed() || !ledger.state().is_certified() {
             return Ok(());
@@ -153,22 +153,22 @@ impl Engine {
         self.forget_nonces();
         self.allow_batches()?;
         self.start()?;
-        self.take_back_batches();
+        self.requeue_own_batches();
         self.parts.mempool.wake();
         Ok(())
     }
 
     /// Signs a system transaction and adds it to the mempool, unless a simulation shows that it would fail.
-    fn do_duty(&self, act: &duties::Act) -> Result<(), RunError> {
+    fn submit_duty(&self, act: &duties::Act) -> Result<(), RunError> {
         let EngineParts { ledger, clock, mempool, key, .. } = &self.parts;
-        let lane = (key.account(), DUTIES);
+        let lane = (key.account(), DUTY_LANE);
         let next = ledger.next_nonce(&lane)?;
         // Use the later time: the chain's time lags while it is idle, and is ahead after clocks were set
         // back.
         let now = clock.now().max(ledger.state().head().time.plus(1));
-        let until = now.0 + DUTY_MS;
+        let until = now.0 + DUTY_VALIDITY_MS;
         let unsigned = Unsigned::new(&ledger.chain, lane.0, next, until, act.body());
-        let transaction = key.sign(Unsigned { lane: DUTIES, ..unsigned });
+        let transaction = key.sign(Unsigned { lane: DUTY_LANE, ..unsigned });
         let expected = {
             let state = ledger.state();
             let place = (state.head().sequence.next(), now);
@@ -185,7 +185,7 @@ impl Engine {
     /// Submits all evidence of double voting that the chain has not recorded yet. Called repeatedly, because
     /// a transaction may expire while the chain is stalled, and only one at a time can take the lane's next
     /// nonce.
-    pub(super) fn tell_evidence(&mut self) -> Result<(), RunError> {
+    pub(super) fn submit_evidence(&mut self) -> Result<(), RunError> {
         let (state, epoch) = (self.parts.ledger.state(), self.replica.epoch());
         let is_old = |evidence: &Evidence| evidence.first.vote.epoch.0 + REMEMBERED < epoch.0;
         let mut open = Vec::new();
@@ -196,16 +196,16 @@ impl Engine {
         }
         drop(state);
         self.evidence = open;
-        self.evidence.iter().try_for_each(|e| self.do_duty(&duties::Act::Evidence(e.encode())))
+        self.evidence.iter().try_for_each(|e| self.submit_duty(&duties::Act::Evidence(e.encode())))
     }
 
     /// Publishes this validator's advertised address on the chain if the state has a different one.
-    pub(super) fn tell_address(&self) -> Result<(), RunError> {
+    pub(super) fn publish_address(&self) -> Result<(), RunError> {
         let EngineParts { ledger, status, key, advertise, .. } = &self.parts;
         let known = Reader(&*ledger.state()).address(&key.public())?;
         match advertise {
             Some(address) if status.has_seat() && known.as_ref() != Some(address) => {
-                self.do_duty(&duties::Act::Address(address.clone()))
+                self.submit_duty(&duties::Act::Address(address.clone()))
             }
             _ => Ok(()),
         }
@@ -213,7 +213,7 @@ impl Engine {
 
     /// Updates the links to the validators of the current epoch. Each is dialled at its address in the state,
     /// then at any address that `moved` in the configuration gives for it.
-    pub(super) fn keep_links(&self) -> Result<(), RunError> {
+    pub(super) fn update_links(&self) -> Result<(), RunError> {
         let state = self.parts.ledger.state();
         let mut members = Vec::new();
         for key in self.replica.set().keys() {

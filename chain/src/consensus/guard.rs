@@ -17,7 +17,7 @@ pub(crate) enum Foreign {
 }
 
 /// Searches a verified message for a vote or view change by this validator that its vote log lacks.
-pub(crate) fn foreign_promise(durable: &Durable, key: &PublicKey, message: &Message) -> Option<Foreign> {
+pub(crate) fn find_unlogged_vote(durable: &Durable, key: &PublicKey, message: &Message) -> Option<Foreign> {
     // Skip a validator that lost its vote log: it does not vote until it rejoins, which voids its old votes.
     let own = durable.set.seat_of(key).filter(|_| durable.amnesia.is_none())?;
     let guard = Guard { durable, own };
@@ -109,12 +109,14 @@ mod tests {
             let seat = set.seat_of(&keys[who].public()).unwrap();
             Message::Commit(vote.sign(&chain, seat, &keys[who].signer()))
         };
-        let found =
-            |durable: &Durable, message: &Message| match foreign_promise(durable, &keys[0].public(), message)
-            {
-                Some(Foreign::Vote(vote)) => Some(vote.sequence),
-                other => other.map(|_| Sequence(0)),
-            };
+        let found = |durable: &Durable, message: &Message| match find_unlogged_vote(
+            durable,
+            &keys[0].public(),
+            message,
+        ) {
+            Some(Foreign::Vote(vote)) => Some(vote.sequence),
+            other => other.map(|_| Sequence(0)),
+        };
         assert_eq!(found(&durable, &commit(0, 0, 3)), Some(Sequence(3)));
         assert_eq!(found(&durable, &commit(1, 0, 3)), None, "a vote of another validator");
         assert_eq!(found(&durable, &commit(0, 1, 3)), None, "a vote of another epoch");
@@ -124,7 +126,7 @@ mod tests {
             let signature = [0; 64];
             let (epoch, view) = (Epoch(0), View(view));
             let change = ViewChange { epoch, view, stable: None, prepared: Vec::new(), seat, signature };
-            foreign_promise(&durable, &keys[0].public(), &Message::ViewChange(change))
+            find_unlogged_vote(&durable, &keys[0].public(), &Message::ViewChange(change))
         };
         assert_eq!(change(0, 2), Some(Foreign::View(View(2))), "the log says that it may vote in view 0");
         assert_eq!((change(0, 0), change(1, 2)), (None, None));

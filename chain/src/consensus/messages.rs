@@ -5,15 +5,15 @@ use std::time::{Duration, Instant};
 use wmall_rbft::{Input, Message, PublicKey, Time};
 
 use super::Engine;
-use super::guard::foreign_promise;
+use super::guard::find_unlogged_vote;
 use crate::error::RunError;
 use crate::network::{Inbound, PeerEvent};
 
 /// Time after which a peer's latest report of a duplicate process expires.
-const TWIN_FOR: Duration = Duration::from_secs(10);
+const TWIN_REPORT_EXPIRY: Duration = Duration::from_secs(10);
 /// How long a peer must keep reporting a duplicate process for the report to count. Connections left over
 /// from this validator's previous process time out sooner.
-const TWIN_LASTS: Duration = Duration::from_secs(7);
+const TWIN_REPORT_MIN_DURATION: Duration = Duration::from_secs(7);
 
 impl Engine {
     pub(super) fn heard(&mut self, (event, _share): Inbound) -> Result<(), RunError> {
@@ -28,12 +28,14 @@ impl Engine {
                     self.drift.hear(Time(proposal.time_ms), self.parts.clock.now());
                 }
                 match verified.message() {
-                    Message::Commit(vote) => self.parts.metrics.hear_commit(vote.seat),
+                    Message::Commit(vote) => self.parts.metrics.count_commit_vote(vote.seat),
                     Message::Stored(batches) => self.parts.peers.withdraw(verified.from(), batches),
                     _ => {}
                 }
                 let key = self.parts.key.public();
-                if let Some(promise) = foreign_promise(self.parts.votes.durable(), &key, verified.message()) {
+                if let Some(promise) =
+                    find_unlogged_vote(self.parts.votes.durable(), &key, verified.message())
+                {
                     return Err(RunError::TwoVoices(format!(
                         "{promise}, but its vote log has no record of that: the log was restored from an \
                          older copy, or another process is using its key"
@@ -51,18 +53,21 @@ impl Engine {
                 let why = format!("another process at {from} is using this validator's key");
                 return Err(RunError::TwoVoices(why));
             }
-            PeerEvent::Twin(peer) => return self.named_twin(peer),
+            PeerEvent::Twin(peer) => return self.handle_twin_report(peer),
         }
         Ok(())
     }
 
     /// Handles a peer's report that it is connected to another process with this validator's key. Up to F
     /// peers may lie, so this fails only when more than F keep reporting it.
-    fn named_twin(&mut self, peer: PublicKey) -> Result<(), RunError> {
+    fn handle_twin_report(&mut self, peer: PublicKey) -> Result<(), RunError> {
         let now = Instant::now();
-        self.twins.retain(|_, (_, last)| now.duration_since(*last) < TWIN_FOR);
+        self.twins.retain(|_, (_, last)| now.duration_since(*last) < TWIN_REPORT_EXPIRY);
         self.twins.entry(peer).or_insert((now, now)).1 = now;
-        let lasting = self.twins.values().filter(|(first, last)| last.duration_since(*first) >= TWIN_LASTS);
+        let lasting = self
+            .twins
+            .values()
+            .filter(|(first, last)| last.duration_since(*first) >= TWIN_REPORT_MIN_DURATION);
         if lasting.count() > self.replica.set().faulty() {
             let why = "another process with this validator's key is connected to the other validators";
             return Err(RunError::TwoVoices(why.into()));

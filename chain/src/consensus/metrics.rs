@@ -72,7 +72,7 @@ impl EngineMetrics {
     }
 
     /// Counts the replica's latest view-change request, unless it is already counted.
-    pub(crate) fn look_at_turns(&mut self, last_turn: Option<(u64, ViewCause)>) {
+    pub(crate) fn count_view_change(&mut self, last_turn: Option<(u64, ViewCause)>) {
         if let Some((_, cause)) = last_turn.filter(|turn| Some(*turn) != self.last_turn) {
             self.views.with_label_values(&[cause.as_str()]).inc();
             self.last_turn = last_turn;
@@ -97,7 +97,7 @@ impl EngineMetrics {
     }
 
     /// Counts a commit vote from the validator with this index.
-    pub(crate) fn hear_commit(&self, seat: Seat) {
+    pub(crate) fn count_commit_vote(&self, seat: Seat) {
         self.commits.with_label_values(&[&seat.0.to_string()]).inc();
     }
 
@@ -149,7 +149,7 @@ mod tests {
         metrics.finalize(Sequence(3));
         assert_eq!((metrics.committed.len(), metrics.executed.len()), (0, 0));
         let turn = Some((3, ViewCause::Late));
-        [turn, turn, None, turn].into_iter().for_each(|turn| metrics.look_at_turns(turn));
+        [turn, turn, None, turn].into_iter().for_each(|turn| metrics.count_view_change(turn));
         assert_eq!(metrics.views.with_label_values(&["late"]).get(), 1);
     }
 }

@@ -62,19 +62,19 @@ use pending::Pending;
 use quotas::Quotas;
 
 /// Maximum number of queued events that are handled together, so that one sync of the vote log covers them.
-const AT_ONCE: usize = 512;
+const MAX_EVENTS_PER_SYNC: usize = 512;
 /// Limit on the bytes of batches that are being written to disk. At the limit, batches from peers stay
 /// queued.
-const MOST_STORING: usize = 16 << 20;
+const MAX_STORING_BYTES: usize = 16 << 20;
 /// Interval between sweeps for expired transactions, in milliseconds.
 const EXPIRE_EVERY_MS: u64 = 10_000;
 /// Maximum number of this validator's batches that are not in an executed block yet. Under load, further
 /// transactions wait in the mempool, which can tell clients that it is full, and then form larger batches.
-const MOST_UNDER_WAY: usize = 8;
+const MAX_BATCHES_IN_FLIGHT: usize = 8;
 /// How long a transaction may wait for more transactions to join its batch.
-const GATHER: Duration = Duration::from_millis(5);
+const BATCH_DELAY: Duration = Duration::from_millis(5);
 /// Delay before the next batch, after consensus or a relay target was too busy to accept one.
-const BUSY_FOR: Duration = Duration::from_millis(100);
+const BUSY_BACKOFF: Duration = Duration::from_millis(100);
 
 /// The channels that deliver events to the engine.
 pub(crate) struct Events {
@@ -209,7 +209,7 @@ impl Engine {
         if self.parts.ledger.fork().is_none() {
             self.start()?;
             self.adopt_at_start(&newer);
-            self.go_on_by_the_archive();
+            self.spawn_archive_follower();
         }
         loop {
             wmall_runtime::supervisor::alive();
@@ -223,7 +223,7 @@ impl Engine {
             self.show();
             let (mempool, wait, gather_from) =
                 (self.parts.mempool.clone(), self.until_tick(), self.gather_from);
-            let (has_ready, is_full) = (mempool.has_ready(), self.under_way.len() >= MOST_UNDER_WAY);
+            let (has_ready, is_full) = (mempool.has_ready(), self.under_way.len() >= MAX_BATCHES_IN_FLIGHT);
             let gather = async {
                 if is_full {
                     std::future::pending().await
@@ -242,14 +242,14 @@ impl Engine {
                 () = gather => match has_ready {
                     true => self.submit(),
                     // Give more transactions time to join the first one.
-                    false => self.gather_from = gather_from.max(Instant::now() + GATHER),
+                    false => self.gather_from = gather_from.max(Instant::now() + BATCH_DELAY),
                 },
-                Some(event) = events.heard.batches.recv(), if self.storing < MOST_STORING => self.heard(event)?,
+                Some(event) = events.heard.batches.recv(), if self.storing < MAX_STORING_BYTES => self.heard(event)?,
                 Some(event) = events.heard.followers.recv() => self.heard(event)?,
                 else => return Err(RunError::Ended("a component of the validator")),
             }
             // Handle the queued events too, so that one sync of the vote log covers them all.
-            for _ in 0..AT_ONCE {
+            for _ in 0..MAX_EVENTS_PER_SYNC {
                 if let Ok(event) = events.own.try_recv() {
                     self.own(event)?;
                 } else if let Ok(event) = events.heard.votes.try_recv() {
@@ -258,17 +258,17 @@ impl Engine {
                     break;
                 }
             }
-            self.take_turns(&mut events)?;
+            self.service_lower_priorities(&mut events)?;
         }
     }
 
     /// Services timers, incoming and own batches, and followers, so that a flood of votes cannot starve them.
-    fn take_turns(&mut self, events: &mut Events) -> Result<(), RunError> {
+    fn service_lower_priorities(&mut self, events: &mut Events) -> Result<(), RunError> {
         let now = self.parts.clock.now();
         if self.replica.next_deadline().is_some_and(|at| at <= now) {
             self.step(Input::Tick);
         }
-        if self.storing < MOST_STORING
+        if self.storing < MAX_STORING_BYTES
             && let Ok(event) = events.heard.batches.try_recv()
         {
             self.heard(event)?;
@@ -276,24 +276,24 @@ impl Engine {
         if let Ok(event) = events.heard.followers.try_recv() {
             self.heard(event)?;
         }
-        let may_gather = self.under_way.len() < MOST_UNDER_WAY && self.parts.mempool.has_ready();
-        if may_gather && Instant::now() >= self.gather_from + GATHER {
+        let may_gather = self.under_way.len() < MAX_BATCHES_IN_FLIGHT && self.parts.mempool.has_ready();
+        if may_gather && Instant::now() >= self.gather_from + BATCH_DELAY {
             self.submit();
         }
         if now >= self.expire_at {
             self.expire_at = now.plus(EXPIRE_EVERY_MS);
             // Leave a margin, because a block's time may lag slightly behind the local clock.
             self.parts.mempool.expire(Time(now.0.saturating_sub(EXPIRE_EVERY_MS)), now);
-            self.tell_evidence()?;
+            self.submit_evidence()?;
             // Validators may have changed their addresses.
-            self.keep_links()?;
-            self.tell_address()?;
+            self.update_links()?;
+            self.publish_address()?;
         }
         Ok(())
     }
 
     fn start(&mut self) -> Result<(), RunError> {
-        let (now, change) = self.take_change()?;
+        let (now, change) = self.read_pending_change()?;
         let mut batches = Vec::new();
         let log = self.parts.batches.clone();
         for digest in log.all() {
@@ -310,7 +310,7 @@ impl Engine {
                 log.load(&digest, held);
             }
         }
-        self.keep_links()?;
+        self.update_links()?;
         self.parts.metrics.seats(self.replica.set().size());
         let secret = Nonce(u64::from_le_bytes(wmall_runtime::random::bytes()));
         self.step(Input::Start { secret, change, batches });
@@ -340,7 +340,7 @@ impl Engine {
             self.drift = Drift::default();
         }
         self.records.extend(self.outbox.take(outputs));
-        self.parts.metrics.look_at_turns(self.replica.last_turn());
+        self.parts.metrics.count_view_change(self.replica.last_turn());
     }
 
     /// Appends new records to the vote log, and carries out the outputs that no longer wait for a sync.
@@ -400,9 +400,9 @@ impl Engine {
             LocalEvent::Synced(certificate, outcome) => self.synced(*certificate, outcome)?,
             // When the running catch-up ends, it decides where consensus resumes.
             LocalEvent::Restored if self.syncing.is_some() => {}
-            LocalEvent::Restored => self.go_on_from_the_state()?,
+            LocalEvent::Restored => self.restart_from_fetched_state()?,
             LocalEvent::Relayed(back) => {
-                self.gather_from = Instant::now() + if back.is_empty() { GATHER } else { BUSY_FOR };
+                self.gather_from = Instant::now() + if back.is_empty() { BATCH_DELAY } else { BUSY_BACKOFF };
                 self.parts.mempool.put_back(back);
             }
         }
@@ -417,7 +417,7 @@ impl Engine {
         let now = self.parts.ledger.state().head().time;
         let done = self.enter(digest, &held, now);
         if done {
-            self.let_go(&[digest]);
+            self.unload_done_batches(&[digest]);
         } else {
             self.parts.batches.load(&digest, held);
         }

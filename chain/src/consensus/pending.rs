@@ -26,7 +26,7 @@ pub(crate) struct Pending {
 }
 
 /// Number of lanes above which the nonce cache is cleared.
-const MOST_NONCES: usize = 100_000;
+const MAX_CACHED_NONCES: usize = 100_000;
 
 impl Pending {
     /// Adds a batch. `next` reads a lane's next nonce from the state. Returns true if none of the batch's
@@ -51,7 +51,7 @@ impl Pending {
             self.ends.insert((end, (digest, number)));
             open.insert(number, (lane, nonce, end));
         }
-        if self.nonces.len() > MOST_NONCES {
+        if self.nonces.len() > MAX_CACHED_NONCES {
             self.nonces.clear();
         }
         let done = open.is_empty();
@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn a_batch_is_done_when_each_of_its_transactions_is_used_or_over() {
+    fn batch_is_done_when_all_its_transactions_are_executed_or_expired() {
         let (one, other, third) = (Digest([1; 32]), Digest([2; 32]), Digest([3; 32]));
         let lane = |sender: u8| (AccountId([sender; 32]), 0);
         let next = |lane: &Lane| if lane.0.0[0] == 1 { 5 } else { 0 };

@@ -8,8 +8,8 @@ use wmall_rbft::Seat;
 
 /// Rate limits in bytes per second: one for each validator, and one that all followers share, because anyone
 /// can generate more keys.
-const OF_A_SEAT: f64 = (32 << 20) as f64;
-const OF_FOLLOWERS: f64 = (8 << 20) as f64;
+const VALIDATOR_BYTES_PER_SECOND: f64 = (32 << 20) as f64;
+const FOLLOWERS_BYTES_PER_SECOND: f64 = (8 << 20) as f64;
 /// Burst allowance: a peer may use this much time's worth of its rate in advance.
 const BURST: Duration = Duration::from_secs(1);
 
@@ -25,7 +25,7 @@ impl Quotas {
 
     /// Charges bytes sent to a peer against its quota.
     pub(super) fn charge(&mut self, seat: Option<Seat>, bytes: usize, now: Instant) {
-        let rate = if seat.is_some() { OF_A_SEAT } else { OF_FOLLOWERS };
+        let rate = if seat.is_some() { VALIDATOR_BYTES_PER_SECOND } else { FOLLOWERS_BYTES_PER_SECOND };
         let used = self.0.entry(seat).or_insert(now);
         *used = now.max(*used) + Duration::from_secs_f64(bytes as f64 / rate);
     }
@@ -36,7 +36,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_peer_that_asks_without_end_has_its_quota_and_takes_none_of_others() {
+    fn greedy_peer_is_limited_to_its_own_quota() {
         let (mut quotas, start) = (Quotas::default(), Instant::now());
         let mut mebibytes = |seat, after_ms| {
             let (now, mut sent) = (start + Duration::from_millis(after_ms), 0);

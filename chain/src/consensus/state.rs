@@ -29,7 +29,7 @@ impl Engine {
 
     /// Applies the council's parameters if the state has entered a new epoch. They take effect with its first
     /// block.
-    pub(super) fn take_parameters(&mut self) -> Result<(), RunError> {
+    pub(super) fn apply_epoch_parameters(&mut self) -> Result<(), RunError> {
         let epoch = self.parts.ledger.state().head().epoch;
         if self.parameters_of != epoch {
             let parameters = Reader(&*self.parts.ledger.state()).parameters()?;
@@ -52,7 +52,7 @@ impl Engine {
 
     /// Returns the state's block time and its pending validator set change. Also tells consensus when the
     /// next scheduled operation needs a block.
-    pub(super) fn take_change(&mut self) -> Result<(Time, Option<SetChange>), RunError> {
+    pub(super) fn read_pending_change(&mut self) -> Result<(Time, Option<SetChange>), RunError> {
         let state = self.parts.ledger.state();
         let reader = Reader(&*state);
         self.replica.set_wake_at(reader.wake_at()?);
@@ -76,7 +76,7 @@ impl Engine {
     }
 
     pub(super) fn executed(&mut self, block: ExecutedBlock) -> Result<(), RunError> {
-        self.take_parameters()?;
+        self.apply_epoch_parameters()?;
         if block.is_fetched {
             let held = block.batches.iter().filter(|batch| self.parts.batches.has(batch));
             self.fetched.extend(held);
@@ -85,26 +85,26 @@ impl Engine {
         }
         self.check_rejoining(block.change.as_ref())?;
         self.early.insert(block.sequence, block);
-        self.tell_of_executed();
+        self.report_executed_blocks();
         Ok(())
     }
 
     /// Reports executed blocks to consensus in order, stopping at the first gap.
-    fn tell_of_executed(&mut self) {
+    fn report_executed_blocks(&mut self) {
         while let Some(entry) = self.early.first_entry()
             && *entry.key() <= self.replica.executed().next()
         {
             let block = entry.remove();
-            self.tell_of(block);
+            self.report_block(block);
         }
     }
 
-    fn tell_of(&mut self, block: ExecutedBlock) {
+    fn report_block(&mut self, block: ExecutedBlock) {
         let (sequence, state, change) = (block.sequence, block.state, block.change.clone());
         self.parts.metrics.execute(sequence);
         self.replica.set_wake_at(block.wake_at);
         let done = self.release(block);
-        self.let_go(&done);
+        self.unload_done_batches(&done);
         self.step(Input::Executed { sequence, state, change, done });
     }
 
@@ -117,7 +117,7 @@ impl Engine {
         self.is_left_alone = outcome.is_err();
         self.parts.syncer.status.record_progress(None);
         if self.parts.ledger.restored() > certificate.vote.sequence {
-            return self.go_on_from_the_state();
+            return self.restart_from_fetched_state();
         }
         if let Some(next) = self.to_sync.take().filter(|next| next.vote.sequence > certificate.vote.sequence)
         {
@@ -128,15 +128,15 @@ impl Engine {
             tracing::info!(checkpoint = %certificate.vote.sequence, why, "failed to catch up");
             return Ok(());
         }
-        self.take_parameters()?;
-        let (now, change) = self.take_change()?;
+        self.apply_epoch_parameters()?;
+        let (now, change) = self.read_pending_change()?;
         if self.parts.ledger.restored() > self.replica.executed() {
             self.forget_nonces();
         }
         let (fetched, mut open) = (std::mem::take(&mut self.fetched), BTreeSet::new());
         // List all batches first, so that one stored during the loop below is not mistaken for done.
         let all = self.parts.batches.all();
-        for digest in self.parts.batches.open_ones() {
+        for digest in self.parts.batches.open_digests() {
             self.pending.remove(&digest);
             if !fetched.contains(&digest)
                 && let Some(held) = self.parts.batches.get(&digest)
@@ -146,9 +146,9 @@ impl Engine {
             }
         }
         let done: Vec<Digest> = all.into_iter().filter(|digest| !open.contains(digest)).collect();
-        self.let_go(&done);
+        self.unload_done_batches(&done);
         self.step(Input::StateSynced { certificate, change, done });
-        self.tell_of_executed();
+        self.report_executed_blocks();
         Ok(())
     }
 }

@@ -12,7 +12,7 @@ use crate::execution::ExecutedBlock;
 use crate::network::MAX_SUBMITTED;
 
 /// Interval between checks of free space while the disk is nearly full.
-const FULL_FOR: Duration = Duration::from_secs(1);
+const DISK_FULL_BACKOFF: Duration = Duration::from_secs(1);
 
 impl Engine {
     /// Builds a batch from the mempool and submits it to consensus. A follower relays the transactions
@@ -22,13 +22,13 @@ impl Engine {
         let (ledger, mempool, key) = (&self.parts.ledger, &self.parts.mempool, &self.parts.key);
         if !mempool.has_disk_space() {
             // Keep the remaining space for votes and for blocks with other validators' batches.
-            self.gather_from = Instant::now() + FULL_FOR;
+            self.gather_from = Instant::now() + DISK_FULL_BACKOFF;
             return;
         }
         let max = Reader(&*ledger.state()).parameters().map_or(0, |p| p.max_batch_bytes as usize);
         let stable = Sequence(ledger.heights().stable);
         // Peers reject larger batches.
-        let max = max.min(self.bounds.made_bytes(stable));
+        let max = max.min(self.bounds.own_batch_bytes(stable));
         let transactions = mempool.take_batch(if has_seat { max } else { max.min(MAX_SUBMITTED) });
         if transactions.is_empty() {
             return;
@@ -63,7 +63,7 @@ impl Engine {
     /// Evicts done batches from memory; they stay on disk. This validator's batches stop counting as in
     /// flight even if no block ever includes them, since their transactions may have executed in other
     /// batches.
-    pub(super) fn let_go(&mut self, done: &[Digest]) {
+    pub(super) fn unload_done_batches(&mut self, done: &[Digest]) {
         self.under_way.retain(|batch, _| !done.contains(batch));
         self.parts.batches.unload(done);
     }
@@ -78,14 +78,14 @@ impl Engine {
 
     /// Returns the transactions of this node's batches to the mempool if it is no longer in the validator
     /// set. Its batches will not be proposed any more, so the transactions have to be relayed.
-    pub(super) fn take_back_batches(&mut self) {
+    pub(super) fn requeue_own_batches(&mut self) {
         let own = self.parts.key.public();
         if self.replica.set().seat_of(&own).is_some() {
             return;
         }
         let now = self.parts.ledger.state().head().time;
         let batches = &self.parts.batches;
-        let open = batches.open_ones().into_iter().filter_map(|digest| batches.get(&digest));
+        let open = batches.open_digests().into_iter().filter_map(|digest| batches.get(&digest));
         let stored = open.filter(|held| held.batch.origin == own).flat_map(|held| held.transactions.clone());
         // Include the batches that are still being written.
         let submitted = std::mem::take(&mut self.submitted).into_values().flatten();

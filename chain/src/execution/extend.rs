@@ -39,7 +39,7 @@ pub(crate) struct ExecutedBlock {
 }
 
 /// Number of checkpoints whose changes may accumulate in memory while blocks are replayed.
-const LAYERS: u64 = 64;
+const MAX_UNFLUSHED_CHECKPOINTS: u64 = 64;
 
 /// A decoded batch: the key of the validator that created it, and its transactions.
 pub(crate) type Opened = (PublicKey, Vec<Transaction>);
@@ -69,8 +69,8 @@ pub(crate) struct Extender {
 impl Extender {
     /// Whether the state must be written to the database after this replayed block is durable, to bound
     /// memory.
-    pub(crate) fn must_settle(&self, block: Sequence) -> bool {
-        block.0.is_multiple_of(self.ledger.config.checkpoint_interval * LAYERS)
+    pub(crate) fn must_flush_state(&self, block: Sequence) -> bool {
+        block.0.is_multiple_of(self.ledger.config.checkpoint_interval * MAX_UNFLUSHED_CHECKPOINTS)
     }
 
     /// Waits until a block is durable, then makes it visible to clients. Must be called in block order.

@@ -24,7 +24,7 @@ use crate::storage::snapshots::{LocalSnapshot, SnapshotError, take};
 use extend::AddedBlock;
 
 /// Maximum number of executed blocks that are not durable yet.
-const MOST_UNWRITTEN: usize = 4;
+const MAX_UNWRITTEN_BLOCKS: usize = 4;
 
 /// A task for the executor. Tasks run in order.
 enum Task {
@@ -121,7 +121,7 @@ impl Worker {
     /// remaining blocks before it waits for a task.
     fn next(&mut self, tasks: &Receiver<Task>) -> Result<Option<Task>, RunError> {
         loop {
-            let must_wait = self.unwritten.len() >= MOST_UNWRITTEN;
+            let must_wait = self.unwritten.len() >= MAX_UNWRITTEN_BLOCKS;
             let is_written = self.unwritten.front_mut().is_some_and(|(first, _)| first.is_written());
             if !(must_wait || is_written)
                 && let Ok(task) = tasks.try_recv()
@@ -225,7 +225,7 @@ impl Worker {
             done(Ok(height));
             return Ok(());
         }
-        let taking = snapshots.take_beside(height, move || {
+        let taking = snapshots.take_in_background(height, move || {
             let taken = take(&ledger.snapshots, frozen, &ledger.blocks);
             // Wake the archive task, which waits for new snapshots.
             ledger.announce(|_| {});
@@ -246,8 +246,8 @@ impl Worker {
             let added = self.extender.replay_block(block)?;
             self.unwritten.push_back((added, None));
             FaultPoint::BlockReplayed.reach();
-            let must_settle = self.extender.must_settle(sequence);
-            while (must_settle || self.unwritten.len() >= MOST_UNWRITTEN) && self.report_next()? {}
+            let must_settle = self.extender.must_flush_state(sequence);
+            while (must_settle || self.unwritten.len() >= MAX_UNWRITTEN_BLOCKS) && self.report_next()? {}
             if must_settle {
                 self.extender.ledger.state_mut().settle()?;
             }

@@ -15,7 +15,7 @@ use crate::storage::reader::BlockReader;
 const PAUSE: Duration = Duration::from_secs(10);
 
 /// Indexes new blocks and drops old ones from the index, until the process stops.
-pub(crate) async fn keep_index(index: Arc<Index>, reader: BlockReader) {
+pub(crate) async fn update_index(index: Arc<Index>, reader: BlockReader) {
     let _frame = Frame::enter("index");
     let mut heights = reader.ledger.subscribe();
     loop {

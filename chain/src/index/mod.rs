@@ -4,6 +4,6 @@ mod history;
 mod refill;
 mod store;
 
-pub(crate) use self::history::keep_index;
+pub(crate) use self::history::update_index;
 pub(crate) use self::refill::refill_index;
 pub(crate) use self::store::{Index, ReceiptPosition};

@@ -37,12 +37,12 @@ const TOPICS: u8 = b'r';
 const BLOCKS: &[u8] = b"B";
 /// The account prefix and range key of format 2, which indexed accounts by their whole id. A release that
 /// finds no range under its own key rebuilds the index.
-const FORMER_ACCOUNTS: u8 = b'a';
-const FORMER_BLOCKS: &[u8] = b"b";
+const LEGACY_ACCOUNTS: u8 = b'a';
+const LEGACY_BLOCKS: &[u8] = b"b";
 /// Number of keys that are migrated in one write.
 const MIGRATED_KEYS: usize = 10_000;
 /// Maximum number of blocks that are indexed in one write.
-const AT_ONCE: u64 = 32;
+const BLOCKS_PER_WRITE: u64 = 32;
 
 /// The transaction index.
 pub(crate) struct Index {
@@ -120,10 +120,10 @@ fn entries(block: &StoredBlock) -> Result<Vec<Entry>, StateError> {
 
 /// Rewrites the account keys of a format 2 index. It continues where it stopped if it is interrupted.
 fn migrate(store: &dyn Store) -> Result<(), StoreError> {
-    let Some(blocks) = store.get(FORMER_BLOCKS)? else { return Ok(()) };
+    let Some(blocks) = store.get(LEGACY_BLOCKS)? else { return Ok(()) };
     let mut after = None;
     loop {
-        let page = store.scan(&[FORMER_ACCOUNTS], after.as_deref(), MIGRATED_KEYS)?;
+        let page = store.scan(&[LEGACY_ACCOUNTS], after.as_deref(), MIGRATED_KEYS)?;
         let Some((last, _)) = page.last() else { break };
         after = Some(last.clone());
         let mut changes = Changes::new();
@@ -135,7 +135,7 @@ fn migrate(store: &dyn Store) -> Result<(), StoreError> {
         }
         store.apply(&changes)?;
     }
-    store.apply(&Changes::from([(FORMER_BLOCKS.to_vec(), None), (BLOCKS.to_vec(), Some(blocks))]))
+    store.apply(&Changes::from([(LEGACY_BLOCKS.to_vec(), None), (BLOCKS.to_vec(), Some(blocks))]))
 }
 
 impl Index {
@@ -171,7 +171,7 @@ impl Index {
     pub(crate) fn leaving(&self, executed: u64) -> Range<u64> {
         let (first, next) = *self.blocks.borrow();
         let oldest = (executed + 1).saturating_sub(self.max);
-        first..oldest.clamp(first, next.min(first.saturating_add(2 * AT_ONCE)))
+        first..oldest.clamp(first, next.min(first.saturating_add(2 * BLOCKS_PER_WRITE)))
     }
 
     /// Indexes the next blocks, and removes the entries of the `leaving` blocks.
@@ -204,7 +204,7 @@ impl Index {
             }
         }
         // After a snapshot restore, `next` can be ahead of the caller's `executed`.
-        let end = (executed + 1).min(next.saturating_add(AT_ONCE)).max(next);
+        let end = (executed + 1).min(next.saturating_add(BLOCKS_PER_WRITE)).max(next);
         for height in next..end {
             let block = blocks.read(Sequence(height))?;
             let block = block.ok_or_else(|| failed(&format!("block {height} is not in the block log")))?;

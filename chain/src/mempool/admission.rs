@@ -200,7 +200,7 @@ mod tests {
     use crate::tests::Chain;
 
     #[test]
-    fn two_calls_that_bring_one_transaction_at_once_both_have_it_taken() {
+    fn concurrent_submissions_of_one_transaction_both_succeed() {
         let chain = Chain::new(4);
         let (mempool, transaction) =
             (chain.parts_of(0).mempool.clone(), decode::<Transaction>(&chain.record(0).0).unwrap());

@@ -65,7 +65,7 @@ impl Mempool {
         let free: Vec<(Lane, u64, u64)> = again.iter().filter_map(free).collect();
         let mut pool = self.pool();
         lanes.iter().for_each(|(lane, next)| pool.advance(lane, *next));
-        free.iter().for_each(|(lane, nonce, next)| pool.fall_back(lane, *nonce, *next));
+        free.iter().for_each(|(lane, nonce, next)| pool.rewind_lane(lane, *nonce, *next));
         for SkippedTransaction { transaction, .. } in again.into_iter().filter(|passed| passed.is_early()) {
             if transaction.unsigned.valid_until_ms > time.0 {
                 pool.put_back(transaction);
@@ -78,7 +78,7 @@ impl Mempool {
         let mut tracker = self.tracker();
         lanes.iter().for_each(|(lane, next)| tracker.drop_replaced(*lane, *next));
         drop(tracker);
-        self.check_again(lanes.iter().map(|((sender, _), _)| *sender), time);
+        self.recheck_accounts(lanes.iter().map(|((sender, _), _)| *sender), time);
     }
 
     /// Tells the tracker which transactions a block has skipped permanently.
@@ -101,13 +101,13 @@ impl Mempool {
 
     /// Rechecks the first waiting transaction in each lane of these accounts, because a block may have spent
     /// their funds or changed their keys. Drops those that a block would now skip.
-    fn check_again(&self, senders: impl Iterator<Item = AccountId>, now: Time) {
+    fn recheck_accounts(&self, senders: impl Iterator<Item = AccountId>, now: Time) {
         // Release each lock before taking the next.
         let pool = self.pool();
         let waiting: BTreeSet<AccountId> =
-            senders.filter(|sender| pool.firsts_of(*sender).next().is_some()).collect();
+            senders.filter(|sender| pool.lane_heads(*sender).next().is_some()).collect();
         let firsts: Vec<Transaction> =
-            waiting.into_iter().flat_map(|sender| pool.firsts_of(sender)).cloned().collect();
+            waiting.into_iter().flat_map(|sender| pool.lane_heads(sender)).cloned().collect();
         drop(pool);
         let state = self.ledger.state();
         let skipped = |waiting: Transaction| {

@@ -1,7 +1,7 @@
 //! Queues the transactions submitted to this validator until they are taken for a batch.
 //!
 //! The transactions of a nonce lane leave in nonce order, without gaps. The pool limits the number of
-//! transactions, their total size ([`MOST_BYTES`]) and how far a lane may run ahead of the state ([`AHEAD`]).
+//! transactions, their total size ([`MAX_POOL_BYTES`]) and how far a lane may run ahead of the state ([`MAX_NONCES_AHEAD`]).
 //! Clients that share one access token may use half of the capacity. When the pool is full, a transaction
 //! that is ready for the next batch evicts one that waits for a missing nonce.
 //!
@@ -21,9 +21,9 @@ use crate::storage::ledger::Lane;
 pub(crate) struct Source(pub(crate) Option<Arc<str>>);
 
 /// Maximum number of nonces per lane that the pool accepts, counted from the lane's next nonce in the state.
-pub(crate) const AHEAD: u64 = 64;
+pub(crate) const MAX_NONCES_AHEAD: u64 = 64;
 /// Maximum total size of the waiting transactions, in bytes.
-const MOST_BYTES: usize = 64 << 20;
+const MAX_POOL_BYTES: usize = 64 << 20;
 
 /// Why the pool rejected a transaction.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -43,7 +43,7 @@ pub(crate) enum Refused {
         next: u64,
     },
     /// The nonce is too far ahead of the lane's next nonce.
-    #[error("nonce {nonce} is {AHEAD} or more ahead of the lane's next nonce, {next}")]
+    #[error("nonce {nonce} is {MAX_NONCES_AHEAD} or more ahead of the lane's next nonce, {next}")]
     TooFarAhead {
         /// Nonce of the rejected transaction.
         nonce: u64,
@@ -148,10 +148,10 @@ impl Pool {
         let (lane, nonce) = ((unsigned.sender, unsigned.lane), unsigned.nonce);
         let bytes = encode(&transaction).len();
         let (count, held) = self.sources.get(source).copied().unwrap_or_default();
-        if source.0.is_some() && (count >= self.max.div_ceil(2) || held + bytes > MOST_BYTES / 2) {
+        if source.0.is_some() && (count >= self.max.div_ceil(2) || held + bytes > MAX_POOL_BYTES / 2) {
             return Err(Refused::TooMany);
         }
-        if nonce >= next.saturating_add(AHEAD) {
+        if nonce >= next.saturating_add(MAX_NONCES_AHEAD) {
             return Err(Refused::TooFarAhead { nonce, next });
         }
         let known = self.lanes.get(&lane);
@@ -162,7 +162,7 @@ impl Pool {
         }
         let can_go = (first..nonce).all(|n| known.is_some_and(|l| l.transactions.contains_key(&n)));
         let mut dropped = Vec::new();
-        while self.count >= self.max || self.bytes + bytes > MOST_BYTES {
+        while self.count >= self.max || self.bytes + bytes > MAX_POOL_BYTES {
             // Without eviction, a few clients could fill the pool for a day with transactions that cannot
             // execute.
             if let Some(gone) = can_go.then(|| self.drop_gapped()).flatten() {
@@ -192,7 +192,7 @@ impl Pool {
     }
 
     /// Returns the first waiting transaction in each lane of an account.
-    pub(crate) fn firsts_of(&self, sender: AccountId) -> impl Iterator<Item = &Transaction> {
+    pub(crate) fn lane_heads(&self, sender: AccountId) -> impl Iterator<Item = &Transaction> {
         let lanes = self.lanes.range((sender, 0)..=(sender, u8::MAX));
         lanes.filter_map(|(_, waiting)| Some(&waiting.transactions.first_key_value()?.1.transaction))
     }
@@ -252,7 +252,7 @@ impl Pool {
 
     /// Rewinds a lane to `next`, its next nonce in the state, after a block skipped the transaction with
     /// `nonce`.
-    pub(crate) fn fall_back(&mut self, lane: &Lane, nonce: u64, next: u64) {
+    pub(crate) fn rewind_lane(&mut self, lane: &Lane, nonce: u64, next: u64) {
         let waiting = self.lanes.entry(*lane).or_default();
         waiting.under_way.remove(&nonce);
         (waiting.next, waiting.executed) = (next, next);

@@ -13,7 +13,7 @@ use crate::storage::ledger::Lane;
 
 /// Maximum number of executed transactions that are remembered. Older ones can be found only through the
 /// index or their block.
-const MOST: usize = 200_000;
+const MAX_EXECUTED: usize = 200_000;
 /// Maximum number of dropped transactions that are remembered.
 const MAX_DROPPED: usize = 50_000;
 
@@ -198,7 +198,7 @@ impl Tracker {
                 self.order.push_back(receipt.id);
             }
         }
-        while self.order.len() > MOST {
+        while self.order.len() > MAX_EXECUTED {
             if let Some(oldest) = self.order.pop_front() {
                 self.placed.remove(&oldest);
             }

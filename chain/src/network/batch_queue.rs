@@ -10,7 +10,7 @@ use wmall_rbft::Digest;
 
 /// Maximum number of batches tracked, whether queued or sent. A full queue drops new ones; consensus
 /// retransmits them.
-const MOST: usize = 4096;
+const MAX_TRACKED_BATCHES: usize = 4096;
 /// How long a sent batch counts as in flight. The time starts at `FIRST_HOLD` and doubles with each
 /// retransmission, up to `LONGEST_HOLD`.
 const FIRST_HOLD: Duration = Duration::from_secs(1);
@@ -38,10 +38,10 @@ impl BatchQueue {
         let hold = match self.known.get(&digest) {
             Some(entry) if entry.held_until.is_none_or(|until| now < until) => return false,
             Some(entry) => entry.hold,
-            None if self.waiting.len() >= MOST => return false,
+            None if self.waiting.len() >= MAX_TRACKED_BATCHES => return false,
             None => FIRST_HOLD,
         };
-        if self.known.len() >= MOST {
+        if self.known.len() >= MAX_TRACKED_BATCHES {
             self.forget_sent();
         }
         self.known.insert(digest, Entry { held_until: None, hold });
@@ -81,7 +81,7 @@ mod tests {
     }
 
     #[test]
-    fn a_batch_that_is_asked_for_without_end_goes_ever_more_rarely() {
+    fn batch_retransmissions_back_off() {
         let (mut queue, start) = (BatchQueue::default(), Instant::now());
         let is_sent = |second: &u64| {
             let now = start + Duration::from_secs(*second);
@@ -106,10 +106,13 @@ mod tests {
     #[test]
     fn a_peer_that_reads_nothing_or_reports_nothing_takes_bounded_memory() {
         let (mut queue, now) = (BatchQueue::default(), Instant::now());
-        assert_eq!((0..2 * MOST).filter(|n| queue.push(digest(*n), now)).count(), MOST);
-        for n in 2 * MOST..4 * MOST {
+        assert_eq!(
+            (0..2 * MAX_TRACKED_BATCHES).filter(|n| queue.push(digest(*n), now)).count(),
+            MAX_TRACKED_BATCHES
+        );
+        for n in 2 * MAX_TRACKED_BATCHES..4 * MAX_TRACKED_BATCHES {
             assert!(queue.pop(now).is_some() && queue.push(digest(n), now));
-            assert!(queue.known.len() <= MOST);
+            assert!(queue.known.len() <= MAX_TRACKED_BATCHES);
         }
     }
 }

@@ -16,9 +16,9 @@ use super::wire::{REFUSED, TWIN};
 use crate::workers::Share;
 
 /// Maximum number of connected followers.
-const FOLLOWERS: usize = 16;
+const MAX_FOLLOWERS: usize = 16;
 /// Maximum number of connections per peer. An old connection may linger after a new one is opened.
-const EACH: usize = 4;
+const MAX_CONNECTIONS_PER_PEER: usize = 4;
 
 /// A peer with incoming connections. Each of them holds a reference, and closes when the peer is evicted.
 #[derive(Debug)]
@@ -46,12 +46,12 @@ impl Callers {
         self.0.retain(|_, caller| connections(caller) > 0);
         match self.0.get(&key) {
             Some(known) if known.process != process => return Err(TWIN),
-            Some(known) if connections(known) >= EACH => return Err(REFUSED),
+            Some(known) if connections(known) >= MAX_CONNECTIONS_PER_PEER => return Err(REFUSED),
             Some(known) => return Ok(known.clone()),
             None if has_seat(&key) => {}
             None => self.make_room(source, has_seat)?,
         }
-        let (evicted, share) = (CancellationToken::new(), Share::of_a_peer());
+        let (evicted, share) = (CancellationToken::new(), Share::new_for_peer());
         let caller = Arc::new(Caller { process, source, evicted, share });
         self.0.insert(key, caller.clone());
         Ok(caller)
@@ -60,14 +60,14 @@ impl Callers {
     /// Ensures that there is a slot for a follower from this address, evicting another follower if that is
     /// fair.
     fn make_room(&mut self, source: IpAddr, has_seat: impl Fn(&PublicKey) -> bool) -> Result<(), VarInt> {
-        let follower_limits = self.0.iter().filter(|(key, _)| !has_seat(key));
-        let follower_limits: Vec<(PublicKey, IpAddr)> =
-            follower_limits.map(|(key, known)| (*key, known.source)).collect();
-        if follower_limits.len() < FOLLOWERS {
+        let followers = self.0.iter().filter(|(key, _)| !has_seat(key));
+        let followers: Vec<(PublicKey, IpAddr)> =
+            followers.map(|(key, known)| (*key, known.source)).collect();
+        if followers.len() < MAX_FOLLOWERS {
             return Ok(());
         }
-        let places = |source: IpAddr| follower_limits.iter().filter(|(_, at)| *at == source).count();
-        let max = follower_limits.iter().max_by_key(|(_, at)| places(*at));
+        let places = |source: IpAddr| followers.iter().filter(|(_, at)| *at == source).count();
+        let max = followers.iter().max_by_key(|(_, at)| places(*at));
         // Require a difference of two, or two addresses would keep evicting each other.
         let (key, _) = max.filter(|(_, at)| places(*at) > places(source) + 1).ok_or(REFUSED)?;
         self.0.remove(key).iter().for_each(|caller| caller.evicted.cancel());
@@ -87,13 +87,13 @@ mod tests {
     }
 
     #[test]
-    fn keys_of_one_address_keep_no_other_address_out() {
+    fn one_address_cannot_take_all_follower_slots() {
         let mut callers = Callers::default();
         let first: Vec<_> = (0..40).filter_map(|key| admit(&mut callers, key, 1).ok()).collect();
-        assert_eq!(first.len(), FOLLOWERS);
+        assert_eq!(first.len(), MAX_FOLLOWERS);
         let second: Vec<_> = (40..80).filter_map(|key| admit(&mut callers, key, 2).ok()).collect();
         let evicted = first.iter().filter(|caller| caller.evicted.is_cancelled()).count();
-        assert_eq!((second.len(), evicted), (FOLLOWERS / 2, FOLLOWERS / 2));
+        assert_eq!((second.len(), evicted), (MAX_FOLLOWERS / 2, MAX_FOLLOWERS / 2));
         assert_eq!(admit(&mut callers, 80, 1).err(), Some(REFUSED));
         assert!(admit(&mut callers, SEATED, 1).is_ok());
         drop(second);
@@ -104,7 +104,7 @@ mod tests {
     fn a_key_has_one_process_and_few_connections() {
         let mut callers = Callers::default();
         let all: Vec<_> = (0..9).filter_map(|_| admit(&mut callers, SEATED, 1).ok()).collect();
-        assert_eq!((all.len(), admit(&mut callers, SEATED, 2).err()), (EACH, Some(TWIN)));
+        assert_eq!((all.len(), admit(&mut callers, SEATED, 2).err()), (MAX_CONNECTIONS_PER_PEER, Some(TWIN)));
         drop(all);
         assert!(admit(&mut callers, SEATED, 2).is_ok());
     }

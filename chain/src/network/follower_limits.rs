@@ -12,12 +12,12 @@ use wmall_transport::Room;
 use crate::workers::Share;
 
 /// Maximum number of followers' `Submit` requests that are processed concurrently.
-const CHECKED_AT_ONCE: usize = 2;
+const MAX_CONCURRENT_SUBMITS: usize = 2;
 /// Rate limit for serving blocks and snapshots to followers, in bytes per second.
 const RATE: f64 = (32 << 20) as f64;
 /// Limits of the queue for block and snapshot requests: one per source address, however many connections it
 /// has.
-const IN_LINE: Bounds = Bounds { room: 256, most: 1, kept: 0, first: 1, reserve: 0 };
+const READ_QUEUE_LIMITS: Bounds = Bounds { room: 256, most: 1, kept: 0, first: 1, reserve: 0 };
 
 /// The resource limits that all followers share.
 pub(super) struct FollowerLimits {
@@ -34,10 +34,10 @@ pub(super) struct FollowerLimits {
 impl FollowerLimits {
     pub(super) fn new() -> Self {
         Self {
-            checks: Semaphore::new(CHECKED_AT_ONCE),
-            line: Room::new(IN_LINE),
+            checks: Semaphore::new(MAX_CONCURRENT_SUBMITS),
+            line: Room::new(READ_QUEUE_LIMITS),
             next: Instant::now().into(),
-            reading: Share::of_a_peer(),
+            reading: Share::new_for_peer(),
         }
     }
 
@@ -70,7 +70,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn an_address_with_many_questions_has_one_turn_among_others() {
+    async fn many_requests_from_one_address_do_not_starve_others() {
         let (follower_limits, (answered, mut order)) =
             (Arc::new(FollowerLimits::new()), tokio::sync::mpsc::unbounded_channel());
         for host in [1; 20].into_iter().chain([2]) {

@@ -5,11 +5,11 @@ use tokio::sync::mpsc::{Receiver, Sender, channel};
 use wmall_rbft::{PublicKey, Verified};
 
 /// Capacities of the queues to the engine, in messages.
-const WAITING_VOTES: usize = 4096;
+const VOTE_INBOX_CAPACITY: usize = 4096;
 
-const WAITING_BATCHES: usize = 64;
+const BATCH_INBOX_CAPACITY: usize = 64;
 
-const WAITING_OF_FOLLOWERS: usize = 64;
+const FOLLOWER_INBOX_CAPACITY: usize = 64;
 
 /// One end of each queue from peers to the engine, in order of priority.
 pub(crate) struct Queues<T> {
@@ -21,7 +21,8 @@ pub(crate) struct Queues<T> {
 
 /// Creates the queues, and returns their sending and receiving ends.
 pub(crate) fn queues() -> (Queues<Sender<Inbound>>, Queues<Receiver<Inbound>>) {
-    let [votes, batches, followers] = [WAITING_VOTES, WAITING_BATCHES, WAITING_OF_FOLLOWERS].map(channel);
+    let [votes, batches, followers] =
+        [VOTE_INBOX_CAPACITY, BATCH_INBOX_CAPACITY, FOLLOWER_INBOX_CAPACITY].map(channel);
     let senders = Queues { votes: votes.0, batches: batches.0, followers: followers.0 };
     (senders, Queues { votes: votes.1, batches: batches.1, followers: followers.1 })
 }

@@ -14,9 +14,9 @@ use super::followers::Access;
 use super::hello::Peer;
 use super::inbox::PeerEvent;
 use super::link::FOLLOWER_QUEUE_BYTES;
-use super::vote_queue::USUAL;
+use super::vote_queue::MAX_SMALL_MESSAGE;
 use super::wire::{Class, FrameError, NOT_ALLOWED, read_message};
-use super::{NetworkHandles, Peers, Reached, lock};
+use super::{NetworkHandles, PeerLink, Peers, lock};
 use crate::signatures::check_each;
 use crate::workers::Share;
 
@@ -25,9 +25,9 @@ use crate::workers::Share;
 const FOLLOWER_PAUSE: Duration = Duration::from_millis(20);
 /// Maximum size in bytes of a message that is verified inline. Its few signatures cost less than a hand-off
 /// to a worker thread.
-const SHORT: usize = 256;
+const MAX_INLINE_CHECK_BYTES: usize = 256;
 /// Number of invalid messages tolerated on one stream before the peer is disconnected.
-const MOST_REJECTED: u32 = 64;
+const MAX_INVALID_MESSAGES: u32 = 64;
 /// The interval between checks that a connected peer is still allowed.
 const ACCESS_CHECK: Duration = Duration::from_secs(1);
 
@@ -58,7 +58,7 @@ impl Peers {
         let is_member = self.is_member(&key);
         let visitor = (!is_member).then(|| {
             let link = Arc::new(self.new_link(key, FOLLOWER_QUEUE_BYTES));
-            let reached = Reached { link: link.clone(), addresses: None, task: None };
+            let reached = PeerLink { link: link.clone(), addresses: None, task: None };
             let mut links = lock(&self.links);
             // Replace the link of any older connection from this follower, which may be dead.
             if links.get(&key).is_none_or(|known| known.addresses.is_none()) {
@@ -76,7 +76,7 @@ impl Peers {
             () = answering => {}
             () = self.read_streams(connection, (key, &caller.share)) => {}
             // The peer's role has changed. It reconnects and is served in its new role.
-            () = self.change_of(&key, is_member) => {}
+            () = self.membership_change(&key, is_member) => {}
             () = caller.evicted.cancelled() => {}
             () = self.loss_of_access(&key) => connection.close(NOT_ALLOWED, b""),
         }
@@ -155,12 +155,12 @@ impl Peers {
             };
             let length = u32::try_from(bytes.len().min(window)).unwrap_or(u32::MAX);
             let waiting = room.clone().acquire_many_owned(length).await.map_err(|e| e.to_string())?;
-            let heard = match self.check_in_turn((from, class, &share), bytes).await {
+            let heard = match self.check_on_worker((from, class, &share), bytes).await {
                 Ok(heard) => heard,
                 Err(why) => {
                     rejected += 1;
                     tracing::debug!(why, "rejected a message from a peer");
-                    if rejected > MOST_REJECTED {
+                    if rejected > MAX_INVALID_MESSAGES {
                         return Err(why);
                     }
                     PeerEvent::Refused(from)
@@ -174,7 +174,7 @@ impl Peers {
 
     /// Verifies a message on the worker pool for its kind. Each stream has at most one message queued there,
     /// and each peer at most one large vote-class message.
-    async fn check_in_turn(
+    async fn check_on_worker(
         &self,
         (from, class, share): (PublicKey, Class, &Share),
         bytes: Vec<u8>,
@@ -182,10 +182,10 @@ impl Peers {
         let (handles, workers, length) = (self.handles.clone(), &self.handles.workers, bytes.len());
         let work = move || check(&handles, (from, class), &bytes);
         let checked = match class {
-            _ if length <= SHORT => return work(),
+            _ if length <= MAX_INLINE_CHECK_BYTES => return work(),
             _ if !self.has_seat(&from) => share.cover(workers.followers.run(work)).await,
             Class::Batches => workers.batches.run(work).await,
-            Class::Votes if length <= USUAL => workers.votes.run(work).await,
+            Class::Votes if length <= MAX_SMALL_MESSAGE => workers.votes.run(work).await,
             Class::Votes => share.cover(workers.views.run(work)).await,
         };
         checked.map_err(|e| e.to_string())?

@@ -23,7 +23,7 @@ pub(crate) fn end(directory: &Path) -> BTreeSet<&'static str> {
 }
 
 /// Corrupts a response if the validator is set to lie and has not corrupted one of this kind yet.
-pub(super) fn twist(directory: &Path, mut response: Response) -> Response {
+pub(super) fn corrupt_response(directory: &Path, mut response: Response) -> Response {
     let mut liars = lock(&LIARS);
     let Some(told) = liars.get_mut(directory) else { return response };
     match &mut response {

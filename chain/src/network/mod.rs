@@ -60,19 +60,19 @@ pub(crate) use self::vote_queue::Outgoing;
 pub(crate) use self::wire::{MAX_SUBMITTED, Request, Response};
 
 /// Limits on incoming connections that have not completed the handshake, in total and per source address.
-const INTRODUCTIONS: Bounds = Bounds { room: 256, most: 128, kept: 64, first: 16, reserve: 0 };
+const HANDSHAKE_LIMITS: Bounds = Bounds { room: 256, most: 128, kept: 64, first: 16, reserve: 0 };
 /// Timeout for a request to or from a peer.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A link, and the task that keeps it connected.
-struct Reached {
+struct PeerLink {
     link: Arc<Link>,
     /// Addresses at which the peer is dialled. `None` for a follower, which connects by itself.
     addresses: Option<Vec<String>>,
     task: Option<JoinHandle<()>>,
 }
 
-impl Drop for Reached {
+impl Drop for PeerLink {
     fn drop(&mut self) {
         self.task.iter().for_each(JoinHandle::abort);
     }
@@ -96,7 +96,7 @@ pub(crate) struct Peers {
     handles: NetworkHandles,
     own: Introduction,
     socket: Socket,
-    links: Mutex<BTreeMap<PublicKey, Reached>>,
+    links: Mutex<BTreeMap<PublicKey, PeerLink>>,
     /// Incremented whenever the set of dialled validators is updated.
     changed: watch::Sender<u64>,
     callers: Mutex<Callers>,
@@ -130,7 +130,7 @@ impl Peers {
             links: Mutex::default(),
             changed: watch::Sender::new(0),
             callers: Mutex::default(),
-            introductions: Room::new(INTRODUCTIONS),
+            introductions: Room::new(HANDSHAKE_LIMITS),
             follower_limits: FollowerLimits::new(),
             followers,
             heard,
@@ -157,10 +157,10 @@ impl Peers {
                     tokio::join!(
                         dialing.run(socket, &at, own),
                         this.watch(&dialing),
-                        this.hear_back(&dialing)
+                        this.read_outgoing_connection(&dialing)
                     );
                 });
-                Reached { link, addresses: Some(addresses.clone()), task: Some(task) }
+                PeerLink { link, addresses: Some(addresses.clone()), task: Some(task) }
             });
         }
         drop(links);
@@ -179,8 +179,8 @@ impl Peers {
 
     /// Reads what a peer sends back on the connection that this node opened. That is how a follower receives
     /// messages.
-    async fn hear_back(self: &Arc<Self>, link: &Link) {
-        let (mut connections, share) = (link.connections(), Share::of_a_peer());
+    async fn read_outgoing_connection(self: &Arc<Self>, link: &Link) {
+        let (mut connections, share) = (link.connections(), Share::new_for_peer());
         loop {
             let connection = connections.borrow_and_update().clone();
             if let Some(connection) = connection {
@@ -308,7 +308,7 @@ impl Peers {
     }
 
     /// Waits until a peer joins or leaves the set of dialled validators.
-    async fn change_of(&self, key: &PublicKey, was_member: bool) {
+    async fn membership_change(&self, key: &PublicKey, was_member: bool) {
         let mut changed = self.changed.subscribe();
         while self.is_member(key) == was_member && changed.changed().await.is_ok() {}
     }

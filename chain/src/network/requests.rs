@@ -13,7 +13,7 @@ use super::wire::{Class, Request, read_request, write_frame};
 use super::{Peers, REQUEST_TIMEOUT};
 
 /// Stream priority of responses, lower than that of every message class.
-const LAST: i32 = -(Class::ALL.len() as i32);
+const RESPONSE_PRIORITY: i32 = -(Class::ALL.len() as i32);
 
 impl Peers {
     pub(super) async fn answer(
@@ -32,7 +32,7 @@ impl Peers {
                 return tracing::warn!(key = %Hex(*from), "rejected transactions from a peer that is not in `followers.allow`");
             }
             // Votes and batches have priority over blocks and snapshots.
-            let _ = send.set_priority(LAST);
+            let _ = send.set_priority(RESPONSE_PRIORITY);
             let Some(bytes) = self.make_response(request, (!self.is_member(from)).then_some(address)).await
             else {
                 return;
@@ -56,7 +56,7 @@ impl Peers {
         let make = move || {
             let response = respond(request, follower.is_some());
             #[cfg(any(test, feature = "testing"))]
-            let response = super::lying::twist(&directory, response);
+            let response = super::lying::corrupt_response(&directory, response);
             encode(&response)
         };
         let workers = &self.handles.workers;

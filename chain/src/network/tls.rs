@@ -21,7 +21,7 @@ pub(super) const SERVER_NAME: &str = "validator";
 const IDLE: Duration = Duration::from_secs(4);
 const KEEP_ALIVE: Duration = Duration::from_secs(1);
 /// Maximum number of concurrent request streams that a peer may open on one connection.
-const QUESTIONS: u32 = 16;
+const MAX_REQUEST_STREAMS: u32 = 16;
 
 /// A certificate verifier that accepts any certificate.
 #[derive(Debug)]
@@ -68,7 +68,7 @@ pub(super) fn transport(send: u32, receive: u32) -> TransportConfig {
     let mut config = TransportConfig::default();
     config
         .max_concurrent_uni_streams(VarInt::from_u32(Class::ALL.len() as u32))
-        .max_concurrent_bidi_streams(VarInt::from_u32(QUESTIONS))
+        .max_concurrent_bidi_streams(VarInt::from_u32(MAX_REQUEST_STREAMS))
         .receive_window(VarInt::from_u32(2 * receive))
         .send_window(u64::from(send))
         .stream_receive_window(VarInt::from_u32(receive))

@@ -13,7 +13,7 @@ use wmall_rbft::Message;
 
 /// Size in bytes above which a message counts as large. Proposals, certificates and digest lists stay within
 /// it.
-pub(super) const USUAL: usize = 16 << 10;
+pub(super) const MAX_SMALL_MESSAGE: usize = 16 << 10;
 /// How long a sent large message counts as in flight. The time starts at `FIRST_HOLD` and doubles with each
 /// retransmission, up to `LONGEST_HOLD`. That is half of a new view's first timeout, so a replica that missed
 /// the view can still request it in time.
@@ -39,7 +39,7 @@ pub(crate) struct Outgoing {
 
 impl Outgoing {
     fn new(bytes: Vec<u8>, kind: Option<Kind>) -> Self {
-        let name = kind.filter(|_| bytes.len() > USUAL).map(|kind| (kind, blake3::hash(&bytes)));
+        let name = kind.filter(|_| bytes.len() > MAX_SMALL_MESSAGE).map(|kind| (kind, blake3::hash(&bytes)));
         Self { bytes: bytes.into(), name }
     }
 
@@ -128,7 +128,7 @@ mod tests {
     use super::*;
 
     fn long(byte: u8, kind: Kind) -> Outgoing {
-        Outgoing::new(vec![byte; USUAL + usize::from(byte)], Some(kind))
+        Outgoing::new(vec![byte; MAX_SMALL_MESSAGE + usize::from(byte)], Some(kind))
     }
 
     fn plain(byte: u8, length: usize) -> Outgoing {
@@ -147,12 +147,12 @@ mod tests {
     fn a_slow_peer_gets_the_newest_long_message_of_each_kind_and_every_vote() {
         let pqc = |byte| long(byte, Kind::Pqc);
         let messages = [plain(1, 5), pqc(2), plain(3, 5), long(4, Kind::NewView), pqc(5), pqc(6)];
-        assert_eq!(sent(&mut VoteQueue::new(3 * USUAL), &messages, Instant::now()), [1, 6, 3, 4]);
+        assert_eq!(sent(&mut VoteQueue::new(3 * MAX_SMALL_MESSAGE), &messages, Instant::now()), [1, 6, 3, 4]);
     }
 
     #[test]
-    fn the_same_long_message_goes_more_rarely_and_another_one_at_once() {
-        let (mut queue, start) = (VoteQueue::new(3 * USUAL), Instant::now());
+    fn identical_large_message_is_delayed_but_a_new_one_is_not() {
+        let (mut queue, start) = (VoteQueue::new(3 * MAX_SMALL_MESSAGE), Instant::now());
         let at = |second| start + Duration::from_secs(second);
         let wish = |byte| [long(byte, Kind::ViewChange)];
         let is_sent = |second: &u64| sent(&mut queue, &wish(1), at(*second)) == [1];
@@ -160,7 +160,7 @@ mod tests {
         assert_eq!(sent(&mut queue, &wish(2), at(7)), [2]);
         queue.forget_sent();
         assert_eq!(sent(&mut queue, &wish(2), at(7)), [2], "a new connection has brought nothing yet");
-        let short = Outgoing::new(vec![3; USUAL], Some(Kind::ViewChange));
+        let short = Outgoing::new(vec![3; MAX_SMALL_MESSAGE], Some(Kind::ViewChange));
         assert_eq!(sent(&mut queue, &[short.clone(), short], at(7)), [3, 3]);
     }
 

@@ -16,13 +16,13 @@ pub(crate) const MAX_SUBMITTED: usize = 256 << 10;
 /// Maximum size of a request, in bytes.
 const MAX_REQUEST: usize = MAX_SUBMITTED + (16 << 10);
 /// Maximum size of a message from a follower, in bytes.
-const MAX_OF_FOLLOWER: usize = 64 << 10;
+const MAX_FOLLOWER_MESSAGE: usize = 64 << 10;
 /// Maximum size of a batch message in bytes: the payload, plus space for its origin and signature.
-const MAX_OF_BATCH: usize = MAX_BATCH_BYTES + 256;
+const MAX_BATCH_MESSAGE: usize = MAX_BATCH_BYTES + 256;
 /// Maximum size of a response in bytes, enough for the largest block.
 const MAX_RESPONSE: usize = 320 << 20;
 /// Maximum initial allocation for a frame, in bytes. A batch of the usual size fits without reallocation.
-const FIRST_ROOM: usize = 272 << 10;
+const INITIAL_FRAME_CAPACITY: usize = 272 << 10;
 
 /// Close code: another process with the peer's key is already connected. `REFUSED` is the code for
 /// unspecified reasons.
@@ -115,7 +115,7 @@ pub(super) async fn write_frame(stream: &mut SendStream, bytes: impl Into<Bytes>
     stream.write_all_chunks(&mut parts).await.map_err(|_| FrameError::Ended)
 }
 
-/// Reads a frame of at most `max` bytes. Beyond [`FIRST_ROOM`], memory is allocated as data arrives, not from
+/// Reads a frame of at most `max` bytes. Beyond [`INITIAL_FRAME_CAPACITY`], memory is allocated as data arrives, not from
 /// the declared length.
 pub(super) async fn read_frame(stream: &mut RecvStream, max: usize) -> Result<Vec<u8>, FrameError> {
     let mut length = [0u8; 4];
@@ -124,7 +124,7 @@ pub(super) async fn read_frame(stream: &mut RecvStream, max: usize) -> Result<Ve
     if length > max {
         return Err(FrameError::Malformed(format!("it has {length} bytes, but the limit is {max}")));
     }
-    let mut bytes = Vec::with_capacity(length.min(FIRST_ROOM));
+    let mut bytes = Vec::with_capacity(length.min(INITIAL_FRAME_CAPACITY));
     while bytes.len() < length {
         let left = length - bytes.len();
         let chunk = stream.read_chunk(left, true).await.map_err(|_| FrameError::Ended)?;
@@ -139,9 +139,9 @@ pub(super) async fn read_message(
     (class, has_seat): (Class, bool),
 ) -> Result<Vec<u8>, FrameError> {
     let max = match class {
-        _ if !has_seat => MAX_OF_FOLLOWER,
+        _ if !has_seat => MAX_FOLLOWER_MESSAGE,
         Class::Votes => MAX_MESSAGE,
-        Class::Batches => MAX_OF_BATCH,
+        Class::Batches => MAX_BATCH_MESSAGE,
     };
     read_frame(stream, max).await
 }

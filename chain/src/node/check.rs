@@ -6,7 +6,7 @@ use wmall_ledger::Genesis;
 use wmall_runtime::listeners;
 use wmall_transport::Identity;
 
-use super::init::Born;
+use super::init::InitRecord;
 use crate::config::Config;
 use crate::error::RunError;
 use crate::rpc::Access;
@@ -29,11 +29,11 @@ pub fn check(config: &Config) -> Result<bool, Box<dyn std::error::Error>> {
     if let Some(store) = archive_store(config, &genesis)? {
         Identity::load(&store.identity_dir)?.check_key()?;
     }
-    let is_initialised = Born::exists(&raw.data_dir);
+    let is_initialised = InitRecord::exists(&raw.data_dir);
     // `validator init` creates a missing key.
     if is_initialised || raw.key.exists() {
         let key = KeyFile::load(&raw.key)?;
-        is_initialised.then(|| Born::read(&raw.data_dir, &key, &genesis.id())).transpose()?;
+        is_initialised.then(|| InitRecord::read(&raw.data_dir, &key, &genesis.id())).transpose()?;
     }
     Ok(is_initialised)
 }

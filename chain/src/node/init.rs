@@ -48,7 +48,7 @@ pub enum InitError {
 
 /// Contents of `born.json`, the identity record that ties a data directory to one key and one chain.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Born {
+pub(crate) struct InitRecord {
     version: u8,
     key: Hex,
     /// Id of the chain. `None` before the first start.
@@ -68,7 +68,7 @@ fn at(path: &Path) -> impl FnOnce(std::io::Error) -> InitError + '_ {
 /// Creates the validator's data directory, and its key if there is none. Returns the public key.
 pub fn init(config: &Config, options: InitOptions) -> Result<Hex, InitError> {
     let (directory, key_path) = (&config.raw.data_dir, &config.raw.key);
-    if Born::exists(directory) && !options.rejoin {
+    if InitRecord::exists(directory) && !options.rejoin {
         return Err(InitError::Exists(directory.display().to_string()));
     }
     fs::create_dir_all(directory).map_err(at(directory))?;
@@ -80,17 +80,17 @@ pub fn init(config: &Config, options: InitOptions) -> Result<Hex, InitError> {
     } else {
         KeyFile::load(key_path)?
     };
-    put_votes_aside(directory).map_err(at(directory))?;
+    move_vote_log_aside(directory).map_err(at(directory))?;
     let was_closed =
-        || Some(serde_json::from_slice::<Born>(&fs::read(directory.join(BORN)).ok()?).ok()?.closed);
+        || Some(serde_json::from_slice::<InitRecord>(&fs::read(directory.join(BORN)).ok()?).ok()?.closed);
     let closed = (fresh && config.raw.followers.is_none()) || was_closed() == Some(true);
-    let born = Born { version: 1, key: Hex(key.public()), chain: None, fresh, closed };
+    let born = InitRecord { version: 1, key: Hex(key.public()), chain: None, fresh, closed };
     born.write(directory).map_err(at(directory))?;
     Ok(born.key)
 }
 
 /// Moves the vote log to `votes.former` for later inspection, replacing any log that is already there.
-pub(crate) fn put_votes_aside(directory: &Path) -> std::io::Result<()> {
+pub(crate) fn move_vote_log_aside(directory: &Path) -> std::io::Result<()> {
     let (votes, aside) = (directory.join(DIRECTORY), directory.join("votes.former"));
     if !votes.exists() {
         return Ok(());
@@ -102,7 +102,7 @@ pub(crate) fn put_votes_aside(directory: &Path) -> std::io::Result<()> {
     fs::File::open(directory)?.sync_all()
 }
 
-impl Born {
+impl InitRecord {
     fn write(&self, directory: &Path) -> std::io::Result<()> {
         write_durably(directory, BORN, &serde_json::to_vec_pretty(self)?, 0o644)
     }

@@ -22,7 +22,7 @@ use crate::config::{Config, FollowersConfig};
 use crate::consensus::{Engine, EngineMetrics, EngineParts, Events, LocalEvent};
 use crate::error::RunError;
 use crate::execution::Executor;
-use crate::index::{keep_index, refill_index};
+use crate::index::{refill_index, update_index};
 use crate::network::{Followers, Peers, queues};
 use crate::rpc;
 use crate::storage::reader::BlockReader;
@@ -128,7 +128,7 @@ pub(crate) async fn run_on(
     };
     let events = Events { own: own_events, heard, newer_certificates };
     if let Some(index) = &parts.index {
-        tasks.spawn(keep_index(index.clone(), reader.clone()));
+        tasks.spawn(update_index(index.clone(), reader.clone()));
         tasks.spawn(refill_index(index.clone(), reader));
     }
     tasks.spawn(monitor(api));

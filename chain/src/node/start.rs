@@ -12,7 +12,7 @@ use wmall_runtime::TimedDisk;
 use wmall_runtime::view::OnDisk;
 use wmall_runtime::view::{Buffered, LsmStore};
 
-use super::init::{Born, put_votes_aside};
+use super::init::{InitRecord, move_vote_log_aside};
 use super::parts::Parts;
 use crate::clock::Clock;
 use crate::config::Config;
@@ -67,7 +67,7 @@ pub(crate) fn open(
 ) -> Result<Opened, RunError> {
     let disk = |log| disks(log).map_err(|e| log_error(log, e.into()));
     let (directory, chain) = (&config.raw.data_dir, genesis.id());
-    let mut born = Born::read(directory, key, &chain)?;
+    let mut born = InitRecord::read(directory, key, &chain)?;
     let keys = genesis.validators.iter().map(|validator| validator.key).collect();
     let first = ValidatorSet::new(Epoch(0), keys).map_err(wmall_ledger::BadGenesis::from);
     let first = first.map_err(wmall_chain_api::GenesisError::from)?;
@@ -121,7 +121,7 @@ pub(crate) fn open(
         clock.clone(),
     );
     let extender = Extender { ledger, mempool: Arc::new(mempool), recent: Arc::default() };
-    recall(&extender.ledger, &extender.mempool);
+    load_recent_receipts(&extender.ledger, &extender.mempool);
     replay(&extender, durable)?;
     let Extender { ledger, mempool, recent } = extender;
     // The council may have changed the parameters in the replayed blocks.
@@ -138,7 +138,7 @@ pub(crate) fn open(
 fn open_votes(
     directory: &Path,
     disk: &dyn Fn(&'static str) -> Result<Arc<dyn Disk>, RunError>,
-    (chain, born): (&ChainId, &Born),
+    (chain, born): (&ChainId, &InitRecord),
     first: &ValidatorSet,
 ) -> Result<(VoteLog, bool), RunError> {
     let open = || VoteLog::open(disk(vote_log::DIRECTORY)?, (chain, born.key()), first);
@@ -152,7 +152,7 @@ fn open_votes(
         }
         opened => return opened.map(|(log, held)| (log, held == Held::Nothing)),
     }
-    put_votes_aside(directory).map_err(|e| RunError::Folders(format!("{}: {e}", directory.display())))?;
+    move_vote_log_aside(directory).map_err(|e| RunError::Folders(format!("{}: {e}", directory.display())))?;
     Ok((open()?.0, true))
 }
 
@@ -194,7 +194,7 @@ fn open_state(
                 let height = snapshot.index.sequence;
                 tracing::warn!(%error, %height, "failed to load a snapshot");
                 // If the disk is full, the snapshot may be fine and must not be deleted.
-                snapshots.check_room().map_err(|full| {
+                snapshots.check_can_write().map_err(|full| {
                     RunError::Folders(format!("not enough disk space to rebuild the state: {full}"))
                 })?;
                 snapshots.forget(height).map_err(|e| RunError::Folders(e.to_string()))?;
@@ -206,7 +206,7 @@ fn open_state(
 
 /// Loads the receipts of recent blocks into the mempool's tracker. Without them, a client that resubmits a
 /// transaction after the restart would be told that its nonce is used.
-fn recall(ledger: &Ledger, mempool: &Mempool) {
+fn load_recent_receipts(ledger: &Ledger, mempool: &Mempool) {
     let (mut recalled, mut bytes) = (Vec::new(), 0);
     let mut height = ledger.state().head().sequence;
     while height > Sequence(0) && recalled.len() < RECALLED_BLOCKS && bytes < RECALLED_BYTES {
@@ -237,7 +237,7 @@ fn replay(extender: &Extender, durable: &Durable) -> Result<(), RunError> {
             )));
         };
         extender.conclude(extender.replay_block(block)?)?;
-        if extender.must_settle(next) {
+        if extender.must_flush_state(next) {
             ledger.state_mut().settle()?;
         }
         // Keep the last checkpoint of each epoch: it proves the next validator set to clients and new
@@ -249,7 +249,7 @@ fn replay(extender: &Extender, durable: &Durable) -> Result<(), RunError> {
     if let Some(stable) = &durable.stable {
         ledger.state_mut().make_stable(stable)?;
     }
-    let executed = low.max(Sequence(0)).0;
+    let executed = low.0;
     ledger.announce(|heights| (heights.executed, heights.stable) = (executed, executed));
     Ok(())
 }

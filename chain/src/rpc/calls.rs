@@ -15,11 +15,11 @@ use wmall_proto::status::ProcessReport;
 use wmall_rbft::Epoch;
 
 use super::access::Operator;
-use super::{Api, MOST, MOST_PROVEN, PAGE_ENTRIES, error, unreadable};
+use super::{Api, MAX_PER_CALL, MAX_PROVEN_HOLDINGS, PAGE_ENTRIES, error, unreadable};
 use crate::mempool::Source;
 use crate::storage::state::LedgerState;
 
-const LONGEST_WAIT: Duration = Duration::from_secs(60);
+const MAX_WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 fn check_operator(asked: &Extensions) -> RpcResult<()> {
     let denied = || {
@@ -38,14 +38,14 @@ impl ChainApiServer for Api {
     }
 
     async fn submit(&self, asked: &Extensions, transactions: Vec<Bytes>) -> RpcResult<Vec<Submitted>> {
-        if transactions.len() > MOST {
+        if transactions.len() > MAX_PER_CALL {
             return Err(error(
                 ApiCode::OutOfBounds,
-                format!("a call can submit {MOST} transactions at most"),
+                format!("a call can submit {MAX_PER_CALL} transactions at most"),
             ));
         }
         let source = asked.get::<Source>().cloned().unwrap_or_default();
-        self.beside(move |this| {
+        self.run_blocking(move |this| {
             let bytes: Vec<&Vec<u8>> = transactions.iter().map(|bytes| &bytes.0).collect();
             Ok(this.node.mempool.submit(&bytes, &source))
         })
@@ -55,7 +55,7 @@ impl ChainApiServer for Api {
     async fn wait(&self, id: Hex, until: Stage, timeout_ms: u64) -> RpcResult<TransactionView> {
         self.check_state().map_err(unreadable)?;
         let id = TransactionId(id.0);
-        let limit = Duration::from_millis(timeout_ms).min(LONGEST_WAIT);
+        let limit = Duration::from_millis(timeout_ms).min(MAX_WAIT_TIMEOUT);
         let mut heights = self.node.ledger.subscribe();
         let reached = async {
             loop {
@@ -102,12 +102,13 @@ impl ChainApiServer for Api {
 
     async fn lookup(&self, id: Hex) -> RpcResult<LookupView> {
         self.check_state().map_err(unreadable)?;
-        self.beside(move |this| this.node.mempool.lookup(&TransactionId(id.0)).map_err(unreadable)).await
+        self.run_blocking(move |this| this.node.mempool.lookup(&TransactionId(id.0)).map_err(unreadable))
+            .await
     }
 
     async fn order_proof(&self, id: Hex) -> RpcResult<Bytes> {
         let prove = move |this: Self| this.prove_order(&TransactionId(id.0)).map_err(unreadable);
-        let found = self.beside(prove).await?;
+        let found = self.run_blocking(prove).await?;
         let missing = || {
             let why = format!(
                 "this validator has no order proof for transaction {id}; one exists only while the \
@@ -119,11 +120,11 @@ impl ChainApiServer for Api {
     }
 
     async fn estimate(&self, transaction: Bytes) -> RpcResult<EstimateView> {
-        self.beside(move |this| this.estimate_of(&transaction.0)).await
+        self.run_blocking(move |this| this.estimate_of(&transaction.0)).await
     }
 
     async fn simulate(&self, transaction: Bytes) -> RpcResult<SimulationView> {
-        self.beside(move |this| this.simulation_of(&transaction.0)).await
+        self.run_blocking(move |this| this.simulation_of(&transaction.0)).await
     }
 
     async fn block(&self, height: Option<u64>) -> RpcResult<BlockView> {
@@ -138,7 +139,7 @@ impl ChainApiServer for Api {
     }
 
     async fn blocks(&self, from: u64, limit: u32) -> RpcResult<Vec<BlockView>> {
-        let last = from.saturating_add((limit as usize).min(MOST) as u64);
+        let last = from.saturating_add((limit as usize).min(MAX_PER_CALL) as u64);
         let mut found = Vec::new();
         for height in from.max(1)..last {
             match self.block_at(height).await.map_err(unreadable)? {
@@ -152,16 +153,16 @@ impl ChainApiServer for Api {
     async fn account(&self, id: Hex, after: Option<u32>) -> RpcResult<AccountView> {
         let read =
             move |this: Self| this.account_at(&AccountId(id.0), after.map(AssetId)).map_err(unreadable);
-        self.beside(read).await
+        self.run_blocking(read).await
     }
 
     async fn account_proof(&self, id: Hex) -> RpcResult<ProofView> {
         let id = AccountId(id.0);
-        self.beside(move |this| {
+        self.run_blocking(move |this| {
             this.proof_by(|state| {
-                if state.holdings(&id, None, MOST_PROVEN + 1).map_err(unreadable)?.len() > MOST_PROVEN {
+                if state.holdings(&id, None, MAX_PROVEN_HOLDINGS + 1).map_err(unreadable)?.len() > MAX_PROVEN_HOLDINGS {
                     let why = format!(
-                        "the account holds more than {MOST_PROVEN} assets; use `chain_accountPage` to \
+                        "the account holds more than {MAX_PROVEN_HOLDINGS} assets; use `chain_accountPage` to \
                          prove them in pages"
                     );
                     return Err(error(ApiCode::OutOfBounds, why));
@@ -177,7 +178,7 @@ impl ChainApiServer for Api {
             let proof = state.prove_page(&AccountId(id.0), from.as_ref().map(|from| &from.0), PAGE_ENTRIES);
             proof.map(|proof| encode(&proof)).map_err(unreadable)
         };
-        self.beside(move |this| this.proof_by(prove)).await
+        self.run_blocking(move |this| this.proof_by(prove)).await
     }
 
     async fn entry_proof(&self, id: Hex, asset: Option<u32>) -> RpcResult<ProofView> {
@@ -185,7 +186,7 @@ impl ChainApiServer for Api {
         let key = asset.map_or_else(|| account_key(&id), |asset| holding_key(&id, AssetId(asset)));
         let prove =
             move |state: &LedgerState| state.prove_key(&key).map(|proof| encode(&proof)).map_err(unreadable);
-        self.beside(move |this| this.proof_by(prove)).await
+        self.run_blocking(move |this| this.proof_by(prove)).await
     }
 
     async fn checkpoint(&self, ends: Option<u64>) -> RpcResult<Bytes> {
@@ -225,13 +226,13 @@ impl ChainApiServer for Api {
 
     async fn history(&self, of: Subject, from: PlaceView, limit: u32) -> RpcResult<HistoryView> {
         self.check_state().map_err(unreadable)?;
-        let max = (limit as usize).clamp(1, MOST);
+        let max = (limit as usize).clamp(1, MAX_PER_CALL);
         self.index()?.history(&self.node.reader, (of, from), max).await.map_err(unreadable)
     }
 
     async fn report(&self, asked: &Extensions) -> RpcResult<ReportView> {
         check_operator(asked)?;
-        self.beside(|this| {
+        self.run_blocking(|this| {
             let telemetry = this.telemetry.get().and_then(Weak::upgrade);
             let telemetry = telemetry
                 .ok_or_else(|| error(ApiCode::Unavailable, "the validator is starting or shutting down"))?;

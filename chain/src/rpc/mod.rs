@@ -49,11 +49,11 @@ pub(crate) use serve::CONNECTIONS;
 pub(crate) use serve::serve;
 
 /// Maximum number of transactions, blocks or history entries in one call.
-const MOST: usize = 100;
+const MAX_PER_CALL: usize = 100;
 /// Maximum number of holdings in one response.
 const HOLDINGS: usize = 1000;
 /// Maximum number of holdings in a proof of a whole account.
-const MOST_PROVEN: usize = 10_000;
+const MAX_PROVEN_HOLDINGS: usize = 10_000;
 /// Maximum number of account entries in one page of a paged proof.
 const PAGE_ENTRIES: usize = 4096;
 
@@ -112,7 +112,7 @@ fn unreadable(why: StateError) -> ErrorObjectOwned {
 
 impl Api {
     pub(crate) fn new(config: &RawConfig, key: PublicKey, handles: RpcHandles) -> Self {
-        let (name, subscribers) = (config.name.to_string(), Share::of_a_user());
+        let (name, subscribers) = (config.name.to_string(), Share::new_for_client());
         let (node, stalled_since) = (Arc::new(handles), Arc::default());
         Self { name, key, node, stalled_since, subscribers, telemetry: Arc::default(), unread: None }
     }
@@ -253,7 +253,7 @@ impl Api {
     }
 
     /// Runs slow or blocking work on the worker threads for clients.
-    async fn beside<T: Send + 'static>(
+    async fn run_blocking<T: Send + 'static>(
         &self,
         work: impl FnOnce(Self) -> RpcResult<T> + Send + 'static,
     ) -> RpcResult<T> {

@@ -17,11 +17,11 @@ use crate::workers::Share;
 
 /// Rate limit of one connection: the sustained rate in calls per second, and the burst size in calls.
 const RATE: u32 = 2_000;
-const AT_ONCE: u32 = 2_000;
+const BURST: u32 = 2_000;
 /// Memory budgets for requests in flight, in KiB: per connection, and for all connections. Each call counts
 /// as at least 1 KiB.
-const OF_ONE: usize = 32 << 10;
-const OF_ALL: usize = 256 << 10;
+const CONNECTION_BUDGET_KIB: usize = 32 << 10;
+const GLOBAL_BUDGET_KIB: usize = 256 << 10;
 /// Methods whose responses can be far larger than their requests. Few of them run concurrently.
 const LARGE: [&str; 8] = [
     "chain_history",
@@ -42,11 +42,11 @@ const SHORT: usize = 1 << 10;
 
 /// The memory budget for requests in flight, shared by all connections.
 #[derive(Clone)]
-pub(super) struct Room(Arc<Semaphore>);
+pub(super) struct RequestBudget(Arc<Semaphore>);
 
-impl Room {
+impl RequestBudget {
     pub(super) fn new() -> Self {
-        Self(Arc::new(Semaphore::new(OF_ALL)))
+        Self(Arc::new(Semaphore::new(GLOBAL_BUDGET_KIB)))
     }
 }
 
@@ -56,7 +56,7 @@ pub(super) struct Pace {
     /// When all calls so far would have been admitted at the sustained rate.
     busy_until: Arc<Mutex<Instant>>,
     own: Arc<Semaphore>,
-    all: Room,
+    all: RequestBudget,
     share: Share,
     calls: Arc<CountedCalls>,
     unread: Arc<Unread>,
@@ -71,9 +71,10 @@ pub(super) struct Paced<S> {
 }
 
 impl Pace {
-    pub(super) fn new(all: &Room, calls: Arc<CountedCalls>, unread: Arc<Unread>) -> Self {
-        let (busy_until, share) = (Arc::new(Mutex::new(Instant::now())), Share::of_a_user());
-        let [own, submitting] = [OF_ONE, SUBMITTING].map(|permits| Arc::new(Semaphore::new(permits)));
+    pub(super) fn new(all: &RequestBudget, calls: Arc<CountedCalls>, unread: Arc<Unread>) -> Self {
+        let (busy_until, share) = (Arc::new(Mutex::new(Instant::now())), Share::new_for_client());
+        let [own, submitting] =
+            [CONNECTION_BUDGET_KIB, SUBMITTING].map(|permits| Arc::new(Semaphore::new(permits)));
         Self { busy_until, own, all: all.clone(), share, calls, unread, submitting }
     }
 
@@ -85,7 +86,7 @@ impl Pace {
     fn book(&self, now: Instant) -> Instant {
         let mut busy_until = self.busy_until.lock().unwrap_or_else(PoisonError::into_inner);
         *busy_until = (*busy_until).max(now) + Duration::from_secs(1) / RATE;
-        *busy_until - Duration::from_secs(1) * AT_ONCE / RATE
+        *busy_until - Duration::from_secs(1) * BURST / RATE
     }
 }
 
@@ -160,8 +161,8 @@ mod tests {
     async fn calls_beyond_the_rate_wait_and_those_after_a_pause_do_not() {
         let calls = CountedCalls::new(&Metrics::default(), &Methods::new()).unwrap();
         let (pace, now) =
-            (Pace::new(&Room::new(), Arc::new(calls), Budget::new().connection()), Instant::now());
-        assert!((0..AT_ONCE).all(|_| pace.book(now) <= now));
+            (Pace::new(&RequestBudget::new(), Arc::new(calls), Budget::new().connection()), Instant::now());
+        assert!((0..BURST).all(|_| pace.book(now) <= now));
         for _ in 1..RATE / 10 {
             pace.book(now);
         }

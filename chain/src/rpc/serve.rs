@@ -26,7 +26,7 @@ use wmall_runtime::metrics::Metrics;
 use super::Api;
 use super::access::{Access, Operator};
 use super::counted::CountedCalls;
-use super::pace::{Pace, Room};
+use super::pace::{Pace, RequestBudget};
 use super::unread::{Budget, Metered};
 use crate::config::RpcConfig;
 use crate::error::RunError;
@@ -35,7 +35,7 @@ use crate::mempool::Source;
 pub(crate) const CONNECTIONS: usize = 256;
 /// Maximum size of a request body in bytes: enough for 100 transactions of the maximum size, in base64.
 const BODY: u32 = 10 << 20;
-const ANSWER: u32 = 64 << 20;
+const MAX_RESPONSE_BODY: u32 = 64 << 20;
 const SUBSCRIPTIONS: u32 = 16;
 const HANDSHAKE: Duration = Duration::from_secs(5);
 /// Maximum lifetime of a plain HTTP connection, which has no idle timeout. It is longer than any call.
@@ -56,7 +56,7 @@ struct Endpoint {
     api: Api,
     budget: Arc<Budget>,
     stop: StopHandle,
-    room: Room,
+    room: RequestBudget,
     calls: Arc<CountedCalls>,
 }
 
@@ -75,7 +75,8 @@ pub(crate) async fn serve(
     let methods: Methods = api.clone().into_rpc().into();
     let calls = Arc::new(CountedCalls::new(metrics, &methods)?);
     let budget = Arc::new(Budget::new());
-    let endpoint = Endpoint { access: access.map(Arc::new), api, budget, stop, room: Room::new(), calls };
+    let endpoint =
+        Endpoint { access: access.map(Arc::new), api, budget, stop, room: RequestBudget::new(), calls };
     tokio::spawn(async move {
         tokio::select! {
             () = accept(&listener, &endpoint) => {}
@@ -127,7 +128,7 @@ impl Endpoint {
         let config = ServerConfig::builder()
             .max_connections(CONNECTIONS as u32)
             .max_request_body_size(BODY)
-            .max_response_body_size(ANSWER)
+            .max_response_body_size(MAX_RESPONSE_BODY)
             .max_subscriptions_per_connection(SUBSCRIPTIONS)
             // Batch requests are unnecessary, because one call can submit 100 transactions.
             .set_batch_request_config(BatchRequestConfig::Disabled)

@@ -8,10 +8,10 @@ use serde::Serialize;
 use wmall_chain_api::{PlaceView, Subject};
 
 use super::unread::Unread;
-use super::{Api, MOST, unreadable};
+use super::{Api, MAX_PER_CALL, unreadable};
 
 /// A subscription ends if its client does not accept a message within this time.
-const SLOWEST: Duration = Duration::from_secs(10);
+const SUBSCRIBER_TIMEOUT: Duration = Duration::from_secs(10);
 /// The interval between attempts to fit a message into the client's budget.
 const RETRY: Duration = Duration::from_millis(100);
 /// The JSON-RPC envelope of a notification, without the method, the subscription id and the result.
@@ -38,7 +38,11 @@ impl Api {
             }
             sink.send(SubscriptionMessage::from(result)).await.ok()
         };
-        Ok(tokio::time::timeout(SLOWEST, sent).await.ok().flatten().ok_or_else(|| too_slow(height))?)
+        Ok(tokio::time::timeout(SUBSCRIBER_TIMEOUT, sent)
+            .await
+            .ok()
+            .flatten()
+            .ok_or_else(|| too_slow(height))?)
     }
 
     pub(super) async fn stream_history(
@@ -67,7 +71,7 @@ impl Api {
                     Some(unread) => Some(unread.turn_to_build().await),
                     None => None,
                 };
-                let page = index.clone().history(&self.node.reader, (of.clone(), next), MOST);
+                let page = index.clone().history(&self.node.reader, (of.clone(), next), MAX_PER_CALL);
                 let page = self.subscribers.cover(page).await?;
                 drop(building);
                 // The page stays in memory until its last entry is sent.
@@ -78,7 +82,7 @@ impl Api {
                     self.notify(&sink, entry, entry.place.height).await?;
                 }
                 next = page.next;
-                if page.entries.len() < MOST {
+                if page.entries.len() < MAX_PER_CALL {
                     break;
                 }
             }

@@ -130,7 +130,7 @@ impl Table {
         self.in_memory += stored.bytes_in_memory();
     }
 
-    fn has_stored(&mut self, newest: u64) {
+    fn finish_write(&mut self, newest: u64) {
         if let Some(count) = self.storing.get_mut(&newest) {
             *count -= 1;
             if *count == 0 {
@@ -191,7 +191,7 @@ impl BatchLog {
                 }
                 Err(error) => tracing::error!(%error, "cannot decode a batch that was already verified"),
             });
-            lock(&table).has_stored(newest);
+            lock(&table).finish_write(newest);
             done(outcome);
         });
     }
@@ -262,7 +262,7 @@ impl BatchLog {
     }
 
     /// Returns the digests of the open batches: those with a transaction that may still take effect.
-    pub(crate) fn open_ones(&self) -> Vec<Digest> {
+    pub(crate) fn open_digests(&self) -> Vec<Digest> {
         lock(&self.table)
             .stored
             .iter()
@@ -274,7 +274,7 @@ impl BatchLog {
     /// Searches the open batches for a transaction.
     pub(crate) fn find_open(&self, id: &TransactionId) -> Option<Unsigned> {
         let prefix = |id: &TransactionId| id.0.first_chunk().map_or(0, |bytes| u64::from_le_bytes(*bytes));
-        self.open_ones().into_iter().find_map(|digest| {
+        self.open_digests().into_iter().find_map(|digest| {
             let prefixes = self.stored(&digest)?.id_prefixes.or_else(|| {
                 let held = self.get(&digest)?;
                 let prefixes: Arc<[u64]> =
@@ -326,7 +326,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn open_batches_beyond_the_bound_are_on_disk_alone() {
+    fn open_batches_beyond_the_memory_limit_are_not_cached() {
         let (chain, key) = (ChainId(Digest([3; 32])), KeyFile::generate().unwrap());
         let log = BatchLog::open(Arc::new(SimDisk::new()), &chain).unwrap();
         let add = |nonce| {
@@ -341,7 +341,7 @@ mod tests {
         };
         let is_in_memory = |digest| log.message_in_memory(&digest).is_some();
         let all = [0, 1, 2, 3, 4].map(add);
-        assert_eq!((all.map(is_in_memory), log.open_ones().len()), ([true, true, true, true, false], 5));
+        assert_eq!((all.map(is_in_memory), log.open_digests().len()), ([true, true, true, true, false], 5));
         assert_eq!(log.get(&all[4]).unwrap().transactions[0].unsigned.nonce, 4);
         let (first, second) = (log.message(&all[4]).unwrap(), log.message_in_memory(&all[4]).unwrap());
         assert_eq!(first.as_ptr(), second.as_ptr(), "two peers share one copy");
@@ -353,7 +353,7 @@ mod tests {
     }
 
     #[test]
-    fn a_batch_that_is_used_up_is_on_disk_alone() {
+    fn closed_batch_is_not_cached_but_stays_readable() {
         let (disk, chain, key) = (SimDisk::new(), ChainId(Digest([3; 32])), KeyFile::generate().unwrap());
         let body = UserRecord { topic: "t".into(), data: vec![7; 1000] }.body();
         let transaction = key.sign(Unsigned::new(&chain, key.account(), 0, 1000, body));
@@ -364,20 +364,20 @@ mod tests {
         let (sender, stored) = std::sync::mpsc::channel();
         log.store(digest, batch.clone(), move |written| sender.send(written.is_ok()).unwrap());
         assert!(stored.recv().unwrap());
-        assert_eq!(log.open_ones().len(), 1);
+        assert_eq!(log.open_digests().len(), 1);
         log.unload(&[digest]);
-        assert!(log.open_ones().is_empty());
+        assert!(log.open_digests().is_empty());
         let is_whole = |log: &BatchLog| {
             let held = log.get(&digest).unwrap();
             held.batch == batch && held.transactions == [transaction.clone()]
         };
-        assert!(is_whole(&log) && log.open_ones().is_empty(), "whoever reads it keeps nothing in memory");
+        assert!(is_whole(&log) && log.open_digests().is_empty(), "whoever reads it keeps nothing in memory");
         drop(log);
         let log = BatchLog::open(Arc::new(disk), &chain).unwrap();
-        assert_eq!((log.all(), log.open_ones().len()), (vec![digest], 0));
+        assert_eq!((log.all(), log.open_digests().len()), (vec![digest], 0));
         assert!(is_whole(&log));
         log.load(&digest, log.get(&digest).unwrap());
-        assert_eq!(log.open_ones().len(), 1);
+        assert_eq!(log.open_digests().len(), 1);
         log.remove(&[digest]);
         assert!(!log.has(&digest) && log.get(&digest).is_none());
     }

@@ -35,11 +35,11 @@ const PLACES: u8 = b'b';
 const SUBTREES: u8 = b's';
 const REPLAY_FROM: &[u8] = b"r";
 /// Index key that is set once the index has the history that precedes the journal.
-const WHOLE: &[u8] = b"w";
+const HISTORY_LOADED: &[u8] = b"w";
 /// Name of the file that records the height of the first retained block.
 const FIRST: &str = "first-block";
 /// Maximum number of index keys in one scan or write.
-const AT_ONCE: usize = 10_000;
+const KEYS_PER_BATCH: usize = 10_000;
 
 /// Location of a block in the journal, with the block's hash.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
@@ -103,7 +103,7 @@ fn learn(index: &dyn Store, leaves: impl Iterator<Item = Digest>) -> Result<(), 
         builder.push(leaf, |id, root| {
             changes.insert(subtree_key(id), Some(root.0.to_vec()));
         });
-        if changes.len() >= AT_ONCE {
+        if changes.len() >= KEYS_PER_BATCH {
             index.apply(&std::mem::take(&mut changes))?;
         }
     }
@@ -176,10 +176,10 @@ impl BlockLog {
             None => LsmStore::create_anew(&view)?,
         };
         let index: Box<dyn Store> = Box::new(Buffered::new(store));
-        if index.get(WHOLE)?.is_none() {
+        if index.get(HISTORY_LOADED)?.is_none() {
             index.clear()?;
             history().map_or(Ok(()), |leaves| learn(&*index, leaves))?;
-            index.apply(&Changes::from([(WHOLE.to_vec(), Some(Vec::new()))]))?;
+            index.apply(&Changes::from([(HISTORY_LOADED.to_vec(), Some(Vec::new()))]))?;
             index.flush();
         }
         // The chain id is leaf 0 of the history tree.
@@ -209,7 +209,7 @@ impl BlockLog {
     /// block.
     ///
     /// Drops all older blocks, because the log must not have gaps.
-    pub(crate) fn begin_behind(
+    pub(crate) fn restart_after(
         &self,
         last: Sequence,
         leaves: impl Iterator<Item = Digest>,
@@ -229,7 +229,7 @@ impl BlockLog {
         noted.map_err(|e| RunError::Folders(format!("{}/{FIRST}: {e}", self.directory.display())))?;
         self.first.store(first.0, Ordering::Relaxed);
         loop {
-            let page = self.index.scan(&[PLACES], None, AT_ONCE)?.into_iter().map(|(key, _)| key);
+            let page = self.index.scan(&[PLACES], None, KEYS_PER_BATCH)?.into_iter().map(|(key, _)| key);
             let gone = page.take_while(|key| height_of(key).is_some_and(|height| height < first));
             let gone: Changes = gone.map(|key| (key, None)).collect();
             if gone.is_empty() {
@@ -247,7 +247,8 @@ impl BlockLog {
     ) -> std::io::Result<()> {
         let (mut after, mut left) = (None, last.0 + 1);
         while left > 0 {
-            let page = self.index.scan(&[SUBTREES, 0], after.as_deref(), left.min(AT_ONCE as u64) as usize);
+            let page =
+                self.index.scan(&[SUBTREES, 0], after.as_deref(), left.min(KEYS_PER_BATCH as u64) as usize);
             let page = page.map_err(std::io::Error::other)?;
             after = page.last().map(|(key, _)| key.clone());
             for (_, leaf) in &page {
@@ -428,7 +429,7 @@ mod tests {
     }
 
     #[test]
-    fn blocks_behind_one_that_found_no_room_come_again_after_a_restart() {
+    fn blocks_after_a_failed_write_are_appended_again_after_a_restart() {
         let (directory, chain) = (tempfile::tempdir().unwrap(), ChainId(Digest([7; 32])));
         let disk = SimDisk::new();
         let open = || {

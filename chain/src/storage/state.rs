@@ -24,11 +24,11 @@ const PAGES: u8 = b'p';
 const HEAD: &[u8] = b"H";
 /// Key of the head in older releases, which cannot read pages with shortcuts. It is deleted when the head is
 /// written, so those releases find no head and rebuild the state.
-const FORMER_HEAD: &[u8] = b"h";
+const LEGACY_HEAD: &[u8] = b"h";
 const STABLE: &[u8] = b"c";
 const EPOCHS: u8 = b'e';
 /// Number of previous stable checkpoints that are kept in memory.
-const FORMER: usize = 64;
+const PREVIOUS_CHECKPOINTS_KEPT: usize = 64;
 
 /// The last block applied to a state.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -78,7 +78,7 @@ fn epoch_key(epoch: Epoch) -> Vec<u8> {
 
 fn set_head(changes: &mut Changes, head: &Head) {
     changes.insert(HEAD.to_vec(), Some(encode(head)));
-    changes.insert(FORMER_HEAD.to_vec(), None);
+    changes.insert(LEGACY_HEAD.to_vec(), None);
 }
 
 /// The pages in the state database, without the in-memory layers: the state of the stable checkpoint.
@@ -139,7 +139,7 @@ impl LedgerState {
     ) -> Result<Self, RunError> {
         let read = |key: &[u8]| store.get(key);
         let damaged = |e: wmall_ledger::Malformed| StateError(e.to_string());
-        if let Some(head) = read(HEAD)?.map_or_else(|| read(FORMER_HEAD), |head| Ok(Some(head)))? {
+        if let Some(head) = read(HEAD)?.map_or_else(|| read(LEGACY_HEAD), |head| Ok(Some(head)))? {
             let head = decode(&head).map_err(damaged)?;
             let stable = read(STABLE)?.map(|bytes| decode(&bytes)).transpose().map_err(damaged)?;
             return Ok(Self::new(store, head, stable));
@@ -325,7 +325,7 @@ impl LedgerState {
         changes.insert(STABLE.to_vec(), Some(bytes));
         self.store.apply_owned(changes)?;
         self.former.extend(self.stable.replace(certified).map(|before| before.checkpoint));
-        let too_many = self.former.len().saturating_sub(FORMER);
+        let too_many = self.former.len().saturating_sub(PREVIOUS_CHECKPOINTS_KEPT);
         self.former.drain(..too_many);
         Ok(())
     }
@@ -381,7 +381,7 @@ impl LedgerState {
 
     /// Adds a leaf that no block wrote, to simulate memory corruption.
     #[cfg(test)]
-    pub(crate) fn spoil(&mut self) {
+    pub(crate) fn corrupt(&mut self) {
         self.recent.insert([7; 32], Some(vec![7]));
     }
 

@@ -195,7 +195,7 @@ mod tests {
 
     /// A compacted log replays to the same state, even if the power fails during or after compaction.
     #[test]
-    fn a_compacted_log_leads_to_the_same_memory() {
+    fn compacted_log_replays_to_the_same_state() {
         let keys = (0..4).map(|_| KeyFile::generate().unwrap().public()).collect();
         let set = ValidatorSet::new(Epoch(0), keys).unwrap();
         let mut disk = SimDisk::new();

@@ -23,21 +23,21 @@ use super::peers::fetch_from_any;
 use super::progress::Progress;
 use super::verifier::{ProvenBlock, TrustedCheckpoint};
 use crate::archive::buckets::Buckets;
-use crate::archive::candidates::{MOST_NEWEST, NameSet, Placed};
+use crate::archive::candidates::{MAX_CANDIDATES, NameSet, StoredFile};
 use crate::archive::error::ArchiveError;
 use crate::archive::proofs::{follow, read_proof};
 use crate::storage::ledger::Ledger;
 use crate::storage::snapshots::{Fetching, LocalSnapshot, NextFile};
 
 /// Lag, in blocks, from which the archive is used. A peer can deliver a smaller gap in about one response.
-const FAR: u64 = 256;
+const MIN_ARCHIVE_LAG: u64 = 256;
 /// How long the archive is not used for catch-up after a failure.
-const AWAY: Duration = Duration::from_secs(60);
-/// Time limits for finding the certificate of one checkpoint (`PROVING`), and for finding a valid snapshot or
-/// checkpoint among the candidates (`CHOOSING`). A hostile validator may have added any number of invalid
+const ARCHIVE_BACKOFF: Duration = Duration::from_secs(60);
+/// Time limits for finding the certificate of one checkpoint (`CERTIFICATE_SEARCH_TIMEOUT`), and for finding a valid snapshot or
+/// checkpoint among the candidates (`CANDIDATE_SEARCH_TIMEOUT`). A hostile validator may have added any number of invalid
 /// files.
-const PROVING: Duration = Duration::from_secs(60);
-const CHOOSING: Duration = Duration::from_secs(600);
+const CERTIFICATE_SEARCH_TIMEOUT: Duration = Duration::from_secs(60);
+const CANDIDATE_SEARCH_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// How far ahead a checkpoint must be for blocks to be fetched from the archive.
 #[derive(Debug, Clone, Copy)]
@@ -95,7 +95,7 @@ impl Recovery {
         // When adopting the history that was found in the archive at start, use the archive for any gap.
         let is_adopting = syncer.consensus.adopting().is_some();
         let least = match least {
-            Distance::Far if !is_adopting => self.rule.blocks.min(FAR),
+            Distance::Far if !is_adopting => self.rule.blocks.min(MIN_ARCHIVE_LAG),
             _ => 1,
         };
         if wanted.0.saturating_sub(head().0) < least {
@@ -112,8 +112,8 @@ impl Recovery {
         if let Err(error) = self.restore(&buckets, &mut known, wanted, syncer).await {
             tracing::warn!(%error, "cannot restore a snapshot from the archive; replaying blocks instead");
         }
-        let advanced = self.take_segments(&buckets, &mut known, wanted, syncer).await;
-        known.asked_from = advanced.is_err().then(|| Instant::now() + AWAY);
+        let advanced = self.replay_segments(&buckets, &mut known, wanted, syncer).await;
+        known.asked_from = advanced.is_err().then(|| Instant::now() + ARCHIVE_BACKOFF);
         self.tidy();
         buckets.close().await;
         advanced
@@ -164,14 +164,14 @@ impl Recovery {
         let mut heights = BTreeSet::new();
         for kind in [Kind::Segment, Kind::Tail] {
             let files = buckets.between(kind, next, Sequence(u64::MAX))?;
-            let note = |Placed { name, .. }: Placed| {
+            let note = |StoredFile { name, .. }: StoredFile| {
                 if !invalid.has(&name) {
                     heights.insert(name.last);
                 }
             };
             files.each(note).await?;
         }
-        let until = Instant::now() + CHOOSING;
+        let until = Instant::now() + CANDIDATE_SEARCH_TIMEOUT;
         for height in heights.into_iter().rev().take_while(|_| Instant::now() < until) {
             if let Ok((found, ..)) = self.checkpoint_at(height, buckets).await
                 && found.checkpoint.epoch == epoch
@@ -193,8 +193,8 @@ impl Recovery {
     ) -> Result<bool, ArchiveError> {
         let _frame = Frame::enter("restoring a snapshot");
         let _one = syncer.restoring.lock().await;
-        let least = syncer.ledger.snapshots.first_of_use(syncer.ledger.state().head().sequence);
-        let until = Instant::now() + CHOOSING;
+        let least = syncer.ledger.snapshots.min_useful_height(syncer.ledger.state().head().sequence);
+        let until = Instant::now() + CANDIDATE_SEARCH_TIMEOUT;
         loop {
             let (known_invalid, fits) = (known.invalid.len(), |name: &ArchiveName| !known.invalid.has(name));
             let found = buckets.between(Kind::Snapshot, least, wanted)?.newest(fits).await?;
@@ -202,7 +202,7 @@ impl Recovery {
                 return Ok(true);
             }
             // If the list was full and had invalid files, list again to reach the older snapshots.
-            let has_more = found.len() >= MOST_NEWEST && known.invalid.len() > known_invalid;
+            let has_more = found.len() >= MAX_CANDIDATES && known.invalid.len() > known_invalid;
             if !has_more || Instant::now() > until {
                 return Ok(false);
             }
@@ -213,7 +213,7 @@ impl Recovery {
     /// deadline `until` passes.
     async fn restore_one_of(
         &self,
-        found: &[Placed],
+        found: &[StoredFile],
         until: Instant,
         (buckets, known): (&Buckets, &mut ArchiveMemory),
         syncer: &Syncer,
@@ -233,7 +233,7 @@ impl Recovery {
                 // Whatever is wrong with this snapshot, an older one may be intact.
                 Err(error) => {
                     tracing::warn!(%name, %error, "skipping an unusable snapshot in the archive");
-                    if error.is_for_good() {
+                    if error.is_permanent() {
                         known.invalid.add(*name);
                     }
                 }
@@ -252,7 +252,7 @@ impl Recovery {
         let (checkpoint, ends, client) = self.checkpoint_at(name.last, buckets).await?;
         let offered = LocalSnapshot { index, checkpoint, ends };
         // A full local disk must not mark the snapshot as invalid.
-        let judged = |why| match syncer.ledger.snapshots.check_room() {
+        let judged = |why| match syncer.ledger.snapshots.check_can_write() {
             Ok(()) => ArchiveError::NotProven(why),
             Err(full) => ArchiveError::Io(full),
         };
@@ -261,7 +261,7 @@ impl Recovery {
         while let Some(next) = fetching.next() {
             syncer.status.record_fetching(fetching.progress());
             if let Err(error) = fetch_next(name, buckets, (&next, &mut fetching)).await {
-                syncer.ledger.snapshots.check_room()?;
+                syncer.ledger.snapshots.check_can_write()?;
                 // Fetch a lost file from a peer instead of abandoning the whole snapshot.
                 let other = fetch_from_any(&syncer.peers, (&next, &mut fetching)).await;
                 other.map_err(|_| error)?;
@@ -280,8 +280,9 @@ impl Recovery {
         height: Sequence,
         buckets: &Buckets,
     ) -> Result<ProvenCheckpoint, ArchiveError> {
-        let found = tokio::time::timeout(PROVING, self.find_checkpoint(height, buckets)).await;
-        found.unwrap_or(Err(ArchiveError::Late(PROVING)))
+        let found =
+            tokio::time::timeout(CERTIFICATE_SEARCH_TIMEOUT, self.find_checkpoint(height, buckets)).await;
+        found.unwrap_or(Err(ArchiveError::Late(CERTIFICATE_SEARCH_TIMEOUT)))
     }
 
     async fn find_checkpoint(
@@ -296,7 +297,7 @@ impl Recovery {
             match self.checkpoint_in(&placed.name, buckets).await {
                 Ok(Some(found)) => return Ok(found),
                 Ok(None) => {}
-                Err(error) if error.is_for_good() => buckets.report(placed),
+                Err(error) if error.is_permanent() => buckets.report(placed),
                 // This error may be transient, so report it rather than a missing certificate.
                 Err(error) => failed = error,
             }
@@ -335,7 +336,7 @@ impl Recovery {
             // checkpoint.
             match self.prove_by(&placed.name, header, buckets, &mut client.clone()).await {
                 Ok(proven) => return Ok(proven),
-                Err(error) if error.is_for_good() => last = error,
+                Err(error) if error.is_permanent() => last = error,
                 Err(error) => failed = Some(error),
             }
         }

@@ -23,10 +23,10 @@ const ROUNDS: usize = 20;
 const PAUSE: Duration = Duration::from_millis(250);
 /// How long to wait for the first peer to connect. Peers reject a restarted validator while the connections
 /// of its previous process linger.
-const FIRST_PEERS: Duration = Duration::from_secs(10);
+const FIRST_PEER_TIMEOUT: Duration = Duration::from_secs(10);
 /// Minimum transfer rate of a peer, in bytes per second. A slower peer is abandoned once it has been waited
 /// on for `PATIENCE`.
-const LEAST_PACE: u64 = 128 << 10;
+const MIN_BYTES_PER_SECOND: u64 = 128 << 10;
 const PATIENCE: Duration = Duration::from_secs(30);
 
 /// Measures a peer's transfer rate: the bytes received and the time spent waiting for them.
@@ -42,7 +42,7 @@ impl Pace {
     }
 
     fn is_slow(&self) -> bool {
-        self.waited > PATIENCE && self.bytes / LEAST_PACE < self.waited.as_secs()
+        self.waited > PATIENCE && self.bytes / MIN_BYTES_PER_SECOND < self.waited.as_secs()
     }
 }
 
@@ -121,14 +121,14 @@ async fn fetch_next(
     fetching.written().await
 }
 
-/// Downloads the next file of a snapshot from the first peer that has it. Waits up to [`FIRST_PEERS`] if no
+/// Downloads the next file of a snapshot from the first peer that has it. Waits up to [`FIRST_PEER_TIMEOUT`] if no
 /// peer is connected yet.
 pub(crate) async fn fetch_from_any(
     peers: &Peers,
     (next, fetching): (&NextFile, &mut Fetching),
 ) -> Result<(), String> {
     let begun = Instant::now();
-    while peers.connected().is_empty() && begun.elapsed() < FIRST_PEERS {
+    while peers.connected().is_empty() && begun.elapsed() < FIRST_PEER_TIMEOUT {
         tokio::time::sleep(PAUSE).await;
     }
     let mut last = String::from("no peer is connected");
@@ -155,7 +155,7 @@ async fn restore_from(peer: &PublicKey, syncer: &Syncer) -> Result<(), String> {
     let snapshots = ledger.snapshots.clone();
     let Response::Snapshot(offered) = peers.ask(peer, &Request::Snapshot).await? else { return Ok(()) };
     let sequence = offered.index.sequence;
-    if sequence < snapshots.first_of_use(ledger.state().head().sequence) {
+    if sequence < snapshots.min_useful_height(ledger.state().head().sequence) {
         return Ok(());
     }
     let mut fetching = Fetching::begin(snapshots.clone(), *offered, ledger.client.clone()).await?;

@@ -25,11 +25,11 @@ use crate::fault_point::FaultPoint;
 use crate::storage::ledger::Ledger;
 
 /// Approximate size of the run of blocks that is passed to the executor in one call, in bytes.
-const AT_ONCE: usize = 8 << 20;
+const REPLAY_BATCH_BYTES: usize = 8 << 20;
 /// Timeout for downloading one segment, and separately for executing it.
-const ONE_SEGMENT: Duration = Duration::from_secs(600);
+const SEGMENT_TIMEOUT: Duration = Duration::from_secs(600);
 /// Number of invalid segments after which catch-up falls back to peers.
-const MOST_FAILURES: usize = 3;
+const MAX_INVALID_SEGMENTS: usize = 3;
 /// File extension of downloaded segments that await execution.
 const FETCHED: &str = "fetched";
 
@@ -43,7 +43,7 @@ struct Fetched {
 impl Recovery {
     /// Downloads and executes segments and tails until the state reaches `wanted` or the archive has no next
     /// file.
-    pub(super) async fn take_segments(
+    pub(super) async fn replay_segments(
         &self,
         buckets: &Buckets,
         known: &mut ArchiveMemory,
@@ -54,7 +54,7 @@ impl Recovery {
         let ArchiveMemory { client, invalid, .. } = known;
         loop {
             let height = syncer.ledger.state().head().sequence;
-            if height >= wanted || failures == MOST_FAILURES {
+            if height >= wanted || failures == MAX_INVALID_SEGMENTS {
                 return Ok(());
             }
             let (name, fetched) = match ahead.take() {
@@ -67,7 +67,7 @@ impl Recovery {
             let taken = match fetched {
                 Ok(fetched) => {
                     let executing = self.execute((fetched, wanted), buckets, client, syncer);
-                    let executing = tokio::time::timeout(ONE_SEGMENT, executing);
+                    let executing = tokio::time::timeout(SEGMENT_TIMEOUT, executing);
                     let fetching =
                         self.fetch_next(buckets, invalid, (name.last.next(), wanted), &syncer.ledger);
                     tokio::pin!(executing, fetching);
@@ -80,7 +80,7 @@ impl Recovery {
                         (Ok(Ok(())), None) => fetching.await,
                         (_, next) => next.flatten(),
                     };
-                    executed.unwrap_or(Err(ArchiveError::Late(ONE_SEGMENT)))
+                    executed.unwrap_or(Err(ArchiveError::Late(SEGMENT_TIMEOUT)))
                 }
                 Err(error) => Err(error),
             };
@@ -97,7 +97,7 @@ impl Recovery {
                 Err(error) => {
                     // The prefetched segment may no longer start at the right block.
                     ahead = None;
-                    invalid.pass_over(&name, error)?;
+                    invalid.skip_if_invalid(&name, error)?;
                     failures += 1;
                 }
             }
@@ -153,8 +153,8 @@ impl Recovery {
         buckets: &Buckets,
         ledger: &Ledger,
     ) -> Result<Fetched, ArchiveError> {
-        let fetched = tokio::time::timeout(ONE_SEGMENT, self.fetch_in_time(name, buckets, ledger)).await;
-        fetched.unwrap_or(Err(ArchiveError::Late(ONE_SEGMENT)))
+        let fetched = tokio::time::timeout(SEGMENT_TIMEOUT, self.fetch_in_time(name, buckets, ledger)).await;
+        fetched.unwrap_or(Err(ArchiveError::Late(SEGMENT_TIMEOUT)))
     }
 
     async fn fetch_in_time(
@@ -232,7 +232,7 @@ fn next_blocks<R: Read>(
     ledger: &Ledger,
 ) -> Result<Vec<StoredBlock>, ArchiveError> {
     let (mut blocks, mut bytes) = (Vec::new(), 0);
-    while bytes < AT_ONCE
+    while bytes < REPLAY_BATCH_BYTES
         && let Some(block) = reader.next_block()?
     {
         if wanted.contains(&block.header.sequence) {

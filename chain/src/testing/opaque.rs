@@ -23,7 +23,7 @@ use crate::node::start::real_disks;
 pub const OPAQUE_AT_ONCE: usize = 126;
 const OPAQUE_BYTES: usize = 512;
 /// Number of envelopes that fill a batch. They are submitted together.
-const OF_A_BATCH: usize = 4;
+const ENVELOPES_PER_BATCH: usize = 4;
 
 /// Runs a validator until it fails, keeping up to `under_way` envelopes in flight. The limit is raised to one
 /// batch if it is lower.
@@ -34,7 +34,7 @@ pub async fn run_with_opaque_load(config: Config, under_way: usize, ordered: fn(
     let running = run_on(config, disks, Shutdown::new(), inside);
     let loading = tokio::spawn(async move {
         let parts = parts.await?.upgrade().ok_or("the validator has stopped")?;
-        load(&parts, under_way.max(OF_A_BATCH), ordered).await
+        load(&parts, under_way.max(ENVELOPES_PER_BATCH), ordered).await
     });
     tokio::select! {
         ended = running => Ok(ended?),
@@ -45,9 +45,9 @@ pub async fn run_with_opaque_load(config: Config, under_way: usize, ordered: fn(
 async fn load(parts: &Parts, under_way: usize, ordered: fn(Duration)) -> Outcome<()> {
     let (mut heights, mut open) = (parts.ledger.subscribe(), VecDeque::new());
     loop {
-        while open.len() + OF_A_BATCH <= under_way {
+        while open.len() + ENVELOPES_PER_BATCH <= under_way {
             let since = Instant::now();
-            let envelopes = (0..OF_A_BATCH).map(|_| envelope(parts)).collect::<Outcome<Vec<_>>>()?;
+            let envelopes = (0..ENVELOPES_PER_BATCH).map(|_| envelope(parts)).collect::<Outcome<Vec<_>>>()?;
             for answer in parts.mempool.submit(&envelopes, &Source::default()) {
                 match (answer.id, answer.refused) {
                     (Some(id), None) => open.push_back((since, TransactionId(id.0))),

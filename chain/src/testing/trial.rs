@@ -17,7 +17,7 @@ use crate::storage::snapshots::{Snapshots, take};
 use crate::storage::state::LedgerState;
 
 /// Number of leaves that are added in one write.
-const AT_ONCE: usize = 100_000;
+const LEAVES_PER_WRITE: usize = 100_000;
 
 /// The state of a chain with a single block, for taking and restoring a snapshot.
 pub struct SnapshotTrial {
@@ -38,7 +38,7 @@ impl SnapshotTrial {
         let mut leaves = leaves.peekable();
         let mut state = LedgerState::open(store, &genesis, |new| {
             while leaves.peek().is_some() {
-                new.add(leaves.by_ref().take(AT_ONCE).collect())?;
+                new.add(leaves.by_ref().take(LEAVES_PER_WRITE).collect())?;
             }
             Ok(())
         })?;
@@ -59,7 +59,7 @@ impl SnapshotTrial {
         let (epoch, sequence) = (header.epoch, header.sequence);
         let vote = Vote { epoch, kind: VoteKind::Checkpoint, view: View(0), sequence, digest };
         state.make_stable(&Certificate { vote, signers: Vec::new(), signatures: Vec::new() })?;
-        blocks.begin_behind(sequence, [before.hash, header.hash()].iter().map(leaf))?;
+        blocks.restart_after(sequence, [before.hash, header.hash()].iter().map(leaf))?;
         Ok(Self { genesis, state, blocks, snapshots })
     }
 

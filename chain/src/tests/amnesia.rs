@@ -65,7 +65,7 @@ async fn a_validator_with_a_damaged_log_of_votes_rejoins() {
 }
 
 #[test]
-fn a_log_of_votes_that_was_brought_from_elsewhere_is_as_good_as_none() {
+fn foreign_or_copied_vote_log_is_treated_as_lost() {
     let chain = Chain::new(4);
     let has_forgotten = |i: usize| {
         let key = KeyFile::load(&chain.configs[i].raw.key).unwrap();

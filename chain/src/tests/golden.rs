@@ -91,7 +91,7 @@ fn make_stable(opened: &mut Opened, sequence: Sequence, digest: Digest) -> Resul
 }
 
 #[test]
-fn a_validator_comes_to_the_golden_chains_last_checkpoint_and_again_without_its_views() {
+fn golden_chain_reaches_its_last_checkpoint_also_after_rebuilding_the_databases() {
     let (golden, disk, mut executed) = (Golden::new(), SimDisk::new(), Vec::new());
     let mut opened = golden.open(&disk).unwrap();
     golden.run(&mut opened, 200, &mut executed).unwrap();

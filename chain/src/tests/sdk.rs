@@ -65,7 +65,7 @@ async fn lagging(validator: SocketAddr, questions: u32) -> (SocketAddr, ServerHa
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_transaction_gets_past_validators_that_stall_and_is_never_said_to_have_failed() {
+async fn send_bypasses_stalled_validators_and_never_reports_a_false_failure() {
     let mut chain = Chain::new(4);
     (0..4).for_each(|i| chain.start(i));
     let status = chain.wait(0, "it votes", |s| s.state == "active").await;
@@ -96,7 +96,7 @@ async fn a_transaction_gets_past_validators_that_stall_and_is_never_said_to_have
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_history_comes_from_an_index_that_has_all_of_it_and_a_short_one_does_for_a_file() {
+async fn history_uses_a_complete_index_and_ingest_works_with_a_short_one() {
     let mut chain = Chain::new(4);
     for (config, blocks) in chain.configs.iter_mut().zip([0, 25]) {
         config.raw.rpc.as_mut().unwrap().index_blocks = blocks;

@@ -56,7 +56,7 @@ fn a_lane_waits_for_a_nonce_that_is_free_again() {
     let mut pool = Pool::new(10);
     (0..3).for_each(|nonce| add(&mut pool, transaction(1, nonce), 0).unwrap());
     assert_eq!(taken(&mut pool, 1 << 20), [(1, 0), (1, 1), (1, 2)]);
-    pool.fall_back(&(AccountId([1; 32]), 0), 0, 0);
+    pool.rewind_lane(&(AccountId([1; 32]), 0), 0, 0);
     (1..3).for_each(|nonce| pool.put_back(transaction(1, nonce)));
     assert!(!pool.has_ready() && pool.len() == 2);
     add(&mut pool, transaction(1, 0), 0).unwrap();
@@ -64,7 +64,7 @@ fn a_lane_waits_for_a_nonce_that_is_free_again() {
 }
 
 #[test]
-fn what_is_over_makes_room_and_its_lane_begins_again() {
+fn expiry_frees_capacity_and_rewinds_the_lane() {
     let mut pool = Pool::new(3);
     add(&mut pool, transaction(1, 0), 0).unwrap();
     assert_eq!(taken(&mut pool, 1 << 20), [(1, 0)]);
@@ -80,7 +80,7 @@ fn what_is_over_makes_room_and_its_lane_begins_again() {
 }
 
 #[test]
-fn a_batch_and_the_pool_have_room_for_so_many() {
+fn pool_and_batch_respect_their_limits() {
     let mut pool = Pool::new(4);
     for sender in 0..4 {
         add(&mut pool, transaction(sender, 0), 0).unwrap();
@@ -117,7 +117,7 @@ fn a_transaction_that_can_be_executed_takes_the_place_of_one_that_waits_for_othe
 }
 
 #[test]
-fn those_with_one_token_have_half_of_the_pool() {
+fn one_token_may_use_half_of_the_pool() {
     let mut pool = Pool::new(4);
     let (shop, wallet) = (Source(Some("shop".into())), Source(Some("wallet".into())));
     (0..2).for_each(|sender| drop(pool.add(transaction(sender, 0), 0, &shop).unwrap()));
@@ -133,7 +133,7 @@ fn long_transactions_of_one_token_leave_room_for_others_and_for_duties() {
     let mut pool = Pool::new(50_000);
     let long = |sender| {
         let mut transaction = transaction(sender, 0);
-        transaction.unsigned.body.payload = vec![0; MOST_BYTES / 4 - 1000];
+        transaction.unsigned.body.payload = vec![0; MAX_POOL_BYTES / 4 - 1000];
         transaction
     };
     let shop = Source(Some("shop".into()));
@@ -154,16 +154,16 @@ fn a_transaction_keeps_its_place_while_the_one_before_it_is_under_way() {
         assert_eq!(taken(&mut pool, 1 << 20), [(1, nonce)]);
     }
     pool.advance(&lane, 1);
-    pool.fall_back(&lane, 2, 1);
+    pool.rewind_lane(&lane, 2, 1);
     pool.put_back(transaction(1, 2));
     assert_eq!(add(&mut pool, transaction(2, 0), 0), Err(Refused::Full));
     // The preceding transaction could not pay, which does leave a gap.
-    pool.fall_back(&lane, 1, 1);
+    pool.rewind_lane(&lane, 1, 1);
     assert_eq!(add(&mut pool, transaction(2, 0), 0), Ok(()));
 }
 
 #[test]
-fn a_transaction_that_another_validator_has_lost_keeps_no_place_for_later_ones() {
+fn transactions_after_a_lost_relayed_one_can_be_evicted() {
     let (mut pool, lane) = (Pool::new(1), (AccountId([1; 32]), 0));
     for nonce in 0..2 {
         add(&mut pool, transaction(1, nonce), 0).unwrap();

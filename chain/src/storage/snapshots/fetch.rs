@@ -39,7 +39,7 @@ pub(crate) struct NextFile {
 }
 
 /// Runs file I/O, verification or hashing on a blocking thread.
-async fn beside<T: Send + 'static>(
+async fn run_blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, String> + Send + 'static,
 ) -> Result<T, String> {
     tokio::task::spawn_blocking(work).await.map_err(|e| e.to_string())?
@@ -53,7 +53,7 @@ impl Fetching {
         offered: LocalSnapshot,
         client: LightClient,
     ) -> Result<Self, String> {
-        beside(move || {
+        run_blocking(move || {
             offered.check(client)?;
             let _open = snapshots.begin();
             let is_missing = |(number, file): &(usize, FileId)| {
@@ -85,7 +85,7 @@ impl Fetching {
     pub(crate) async fn written(&mut self) -> Result<(), String> {
         let (Some(next), Some(number)) = (self.next(), self.missing.last().copied()) else { return Ok(()) };
         let (snapshots, snapshot) = (self.snapshots.clone(), self.snapshot.clone());
-        beside(move || {
+        run_blocking(move || {
             let kept = keep(&snapshots, (&snapshot, number), &next);
             let _ = fs::remove_file(&next.path);
             kept.map_err(|why| format!("snapshot file {}: {why}", next.file))
@@ -99,7 +99,7 @@ impl Fetching {
     /// Adds the completed snapshot to the local snapshots.
     pub(crate) async fn finish(self) -> Result<Arc<LocalSnapshot>, String> {
         let Self { snapshots, snapshot, _open, .. } = self;
-        beside(move || {
+        run_blocking(move || {
             snapshots.add((*snapshot).clone()).map_err(|e| e.to_string())?;
             FaultPoint::SnapshotKept.reach();
             snapshots
@@ -116,7 +116,7 @@ fn keep(
     (snapshot, number): (&LocalSnapshot, usize),
     next: &NextFile,
 ) -> Result<(), SnapshotError> {
-    snapshots.check_room()?;
+    snapshots.check_can_write()?;
     snapshot.check_file(number, &next.path)?;
     if snapshots.keep(&next.path)? != next.file {
         return Err(

@@ -221,7 +221,7 @@ impl Snapshots {
 
     /// Returns the lowest snapshot height that is worth restoring for a validator at `head`: more than half a
     /// snapshot interval ahead.
-    pub(crate) fn first_of_use(&self, head: Sequence) -> Sequence {
+    pub(crate) fn min_useful_height(&self, head: Sequence) -> Sequence {
         Sequence(head.0.saturating_add(self.every / 2).saturating_add(1))
     }
 
@@ -241,7 +241,7 @@ impl Snapshots {
 
     /// Runs `take` on a dedicated thread. If it fails, the next attempt waits a quarter of the snapshot
     /// interval.
-    pub(crate) fn take_beside(
+    pub(crate) fn take_in_background(
         self: &Arc<Self>,
         at: Sequence,
         take: impl FnOnce() -> Result<(), SnapshotError> + Send + 'static,
@@ -270,7 +270,7 @@ impl Snapshots {
     }
 
     /// Fails if writing must stop, because the snapshot was interrupted or the volume is nearly full.
-    pub(crate) fn check_room(&self) -> std::io::Result<()> {
+    pub(crate) fn check_can_write(&self) -> std::io::Result<()> {
         if self.is_interrupted.load(Ordering::Relaxed) {
             return Err(ErrorKind::Interrupted.into());
         }
@@ -306,7 +306,7 @@ impl Snapshots {
     fn keep_part(&self, bytes: &[u8]) -> Result<FileId, SnapshotError> {
         let id = file_id(bytes)?;
         if !self.path(&id).exists() {
-            self.check_room()?;
+            self.check_can_write()?;
             let path = self.directory.join("part.new");
             let mut file = File::create(&path)?;
             file.write_all(bytes)?;
@@ -422,6 +422,6 @@ impl Snapshots {
     /// Makes the block log continue after a snapshot, with the history needed to prove all earlier blocks.
     pub(crate) fn begin_log(&self, snapshot: &LocalSnapshot, blocks: &BlockLog) -> Result<(), SnapshotError> {
         check_history(self.history(snapshot)?, &snapshot.checkpoint.checkpoint)?;
-        Ok(blocks.begin_behind(snapshot.index.sequence, self.history(snapshot)?)?)
+        Ok(blocks.restart_after(snapshot.index.sequence, self.history(snapshot)?)?)
     }
 }

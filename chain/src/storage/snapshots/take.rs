@@ -28,7 +28,7 @@ pub(crate) fn take(
         ranges.clear();
     }
     let sequence = checkpoint.checkpoint.sequence;
-    snapshots.check_room()?;
+    snapshots.check_can_write()?;
     let path = snapshots.directory.join("history.new");
     let mut out = BufWriter::new(File::create(&path)?);
     blocks.each_leaf(sequence, |leaf| out.write_all(&leaf.0))?;
