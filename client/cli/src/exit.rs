@@ -89,8 +89,10 @@ impl Failure {
 
     /// The first release wrote this directory or file.
     pub(crate) fn old_format(path: &Path) -> Self {
-        let reason =
-            format!("{} holds data of the first release (format 1); nothing was changed", path.display());
+        let reason = format!(
+            "{} contains data from the first release (format 1); nothing was changed",
+            path.display()
+        );
         Self::new("old_format", reason, FAILED).hint(MIGRATE_HINT)
     }
 
@@ -117,7 +119,7 @@ impl Failure {
     /// The chain produces no blocks.
     pub(crate) fn halted(why: &str) -> Self {
         Self::new("chain_halted", format!("the chain has halted: {why}"), ERRORS)
-            .hint("`wmall health` names the finding, and docs/runbook.md has the steps")
+            .hint("run `wmall health` for the finding's code, then follow its steps in docs/runbook.md")
     }
 
     /// A check that came out badly.
@@ -151,7 +153,8 @@ impl Failure {
             }
             wmall_data_node::RunError::Files(error) => Self::new("bad_config", error.to_string(), BAD_CONFIG)
                 .hint(
-                    "raise the hard limit of open files: `ulimit -Hn`, or LimitNOFILE= of its systemd unit",
+                    "raise the hard limit on open files with `ulimit -Hn`, or with LimitNOFILE= in the \
+                     systemd unit",
                 ),
             _ => Self::role("data-node", why),
         }
@@ -251,7 +254,8 @@ impl From<ChainError> for Failure {
         match error {
             ChainError::NotProven(why) if error.is_unconfirmed() => {
                 Self::new("unconfirmed", why.trim_start_matches("unconfirmed: "), FAILED).hint(
-                    "too few validators confirm this; list more under `[chain]`, or see `wmall chain status`",
+                    "too few validators confirmed this; list more validators under `[chain]`, or see \
+                     `wmall chain status`",
                 )
             }
             ChainError::NotProven(why) if error.is_fork() => {
@@ -260,19 +264,21 @@ impl From<ChainError> for Failure {
             _ if error.is_other_chain() => Self::new("bad_config", why, BAD_CONFIG)
                 .hint("correct `genesis` or `validators` in the `[chain]` section: docs/configuration.md"),
             _ if error.is_changed() => Self::new(ErrorCode::Changed.as_str(), why, FAILED)
-                .hint("ingest it again when nothing writes to it"),
+                .hint("ingest the file again when nothing is writing to it"),
             ChainError::Unreachable(_) => Self::new(ErrorCode::Unreachable.as_str(), why, UNREACHABLE)
-                .hint("`wmall chain status` shows which validators answer"),
+                .hint("`wmall chain status` shows which validators respond"),
             ChainError::Timeout { .. } => Self::goes_on(why)
-                .hint("`wmall chain tx ID` shows its state; or give it more time with --timeout"),
+                .hint("check the transaction with `wmall chain tx ID`, or allow more time with --timeout"),
             ChainError::Denied(_) => Self::new(ErrorCode::Denied.as_str(), why, DENIED)
-                .hint("its operator makes tokens with `wmall chain token`"),
-            ChainError::Access { .. } => Self::new("bad_config", why, BAD_CONFIG)
-                .hint("`access` in the `[chain]` section names these files: docs/configuration.md"),
+                .hint("ask the validator's operator for an access token (`wmall chain token`)"),
+            ChainError::Access { .. } => Self::new("bad_config", why, BAD_CONFIG).hint(
+                "check the files listed under `access` in the `[chain]` section; see \
+                     docs/configuration.md",
+            ),
             ChainError::NotFound(_) => Self::new(ErrorCode::NotFound.as_str(), why, FAILED),
             ChainError::Refused(_) => Self::new("refused", why, FAILED),
             ChainError::NotProven(_) => Self::new(ErrorCode::Corrupt.as_str(), why, FAILED)
-                .hint("ask another validator, and report this one"),
+                .hint("query another validator, and report this one to its operator"),
             ChainError::Genesis(_) | ChainError::Validators(_) => Self::new("bad_config", why, BAD_CONFIG),
         }
     }
@@ -296,7 +302,7 @@ impl From<JoinError> for Failure {
             JoinError::Refused(error) => error.into(),
             JoinError::OtherRole { .. } | JoinError::OtherName(_) => Self::usage(error),
             JoinError::HasIdentity(_) => Self::new("already_exists", error.to_string(), FAILED)
-                .hint("remove that folder first, if the identity in it is of no use any more"),
+                .hint("if the identity in that directory is no longer needed, remove the directory first"),
             other => Self::new("local", chain(&other), FAILED),
         }
     }
@@ -321,16 +327,18 @@ impl From<SurvivorError> for Failure {
     fn from(error: SurvivorError) -> Self {
         let why = chain(&error);
         match error {
-            SurvivorError::Folder(FolderError::Locked(_)) => Self::refused(why)
-                .hint("stop the metadata node first; `save --local --from NAME` is for one that runs"),
+            SurvivorError::Folder(FolderError::Locked(_)) => Self::refused(why).hint(
+                "stop the metadata node first; to snapshot a running node, use `save --local --from \
+                     NAME`",
+            ),
             SurvivorError::NotInitialised(_) => Self::new(ErrorCode::NotFound.as_str(), why, FAILED)
-                .hint("look at `data_dir` in the configuration"),
+                .hint("check `data_dir` in the configuration"),
             SurvivorError::NeverTookPart(_) => {
-                Self::refused(why).hint("take a member that has been part of the cluster")
+                Self::refused(why).hint("use a metadata node that has been a member of the cluster")
             }
             _ => Self::new("local", why, FAILED).hint(
-                "take another member that is left, or a backup: `wmall meta snapshot restore`; with neither, \
-                 `wmall meta rebuild`",
+                "use another surviving member, or restore a backup with `wmall meta snapshot restore`; if \
+                 there is neither, use `wmall meta rebuild`",
             ),
         }
     }
@@ -342,15 +350,16 @@ impl From<RecoverError> for Failure {
         match error {
             RecoverError::Survivor(error) => error.into(),
             RecoverError::NotAMember { .. } => Self::refused(why).hint(
-                "take a member that the others did not let go; if there is none, `wmall meta snapshot save \
-                 --local` and `restore` begin again with all that this one has",
+                "use a node that was not removed from the cluster; if there is none, keep this node's data \
+                 with `wmall meta snapshot save --local`, then `restore`",
             ),
             RecoverError::Alone(_) => Self::refused(why).hint("start it: `wmall metadata-node run`"),
             RecoverError::Exchange { folder, new, .. } => Self::new("local", why, FAILED).hint(format!(
-                "{folder} may be a mount, or its file system can't do that: move all that is in it elsewhere, to \
-                 be kept, and all that is in {new} into it; then start the node"
+                "{folder} may be a mount point, or its file system may not support swapping directories: \
+                 move its contents to a safe place, move the contents of {new} into it, then start the \
+                 node"
             )),
-            _ => Self::new("local", why, FAILED).hint("mend that, and run the same again"),
+            _ => Self::new("local", why, FAILED).hint("fix the cause, then run the same command again"),
         }
     }
 }

@@ -17,7 +17,7 @@ impl Format {
         value: &T,
         table: impl FnOnce(&T) -> String,
     ) -> Result<(), Failure> {
-        let failed = |e: &dyn std::error::Error| Failure::local("cannot print the answer", e);
+        let failed = |e: &dyn std::error::Error| Failure::local("cannot format the output", e);
         let text = match self {
             Self::Table => table(value),
             Self::Json => serde_json::to_string_pretty(value).map_err(|e| failed(&e))?,
@@ -96,7 +96,7 @@ impl Listing {
         items: &[T],
         row: impl Fn(&T) -> Vec<String>,
     ) -> Result<String, Failure> {
-        let failed = |e: &dyn std::error::Error| Failure::local("cannot print the answer", e);
+        let failed = |e: &dyn std::error::Error| Failure::local("cannot format the output", e);
         if items.is_empty() {
             return Ok(String::new());
         }
@@ -161,7 +161,7 @@ pub(crate) fn time(ms: u64) -> String {
 
 /// A day to come, with how far away it is.
 pub(crate) fn date(at_ms: Option<u64>, now_ms: u64) -> String {
-    let Some(at) = at_ms else { return "not in sight".into() };
+    let Some(at) = at_ms else { return "not within 100 years".into() };
     let (date, days) = (time(at), at.saturating_sub(now_ms) / 86_400_000);
     format!("{} (in {days} days)", date.split('T').next().unwrap_or(&date))
 }
@@ -169,7 +169,7 @@ pub(crate) fn date(at_ms: Option<u64>, now_ms: u64) -> String {
 /// A ratio in millionths with two digits.
 pub(crate) fn ratio(ppm: u64) -> String {
     if ppm >= CapacityReport::NO_ROOM_PPM {
-        "no room at all".into()
+        "no usable capacity".into()
     } else {
         format!("{:.2}", ppm as f64 / 1e6)
     }

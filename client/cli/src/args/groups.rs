@@ -27,7 +27,7 @@ const GROUPS: &[Group] = &[
         example: "wmall put block.dat blocks/2026/",
     },
     Group {
-        title: "For users of the chain, and validators",
+        title: "For users of the chain and validator operators",
         commands: &["chain", "validator"],
         example: "wmall chain transfer --key alice.key $ACCOUNT 100",
     },

@@ -57,10 +57,10 @@ fn refuse(error: &clap::Error) -> ! {
     }
     let text = error.to_string();
     let reason = match error.kind() {
-        ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => "the line names no command",
+        ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => "no command was given",
         _ => text.lines().next().unwrap_or_default().trim_start_matches("error: "),
     };
-    let _ = Failure::usage(reason).hint("`--help` tells what there is").report(format);
+    let _ = Failure::usage(reason).hint("`--help` lists the commands and options").report(format);
     std::process::exit(error.exit_code())
 }
 

@@ -37,7 +37,9 @@ pub(crate) async fn given(
     // A refusal comes before the question.
     store.dry_run(operation.clone()).await?;
     let what = what.to_string();
-    tokio::task::spawn_blocking(move || ask(&what)).await.map_err(|e| Failure::local("the question", &e))?
+    tokio::task::spawn_blocking(move || ask(&what))
+        .await
+        .map_err(|e| Failure::local("the confirmation prompt failed", &e))?
 }
 
 /// Asks before a step that may lose acknowledged data. A script has to say `--yes`: without a terminal the
@@ -48,22 +50,23 @@ pub(crate) async fn explicit(yes: bool, what: &str, hint: &str) -> Result<(), Fa
     }
     if !std::io::stdin().is_terminal() {
         eprintln!("{what}");
-        let why = "this may lose what was acknowledged; nothing was changed";
+        let why = "this may lose acknowledged data and needs confirmation; nothing was changed";
         return Err(Failure::refused(why).hint(hint));
     }
     let what = what.to_string();
     let asked = tokio::task::spawn_blocking(move || ask(&what)).await;
-    asked.map_err(|e| Failure::local("the question", &e))?.map(|_| ())
+    asked.map_err(|e| Failure::local("the confirmation prompt failed", &e))?.map(|_| ())
 }
 
 fn ask(what: &str) -> Result<bool, Failure> {
-    let failed = |e: std::io::Error| Failure::local("cannot ask", &e);
+    let failed = |e: std::io::Error| Failure::local("cannot ask for confirmation", &e);
     let mut err = std::io::stderr().lock();
-    write!(err, "{what}\nGo on? [y/N] ").and_then(|()| err.flush()).map_err(failed)?;
+    write!(err, "{what}\nContinue? [y/N] ").and_then(|()| err.flush()).map_err(failed)?;
     let mut answer = String::new();
     std::io::stdin().lock().read_line(&mut answer).map_err(failed)?;
     match answer.trim().to_ascii_lowercase().as_str() {
         "y" | "yes" => Ok(true),
-        _ => Err(Failure::check("declined", "nothing was changed").hint("--yes does it without asking")),
+        _ => Err(Failure::check("declined", "nothing was changed")
+            .hint("add --yes to proceed without confirmation")),
     }
 }

@@ -21,7 +21,7 @@ impl Context {
     pub(crate) fn role_config(&self) -> Result<&Path, Failure> {
         self.config
             .as_deref()
-            .ok_or_else(|| Failure::usage("name the node's configuration with --config FILE"))
+            .ok_or_else(|| Failure::usage("specify the node's configuration with --config FILE"))
     }
 
     /// Confirms on stderr what a command has done, unless `--quiet` is set.
@@ -75,7 +75,7 @@ fn default_config() -> Result<PathBuf, Failure> {
     let base = std::env::var_os("XDG_CONFIG_HOME").map(PathBuf::from);
     let home = || std::env::var_os("HOME").map(|h| PathBuf::from(h).join(".config"));
     let base = base.or_else(home).ok_or_else(|| {
-        Failure::usage("no configuration: neither --config nor WMALL_CONFIG nor HOME is set")
+        Failure::usage("cannot locate the configuration: pass --config, or set WMALL_CONFIG or HOME")
     })?;
     Ok(base.join("wmall").join("client.toml"))
 }

@@ -10,5 +10,5 @@ pub(crate) fn read(file: &Path) -> Result<Vec<u8>, Failure> {
 
 pub(crate) fn make_folder(folder: &Path) -> Result<(), Failure> {
     let made = std::fs::create_dir_all(folder);
-    made.map_err(|e| Failure::local(format!("cannot make {}", folder.display()), &e))
+    made.map_err(|e| Failure::local(format!("cannot create {}", folder.display()), &e))
 }

@@ -22,7 +22,7 @@ pub(crate) fn parse_source(text: &str) -> Result<Source, String> {
     }
     match parse_object(text)? {
         (bucket, Some(name)) => Ok(Source::Object(bucket, name)),
-        (_, None) => Err("the object's name is missing behind the slash".into()),
+        (_, None) => Err("the object name is missing after the slash".into()),
     }
 }
 
@@ -42,7 +42,7 @@ pub(crate) fn parse_groups(text: &str) -> Result<u8, String> {
         text.parse().ok().filter(|n: &u32| n.is_power_of_two() && *n <= 1 << MAX_PG_BITS);
     groups
         .map(|n| n.trailing_zeros() as u8)
-        .ok_or_else(|| format!("{text:?} is no power of two up to {}", 1 << MAX_PG_BITS))
+        .ok_or_else(|| format!("{text:?} is not a power of two up to {}", 1 << MAX_PG_BITS))
 }
 
 pub(crate) fn parse_quota_bytes(text: &str) -> Result<Quota, String> {
@@ -57,11 +57,11 @@ pub(crate) fn parse_quota(text: &str) -> Result<Quota, String> {
     if text.eq_ignore_ascii_case("none") {
         return Ok(Quota(None));
     }
-    text.parse().map(|n| Quota(Some(n))).map_err(|_| format!("{text:?} is no number and not `none`"))
+    text.parse().map(|n| Quota(Some(n))).map_err(|_| format!("{text:?} is neither a number nor `none`"))
 }
 
 pub(crate) fn parse_range(text: &str) -> Result<(u64, Option<u64>), String> {
-    let malformed = || format!("{text:?} is no range; write A-B, both inclusive, or A- up to the end");
+    let malformed = || format!("{text:?} is not a range; write A-B (inclusive), or A- to read to the end");
     let (first, last) = text.split_once('-').ok_or_else(malformed)?;
     let first: u64 = first.parse().map_err(|_| malformed())?;
     if last.is_empty() {

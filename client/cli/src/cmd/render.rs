@@ -89,6 +89,6 @@ pub(crate) fn describe(summary: &SnapshotSummary) -> String {
         "cluster  {cluster}\nindex    {index}\nbuckets  {buckets}\nobjects  {objects}\nfiles    {files}\n\
          chunks   {chunks}\n"
     );
-    text += if troubles.is_empty() { "every counter and reference agrees with a recount" } else { "" };
+    text += if troubles.is_empty() { "all counters and references are consistent" } else { "" };
     text + &troubles.join("\n")
 }

@@ -61,8 +61,9 @@ fn document() -> Value {
     of_chain(&mut all);
     json!({
         "$schema": "https://json-schema.org/draft/2020-12/schema",
-        "title": "What the commands of wmall print with -o json, version 1",
-        "description": "A property for each command, and `log` for the lines of [log] format = \"json\". Fields may be added; those that are here stay.",
+        "title": "Output of wmall commands with -o json, version 1",
+        "description": "One property for each command, and `log` for log lines written with [log] format = \"json\". \
+             Later releases may add fields, but do not remove any.",
         "type": "object",
         "additionalProperties": false,
         "properties": all.of_command,

@@ -24,7 +24,7 @@ pub(crate) enum AccountOf {
 }
 
 pub(crate) fn load(file: &Path) -> Result<KeyFile, Failure> {
-    KeyFile::load(file).map_err(|e| Failure::local("the key can't be used", &e))
+    KeyFile::load(file).map_err(|e| Failure::local("cannot load the key file", &e))
 }
 
 /// An account that is given by its name or by its key.

@@ -198,8 +198,8 @@ impl Context {
     fn chain(&self) -> Result<ChainClient, Failure> {
         let config = self.client_config()?;
         let chain = config.chain.as_ref().ok_or_else(|| {
-            Failure::usage("the configuration names no chain")
-                .hint("add a `[chain]` section: docs/configuration.md")
+            Failure::usage("the client configuration has no chain")
+                .hint("add a `[chain]` section; see docs/configuration.md")
         })?;
         let client = ChainClient::new(chain, self.chain_timeout())?;
         let file = self.chain_file(&client, "verified-epochs")?;

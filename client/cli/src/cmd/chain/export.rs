@@ -56,7 +56,7 @@ pub(crate) async fn export(chain: &ChainClient, height: u64, dir: &Path) -> Resu
     write(&dir.join(name(height)), &encode(&block))?;
     write(&dir.join(EPOCHS), &encode(&epochs))?;
     line(&format!(
-        "{}: `wmall chain verify --height {height} --from {}`",
+        "{}: verify it with `wmall chain verify --height {height} --from {}`",
         dir.join(name(height)).display(),
         dir.display()
     ))
@@ -80,13 +80,15 @@ fn client(
                 Some(folder) => folder.clone(),
                 None => {
                     let chain = context.client_config()?.chain;
-                    let none =
-                        || Failure::usage("the configuration names no chain").hint("name its `--genesis`");
+                    let none = || {
+                        Failure::usage("the client configuration has no chain")
+                            .hint("pass the genesis directory with `--genesis`")
+                    };
                     chain.ok_or_else(none)?.genesis
                 }
             };
             let genesis = GenesisFiles::new(&folder).load();
-            let genesis = genesis.map_err(|e| Failure::local("the genesis can't be used", &e))?;
+            let genesis = genesis.map_err(|e| Failure::local("cannot load the genesis", &e))?;
             (LightClient::new(&genesis).map_err(bad)?, 0)
         }
     };
@@ -109,7 +111,7 @@ pub(crate) fn verify(
     found.check(&client, &Zip215).map_err(bad)?;
     let header = &found.block.header;
     if header.sequence.0 != height {
-        return Err(bad(format!("it is block {}", header.sequence)));
+        return Err(bad(format!("the file contains block {}, not the requested block", header.sequence)));
     }
     let receipts = &found.block.receipts;
     let code = match tx {
@@ -130,8 +132,8 @@ pub(crate) fn verify(
         code,
     };
     context.format.print(&verified, |v| {
-        let of_it = v.code.map_or(String::new(), |code| format!("; the transaction has code {code}"));
-        format!("proven: block {} is {}, with {} transactions{of_it}", v.height, v.hash, v.transactions)
+        let of_it = v.code.map_or(String::new(), |code| format!("; the transaction's result code is {code}"));
+        format!("proven: block {} has hash {} and {} transactions{of_it}", v.height, v.hash, v.transactions)
     })
 }
 
@@ -160,6 +162,6 @@ pub(crate) async fn audit(
     let shown = Shown::new("blocks", (to - from).saturating_add(1), false, context.quiet);
     let audited = chain.audit(from..=to, trusted.as_ref(), &shown.callback(context.quiet)).await?;
     context.format.print(&audited, |sum| {
-        format!("{} blocks with {} transactions, each proven", sum.blocks, sum.transactions)
+        format!("{} blocks with {} transactions, all verified", sum.blocks, sum.transactions)
     })
 }

@@ -79,7 +79,7 @@ pub(crate) struct VerifiedGenesis {
 }
 
 pub(crate) fn genesis(context: &Context, command: GenesisCommand) -> Result<(), Failure> {
-    let failed = |e: &dyn std::error::Error| Failure::local("the genesis can't be used", e);
+    let failed = |e: &dyn std::error::Error| Failure::local("cannot use the genesis", e);
     match command {
         GenesisCommand::New { dir, council, threshold, assets, successor_of, snapshots, archive } => {
             let succeed = |(old, snapshots): (PathBuf, PathBuf)| {
@@ -104,7 +104,7 @@ pub(crate) fn genesis(context: &Context, command: GenesisCommand) -> Result<(), 
             };
             GenesisFiles::new(&dir).create(&chain).map_err(|e| failed(&e))?;
             line(&format!(
-                "{}/chain.toml: every member adds its validator with `chain genesis add`",
+                "{}/chain.toml: created; each member now adds its validator with `chain genesis add`",
                 dir.display()
             ))
         }
@@ -128,8 +128,8 @@ pub(crate) fn genesis(context: &Context, command: GenesisCommand) -> Result<(), 
                 let buckets: String =
                     v.buckets.iter().map(|name| format!("\narchived in bucket {name}")).collect();
                 let state = v.begins_behind.map(|block| {
-                    let signed = if old.is_some() { ", which its validators signed" } else { "" };
-                    format!("\nbegins with the state of block {block} of another chain{signed}")
+                    let signed = if old.is_some() { ", signed by that chain's validators" } else { "" };
+                    format!("\nbegins with the state at block {block} of its predecessor chain{signed}")
                 });
                 let state = state.unwrap_or_default();
                 format!("chain {}, {} validators{state}{buckets}", v.chain, v.validators.len())

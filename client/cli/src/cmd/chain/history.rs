@@ -64,8 +64,7 @@ pub(crate) struct Entry {
 impl Entry {
     fn new(entry: &EntryView) -> Result<Self, Failure> {
         let read = decode(&entry.transaction.0);
-        let transaction: Transaction =
-            read.map_err(|e| Failure::local("a transaction makes no sense", &e))?;
+        let transaction: Transaction = read.map_err(|e| Failure::local("cannot decode a transaction", &e))?;
         Ok(Self {
             height: entry.place.height,
             time_ms: entry.time_ms,
@@ -113,7 +112,7 @@ pub(crate) async fn history(
         table(&["block", "time", "transaction", "sender", "act"], all.iter().map(Entry::row))
     })?;
     if more {
-        eprintln!("there may be more; --first {} goes on, --limit shows more", next.height);
+        eprintln!("there may be more transactions; continue with --first {}, or raise --limit", next.height);
     }
     Ok(())
 }
@@ -134,8 +133,8 @@ async fn follow(
         }
     }
     let last = following.resume_at().height;
-    Err(Failure::check("cut_off", "the validator has closed the connection")
-        .hint(format!("--first {last} goes on with the last block that was shown")))
+    Err(Failure::check("cut_off", "the validator closed the connection")
+        .hint(format!("resume from the last block shown with --first {last}")))
 }
 
 /// All changes of a balance, as of a block.

@@ -48,18 +48,21 @@ const FEWEST: usize = 4;
 const TOKEN_TTL: Duration = Duration::from_secs(600);
 
 fn failed(error: impl Error + 'static) -> Failure {
-    Failure::local("the chain can't be begun", &error)
+    Failure::local("cannot create the chain", &error)
 }
 
 pub(crate) async fn init(context: &Context, args: ChainInitArgs) -> Result<(), Failure> {
     let ChainInitArgs { dir, validators, council } = args;
     if validators.len() < FEWEST {
-        return Err(Failure::usage(format!("{} validators; a chain has {FEWEST} or more", validators.len())));
+        return Err(Failure::usage(format!(
+            "{} validators were given, but a chain needs at least {FEWEST}",
+            validators.len()
+        )));
     }
     let names: BTreeSet<_> = validators.iter().map(|v| &v.name).collect();
     let addresses: BTreeSet<_> = validators.iter().map(|v| &v.address).collect();
     if names.len().min(addresses.len()) < validators.len() {
-        return Err(Failure::usage("two validators have one name, or one address"));
+        return Err(Failure::usage("two validators have the same name or address"));
     }
     let config = context.client_config()?;
     let store = context.connect().await?;
@@ -73,8 +76,11 @@ pub(crate) async fn init(context: &Context, args: ChainInitArgs) -> Result<(), F
         folder_of(&dir, &v.name).exists() && genesis.validators.iter().any(|known| known.address == address)
     };
     if genesis.validators.len() != validators.len() || !validators.iter().all(is_named) {
-        let reason = format!("{} has the beginning of a chain with other validators", dir.display());
-        return Err(Failure::usage(reason).hint("name the same ones, or another folder"));
+        let reason =
+            format!("{} already contains the genesis of a chain with different validators", dir.display());
+        return Err(
+            Failure::usage(reason).hint("pass the same validators as before, or use another directory")
+        );
     }
     let scopes = make_buckets(&store, &genesis.id()).await?;
     for MetadataAddress { name, address } in validators {
@@ -92,10 +98,10 @@ pub(crate) async fn init(context: &Context, args: ChainInitArgs) -> Result<(), F
     store.close().await;
     let folder = dir.display();
     line(&format!(
-        "{folder}/nodes/NAME     key, identity and configuration of each validator: copy to its machine, and start it there:\n\
-         {:width$}wmall --config validator.toml validator run\n\
-         {folder}/council.key    decides on validators and parameters, unless --council named others: keep it off the nodes\n\
-         {folder}/genesis        the chain's beginning, by which everybody can check its blocks",
+        "{folder}/nodes/NAME     key, identity and configuration of each validator: copy to its machine, \
+         and start it there:\n{:width$}wmall --config validator.toml validator run\n{folder}/council.key    \
+         signs changes to validators and parameters, unless --council was given: keep it off the \
+         nodes\n{folder}/genesis        the chain's genesis, with which anyone can verify its blocks",
         "",
         width = folder.to_string().len() + 16
     ))
@@ -113,8 +119,10 @@ fn folder_of(dir: &Path, validator: &NodeName) -> PathBuf {
 /// Makes the keys, the validators' folders, and at last the genesis.
 fn found(dir: &Path, validators: &[MetadataAddress], council: Vec<Hex>) -> Result<(), Failure> {
     if let Some(there) = validators.iter().map(|v| folder_of(dir, &v.name)).find(|folder| folder.exists()) {
-        return Err(Failure::usage(format!("{} is there already", there.display()))
-            .hint("remove it if a `chain init` left it that could not end; else choose another name"));
+        return Err(Failure::usage(format!("{} already exists", there.display())).hint(
+            "remove it if it is left over from an interrupted `chain init`; otherwise choose another \
+                 validator name",
+        ));
     }
     let (whole, staged) = (dir.join("genesis"), dir.join("genesis.new"));
     if staged.exists() {

@@ -61,8 +61,8 @@ pub(crate) struct Shown {
 pub(crate) fn key(context: &Context, command: KeyCommand) -> Result<(), Failure> {
     let key = match command {
         KeyCommand::New { file } => {
-            let key = KeyFile::generate().map_err(|e| Failure::local("cannot draw a key", &e))?;
-            key.save(&file).map_err(|e| Failure::local("the key was not written", &e))?;
+            let key = KeyFile::generate().map_err(|e| Failure::local("cannot generate a key", &e))?;
+            key.save(&file).map_err(|e| Failure::local("cannot write the key file", &e))?;
             context.confirm(format!("created {}", file.display()));
             key
         }
@@ -79,7 +79,7 @@ pub(crate) fn key(context: &Context, command: KeyCommand) -> Result<(), Failure>
             let key = KeyFile::unseal(&file, &passphrase)
                 .or_else(|_| KeyFile::unseal(&file, &format!("\u{feff}{passphrase}")));
             let key = key.map_err(sealed)?;
-            key.save(&out).map_err(|e| Failure::local("the key was not written", &e))?;
+            key.save(&out).map_err(|e| Failure::local("cannot write the key file", &e))?;
             context.confirm(format!("created {}", out.display()));
             key
         }
@@ -91,7 +91,7 @@ pub(crate) fn key(context: &Context, command: KeyCommand) -> Result<(), Failure>
 fn sealed(error: SealError) -> Failure {
     match error {
         SealError::Passphrase(_) => Failure::check("denied", error.to_string()),
-        SealError::File(error) => Failure::local("the copy can't be used", &error),
+        SealError::File(error) => Failure::local("cannot use the encrypted key file", &error),
     }
 }
 
@@ -106,16 +106,17 @@ impl PassphraseArgs {
             }
             None => {
                 let ask = |what: &str| {
-                    rpassword::prompt_password(what)
-                        .map_err(|e| Failure::local("no passphrase; --passphrase-file names one", &e))
+                    rpassword::prompt_password(what).map_err(|e| {
+                        Failure::local("cannot prompt for the passphrase (use --passphrase-file instead)", &e)
+                    })
                 };
                 let first = ask("Passphrase: ")?;
-                if is_new && ask("Once more: ")? != first {
-                    return Err(Failure::usage("these were two different ones"));
+                if is_new && ask("Repeat the passphrase: ")? != first {
+                    return Err(Failure::usage("the passphrases do not match"));
                 }
                 first
             }
         };
-        if found.is_empty() { Err(Failure::usage("an empty passphrase protects nothing")) } else { Ok(found) }
+        if found.is_empty() { Err(Failure::usage("the passphrase must not be empty")) } else { Ok(found) }
     }
 }

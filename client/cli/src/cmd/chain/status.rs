@@ -48,9 +48,11 @@ pub(crate) async fn status(context: &Context, chain: &ChainClient) -> Result<(),
     let all = chain.statuses().await;
     let answers: Vec<&StatusView> = all.iter().filter_map(|(_, status)| status.as_ref().ok()).collect();
     if answers.is_empty() {
-        let (_, last) =
-            all.into_iter().next_back().ok_or_else(|| Failure::usage("`[chain]` names no validator"))?;
-        return Err(last.map_or_else(Failure::from, |_| Failure::usage("no validator answers")));
+        let (_, last) = all
+            .into_iter()
+            .next_back()
+            .ok_or_else(|| Failure::usage("the `[chain]` section lists no validators"))?;
+        return Err(last.map_or_else(Failure::from, |_| Failure::usage("no validator responds")));
     }
     let most = |value: fn(&StatusView) -> u64| answers.iter().map(|status| value(status)).max().unwrap_or(0);
     // One validator that has found a gap outweighs those that have not scanned yet.
@@ -90,7 +92,7 @@ pub(crate) async fn status(context: &Context, chain: &ChainClient) -> Result<(),
                 format!("{} of {}", s.connected, s.validators),
             ],
             None if v.is_other_chain => vec![v.address.clone(), "-".into(), "runs another chain".into()],
-            None => vec![v.address.clone(), "-".into(), "does not answer".into()],
+            None => vec![v.address.clone(), "-".into(), "does not respond".into()],
         };
         let head = format!(
             "block {}, final up to {}, archived up to {}; epoch {}, view {}\n\n",

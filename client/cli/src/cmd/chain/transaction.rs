@@ -120,7 +120,7 @@ pub(crate) async fn submit(
             transaction.unsigned.sender == wmall_ledger::council() && error.to_string().contains("nonce");
         let failure = Failure::from(error).in_doubt(is_open.then_some((id, expiry)));
         if is_stale && !is_open {
-            failure.hint("another decision has used this draft's lane; draft it again")
+            failure.hint("another decision has used this draft's nonce; create and sign a new draft")
         } else {
             failure
         }
@@ -133,9 +133,7 @@ fn acknowledged(context: &Context, id: Hex, acknowledged: &Acknowledged) -> Resu
         Acknowledged::Final(ref receipt) => done(context, receipt),
         Acknowledged::Ordered(height) => {
             let ordered = Ordered { id, height, stage: Stage::Ordered, state: TransactionState::Ordered };
-            context
-                .format
-                .print(&ordered, |o| format!("{} has its place in block {}: ordered", o.id, o.height))
+            context.format.print(&ordered, |o| format!("{} is ordered in block {}", o.id, o.height))
         }
     }
 }
@@ -172,7 +170,8 @@ pub(crate) async fn show(context: &Context, chain: &ChainClient, id: Hex) -> Res
         _ => return Ok(()),
     };
     // These states have no proof, so the hint points to a check that has one.
-    let hint = "pay again only after its expiry time, if `wmall chain statement` does not show the payment";
+    let hint = "pay again only after the transaction's expiry time, and only if `wmall chain statement` does not \
+         show the payment";
     Err(Failure::check(code, format!("transaction {id} {why}")).hint(hint))
 }
 
@@ -195,7 +194,7 @@ fn describe(shown: &Unexecuted) -> String {
         // Expiry follows block time, which stands still on a halted chain.
         _ if shown.valid_until_ms.is_some_and(|until| until < wmall_runtime::clock::now_ms()) => {
             format!(
-                "is pending{}, but no later block settles that yet; see `wmall chain status`",
+                "is pending{}, but no later block has confirmed its expiry yet; see `wmall chain status`",
                 until("it was valid until")
             )
         }
@@ -204,7 +203,7 @@ fn describe(shown: &Unexecuted) -> String {
     match shown.unreachable.is_empty() || shown.state == TransactionState::Pending {
         true => format!("{} {state}", shown.id),
         false => format!(
-            "{} {state}; no response from {}, which may hold it",
+            "{} {state}; no response from {}, which may still have it",
             shown.id,
             shown.unreachable.join(", ")
         ),

@@ -66,7 +66,7 @@ pub(crate) async fn audit(context: &Context, args: &AuditArgs) -> Result<(), Fai
     }
     if more {
         let next = lines.last().map_or(first, |l| l.number + 1);
-        eprintln!("there are more; --first {next} goes on behind the last, --limit shows more");
+        eprintln!("there are more entries; continue with --first {next}, or raise --limit");
     }
     context
         .format
@@ -114,10 +114,11 @@ fn verify(file: &Path) -> Result<(), Failure> {
     let lines = lines.map_err(|e| failed(&e))?;
     check(&lines)?;
     match (lines.first(), lines.last()) {
-        (Some(first), Some(last)) => {
-            crate::output::line(&format!("lines {} to {} follow from each other", first.number, last.number))
-        }
-        _ => Err(Failure::check("not_found", format!("{} has no lines", file.display()))),
+        (Some(first), Some(last)) => crate::output::line(&format!(
+            "lines {} to {} form an unbroken hash chain",
+            first.number, last.number
+        )),
+        _ => Err(Failure::check("not_found", format!("{} contains no audit log entries", file.display()))),
     }
 }
 
@@ -129,9 +130,11 @@ fn check(lines: &[AuditRecord]) -> Result<(), Failure> {
     let broken = lines.windows(2).find(|pair| !follows(pair)).map(|pair| pair[1].number);
     match broken.or_else(|| lines.first().filter(|l| !begins(l)).map(|l| l.number)) {
         Some(number) => {
-            let reason = format!("line {number} of the audit log does not follow from the one before it");
+            let reason = format!(
+                "the audit log's hash chain is broken: line {number} does not match the previous line"
+            );
             Err(Failure::check("corrupt", reason)
-                .hint("hold it against a backup: `wmall meta snapshot verify`"))
+                .hint("compare the log with a metadata backup: `wmall meta snapshot verify`"))
         }
         None => Ok(()),
     }

@@ -46,7 +46,10 @@ pub(crate) async fn capacity(context: &Context, command: Option<CapacityCommand>
         return context.format.print(&planned, |planned| {
             let forecast = describe_forecast(planned.forecast.as_ref(), now.now_ms);
             let present = ratio(now.capacity.ratio_ppm);
-            format!("now {present}; planned:\n{}\n\n{forecast}", describe(&planned.capacity))
+            format!(
+                "current ratio {present}; with the planned changes:\n{}\n\n{forecast}",
+                describe(&planned.capacity)
+            )
         });
     }
     let status = store.status().await?;
@@ -54,7 +57,7 @@ pub(crate) async fn capacity(context: &Context, command: Option<CapacityCommand>
         // The forecast of the store stands by itself.
         Some(CapacityCommand::Forecast) => {
             ChainGrowth::read(context, &store, &status).await.unwrap_or_else(|failure| {
-                eprintln!("how the chain grows is not known: {}", failure.reason());
+                eprintln!("cannot determine the chain's growth: {}", failure.reason());
                 None
             })
         }
@@ -79,7 +82,7 @@ pub(crate) async fn capacity(context: &Context, command: Option<CapacityCommand>
 
 fn describe_forecast(forecast: Option<&Forecast>, now_ms: u64) -> String {
     let Some(forecast) = forecast else {
-        return "too little is known yet: samples are taken by the hour, of what is stored".into();
+        return "not enough data for a forecast yet: usage is sampled once an hour".into();
     };
     let per_day = |n: i64| {
         let sign = if n < 0 { "-" } else { "" };
@@ -89,10 +92,11 @@ fn describe_forecast(forecast: Option<&Forecast>, now_ms: u64) -> String {
         true => vec![ratio(c.ratio_ppm), "reached".into(), "reached".into()],
         false => vec![ratio(c.ratio_ppm), date(c.p50_ms, now_ms), date(c.p90_ms, now_ms)],
     };
-    let count = |n: Option<u32>| n.map_or_else(|| "no number helps".into(), |n| n.to_string());
+    let count = |n: Option<u32>| n.map_or_else(|| "no number of nodes is enough".into(), |n| n.to_string());
     let PeerAdvice { peer_bytes, now, in_90_days } = &forecast.peers;
     format!(
-        "growth  {} a day; in one case of ten more than {}\n         from    {} samples over {:.1} days\n         peers   to stay below 0.70 with nodes of {}: {} more now, {} in 90 days\n\n{}",
+        "growth  {} per day; 10% chance of more than {}\n         from    {} samples over {:.1} days\n         \
+         peers   nodes of {} to add to stay below 0.70: {} now, {} in 90 days\n\n{}",
         per_day(forecast.growth_per_day),
         per_day(forecast.growth_per_day_p90),
         forecast.samples,
@@ -106,13 +110,15 @@ fn describe_forecast(forecast: Option<&Forecast>, now_ms: u64) -> String {
 
 fn describe(report: &CapacityReport) -> String {
     let meaning = match report.level {
-        CapacityLevel::Safe => "below the alarm at 0.70",
-        CapacityLevel::Warning => "above the alarm at 0.70: add disks or nodes",
+        CapacityLevel::Safe => "below the warning threshold of 0.70",
+        CapacityLevel::Warning => "above the warning threshold of 0.70: add disks or nodes",
         CapacityLevel::Danger => "above 0.85: writes stop at 0.90; add disks or nodes now",
         CapacityLevel::WritesStopped => {
-            "above 0.90: only validators may write; delete, or add disks or nodes"
+            "above 0.90: only validators may write; delete data, or add disks or nodes"
         }
-        CapacityLevel::LedgerStopped => "above 0.95: nobody may write; delete, or add disks or nodes",
+        CapacityLevel::LedgerStopped => {
+            "above 0.95: all writes are rejected; delete data, or add disks or nodes"
+        }
     };
     let loss = |what: &str, loss: &Option<Loss>| {
         loss.as_ref().map_or_else(String::new, |l| {
@@ -121,11 +127,9 @@ fn describe(report: &CapacityReport) -> String {
     };
     let fullest = report.fullest_disk.as_ref().map_or_else(String::new, |disk| format!(" ({disk})"));
     format!(
-        "completeness ratio  {}  {meaning}\n\
-         \u{20} overall        {}: {} needed, {} usable under the zone rule, of {}\n\
-         \u{20} disks hold     {}\n\
-         \u{20} fullest disk   {}{fullest}\n\
-         \u{20} not compacted  {}{}{}",
+        "completeness ratio  {}  {meaning}\n\u{20} overall        {}: {} needed, {} usable given the \
+         zones, {} raw\n\u{20} disks hold     {}\n\u{20} fullest disk   {}{fullest}\n\u{20} not compacted  \
+         {}{}{}",
         ratio(report.ratio_ppm),
         ratio(report.overall_ppm),
         bytes(report.needed_bytes),

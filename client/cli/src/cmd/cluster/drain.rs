@@ -41,7 +41,7 @@ pub(crate) async fn replace(
 ) -> Result<(), Failure> {
     let store = context.connect().await?;
     let view = store.drain_view(old.clone()).await?;
-    let what = format!("{}; {new} takes over what it can", text(&view, true));
+    let what = format!("{}; {new} takes over as many slots as it can", text(&view, true));
     let operation = Operation::Replace { old: old.clone(), new };
     empty(context, &store, (old, operation, None), args, what).await?;
     store.close().await;
@@ -90,20 +90,24 @@ pub(crate) async fn undrain(context: &Context, place: NodeOrDisk) -> Result<(), 
 fn text(view: &DrainView, dry_run: bool) -> String {
     let DrainView { what, slots, leaving, bytes: size, stuck, .. } = view;
     if view.slots == 0 && view.leaving == 0 {
-        return format!("{what} is empty: it holds no piece that the cluster needs");
+        return format!("{what} is empty: it stores no data that the cluster needs");
     }
     let size = bytes(*size);
     match (dry_run, stuck) {
         (true, 0) => {
-            format!("{slots} slots with about {size} would move from {what}; each has a place elsewhere")
+            format!(
+                "{slots} slots with about {size} would move from {what}; other disks can take all of them"
+            )
         }
         (true, stuck) => format!(
-            "{stuck} of the {slots} slots on {what} have nowhere to go under the zone rule; the drain would be refused"
+            "{stuck} of the {slots} slots on {what} have nowhere to go, for lack of space or of disks in \
+             suitable zones; the drain would be rejected"
         ),
         (false, _) => {
             let job = view.job.map_or_else(String::new, |n| format!(" by job {n}"));
             format!(
-                "{what} is being emptied{job}: {slots} slots with about {size} to move, {leaving} on their way"
+                "{what} is being drained{job}: {slots} slots with about {size} still to move, {leaving} \
+                 being copied"
             )
         }
     }

@@ -40,7 +40,7 @@ pub(crate) async fn events(context: &Context, args: &EventsArgs) -> Result<(), F
         store.close().await;
         list(context, &lines)?;
         if earlier {
-            eprintln!("there are earlier lines; --limit shows more, --first 1 begins with the first");
+            eprintln!("there are earlier events; raise --limit, or start from the oldest with --first 1");
         }
         return Ok(());
     };
@@ -60,7 +60,7 @@ pub(crate) async fn events(context: &Context, args: &EventsArgs) -> Result<(), F
     list(context, &lines)?;
     if let Some(last) = lines.last().filter(|_| more) {
         let next = last.number + 1;
-        eprintln!("there are more; --first {next} goes on behind the last, --limit shows more");
+        eprintln!("there are more events; continue with --first {next}, or raise --limit");
     }
     Ok(())
 }

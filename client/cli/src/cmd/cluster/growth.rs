@@ -107,7 +107,8 @@ impl ChainGrowth {
             vec![ratio(crossing.ratio_ppm), at]
         });
         format!(
-            "\n\nthe chain  {} a day on disks: {} of blocks, {} each, by the last {} of them\n\n{}",
+            "\n\nthe chain  {} per day on disk: {} per day of blocks averaging {}, measured over the last \
+             {} blocks\n\n{}",
             bytes(self.stored_per_day),
             bytes(self.bytes_per_day),
             bytes(self.bytes_per_block),

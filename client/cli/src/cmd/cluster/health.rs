@@ -32,7 +32,7 @@ pub(crate) enum HealthCommand {
 
 pub(crate) async fn run(context: &Context, command: Option<HealthCommand>) -> Result<(), Failure> {
     if command.is_none() && context.client_config()?.metadata.is_empty() {
-        context.confirm("note: the configuration names no metadata nodes, so only the chain is checked");
+        context.confirm("note: the configuration lists no metadata nodes, so only the chain is checked");
         return report(context, &chain_health(&validator_statuses(context).await?));
     }
     let store = context.connect().await?;
@@ -95,7 +95,8 @@ pub(crate) async fn archive_at_risk(
         store.buckets().await?.into_iter().find(|bucket| wmall_archive::is_long_bucket(&bucket.name));
     Ok(archive.map(|bucket| {
         format!(
-            "bucket {} holds a chain's archive, and the configuration has no `[chain]` to check it with",
+            "bucket {} contains a chain's archive, which cannot be checked because the configuration has \
+             no `[chain]` section",
             bucket.name
         )
     }))

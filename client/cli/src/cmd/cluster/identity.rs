@@ -148,8 +148,8 @@ async fn create(
     wait_for_layout: bool,
 ) -> Result<(), Failure> {
     if wait_for_layout && role != Role::Data {
-        return Err(Failure::check("bad_request", "only data nodes have a place in the layout".to_string())
-            .hint("leave out --wait-for-layout"));
+        return Err(Failure::check("bad_request", "only data nodes are part of the layout".to_string())
+            .hint("omit --wait-for-layout"));
     }
     let store = context.connect().await?;
     let token = store.create_token(role, name.clone(), scopes.clone(), ttl, wait_for_layout).await?;
@@ -157,7 +157,11 @@ async fn create(
     let ttl_ms = ttl.as_millis() as u64;
     let new = NewToken { id: token.id(), role, name, scopes, ttl_ms, token: token.to_string() };
     if !context.quiet {
-        eprintln!("token {} for one {role}, good for {}", new.id, humantime::format_duration(ttl));
+        eprintln!(
+            "token {} for role {role}, single use, valid for {}",
+            new.id,
+            humantime::format_duration(ttl)
+        );
     }
     context.format.print(&new, |new| new.token.clone())
 }
@@ -188,8 +192,8 @@ pub(crate) async fn revoke(context: &Context, name: NodeName, role: Option<Role>
     if revoked.role == Role::Metadata && !context.quiet {
         let name = revoked.name;
         eprintln!(
-            "{name} is refused for good; it also had the key that certificates are issued with: if somebody else \
-             may have it now, the cluster needs a new CA (SECURITY.md)"
+            "{name} is permanently rejected, but it also had the cluster CA's private key: if that key may \
+             have leaked, the cluster needs a new CA (see SECURITY.md)"
         );
     }
     Ok(())

@@ -97,8 +97,10 @@ pub(crate) async fn until_ended(
             JobState::Running | JobState::Paused => {}
         }
         if begun.elapsed() >= limit {
-            let reason = format!("job {number} is not done: {}", progress(&view));
-            return Err(Failure::goes_on(reason).hint(format!("`wmall job watch {number}` waits again")));
+            let reason = format!("timed out waiting for job {number}: {}", progress(&view));
+            return Err(
+                Failure::goes_on(reason).hint(format!("keep waiting with `wmall job watch {number}`"))
+            );
         }
         if told.elapsed() >= TELL && !context.quiet {
             told = Instant::now();
@@ -140,10 +142,11 @@ fn describe(view: &JobView) -> String {
     let ended = job.ended_ms.map_or_else(|| "-".into(), time);
     let stuck = match view.stuck {
         0 => String::new(),
-        n => format!("\nstuck     {n} slots have no place now; `wmall node ls`"),
+        n => format!("\nstuck     {n} slots cannot be placed on any disk; see `wmall node ls`"),
     };
     format!(
-        "job       {} ({} {})\nstate     {}\nprogress  {}\nbytes     {} in all, about\nbegun     {}\nended     {ended}{stuck}",
+        "job       {} ({} {})\nstate     {}\nprogress  {}\nbytes     {} in total (estimated)\nbegun     \
+         {}\nended     {ended}{stuck}",
         job.number,
         job.kind.as_str(),
         job.what,

@@ -65,7 +65,7 @@ pub(crate) async fn run(context: &Context, command: LayoutCommand) -> Result<(),
 
 /// Shows what is there, and what the node's configuration asks for, if that waits.
 fn asked(there: String, waits: Option<&impl std::fmt::Display>) -> String {
-    waits.map_or_else(|| there.clone(), |asked| format!("{there} (asks for {asked})"))
+    waits.map_or_else(|| there.clone(), |asked| format!("{there} (requested: {asked})"))
 }
 
 fn describe(view: &LayoutView) -> String {
@@ -90,23 +90,29 @@ fn describe(view: &LayoutView) -> String {
     let zones = table(&["zone", "comes", "goes"], view.zones.iter().map(zone));
     let head = match view.version {
         None if view.slots == 0 => "nothing is staged, and nothing would move".to_string(),
-        None => format!("nothing is staged; {} slots move for balance ({})", view.slots, bytes(view.bytes)),
+        None => {
+            format!("nothing is staged; {} slots move for rebalancing ({})", view.slots, bytes(view.bytes))
+        }
         Some(version) => format!(
-            "draft {version}: {} slots would move, about {}; `wmall layout apply --draft {version}`",
+            "draft {version}: {} slots would move, about {}; apply it with `wmall layout apply --draft \
+             {version}`",
             view.slots,
             bytes(view.bytes)
         ),
     };
     let stuck = match view.stuck {
         0 => String::new(),
-        n => format!("\n{n} slots would have no place under the zone rule: this would be refused"),
+        n => format!("\n{n} slots could not be placed in a suitable zone: this draft would be rejected"),
     };
     let waits = |d: &&LayoutDisk| d.waiting_zone.is_some() || d.waiting_weight.is_some();
     let mut nodes: Vec<&str> = view.disks.iter().filter(waits).map(|d| d.node.as_str()).collect();
     nodes.dedup();
     let waiting = match nodes.is_empty() {
         true => String::new(),
-        false => format!("\nwaits for a decision: {}; `wmall layout accept NODE`", nodes.join(", ")),
+        false => format!(
+            "\nawaiting approval: {}; stage the changes with `wmall layout accept NODE`",
+            nodes.join(", ")
+        ),
     };
     format!("{head}{stuck}{waiting}\n\n{disks}\n\n{zones}")
 }

@@ -123,8 +123,8 @@ pub(crate) async fn run(context: &Context, command: MetaCommand) -> Result<(), F
             if !force && !archive_checked && store.status().await?.deletion_held {
                 let answers = validator_statuses(context).await?;
                 if let Some(harm) = archive_at_risk(&store, &answers).await? {
-                    let hint = "keep the validators running and try again; if they are out of this client's reach, check \
-                    `wmall chain status` on their machines and add --archive-checked";
+                    let hint = "keep the validators running and try again; if this client cannot reach them, \
+                         check `wmall chain status` on their machines and add --archive-checked";
                     return Err(Failure::refused(harm).hint(hint));
                 }
             }
@@ -147,13 +147,16 @@ async fn snapshot(context: &Context, command: SnapshotCommand) -> Result<(), Fai
         SnapshotCommand::Verify { file } => {
             let failed = |e| match e {
                 SnapshotError::Format1 { .. } => old_snapshot(&file),
-                e => Failure::local(format!("{} is no good snapshot", file.display()), &e),
+                e => Failure::local(format!("{} is not a valid snapshot", file.display()), &e),
             };
             let summary = verify_snapshot(&file).map_err(failed)?;
             context.format.print(&summary, describe)?;
             match summary.audit.troubles.len() {
                 0 => Ok(()),
-                n => Err(Failure::check("inconsistent", format!("a recount finds {n} differences"))),
+                n => Err(Failure::check(
+                    "inconsistent",
+                    format!("the snapshot is inconsistent: recounting its records found {n} differences"),
+                )),
             }
         }
         SnapshotCommand::Restore { file, life } => {
@@ -161,7 +164,7 @@ async fn snapshot(context: &Context, command: SnapshotCommand) -> Result<(), Fai
             let failed = |e: RestoreError| match &e {
                 RestoreError::Snapshot(SnapshotError::Format1 { .. }) => old_snapshot(&file),
                 RestoreError::Init(living @ InitError::Living { .. }) => Failure::metadata_init(living),
-                _ => Failure::local(format!("{} was not restored", file.display()), &e),
+                _ => Failure::local(format!("cannot restore {}", file.display()), &e),
             };
             let (summary, life) = restore(&config, &file, life).await.map_err(failed)?;
             context.format.print(&summary, describe)?;
@@ -170,8 +173,8 @@ async fn snapshot(context: &Context, command: SnapshotCommand) -> Result<(), Fai
                 line(&format!("on the other members: wmall meta snapshot restore {file} --life {life}"))?;
             }
             line(&format!(
-                "{} is ready; when every member is, start them and check your data; deletion stays held, and \
-                 `wmall health` says what to check before you end that",
+                "{} is ready; once all members are restored, start them and check your data; deletion \
+                 stays suspended, and `wmall health` lists what to check before you allow it again",
                 config.raw.name
             ))
         }
@@ -203,7 +206,7 @@ async fn save(context: &Context, file: &Path, from: Option<&wmall_proto::NodeNam
         None => store.save_snapshot(&mut writer).await?,
     };
     store.close().await;
-    let bad = |e| Failure::local("the snapshot that came is no good", &e);
+    let bad = |e| Failure::local("the downloaded snapshot is invalid", &e);
     let summary = verify_snapshot(&staged).map_err(bad)?;
     out.publish_staged(&scratch).map_err(failed)?;
     context.format.print(&summary, describe)
@@ -217,13 +220,14 @@ async fn rebuild(
     (map_of, without_silent): (Option<&NodeName>, bool),
 ) -> Result<(), Failure> {
     let config = context.client_config()?;
-    let failed = |e| Failure::local("nothing was rebuilt", &e);
+    let failed = |e| Failure::local("cannot rebuild the metadata", &e);
     let rebuilding = wmall_metadata_node::rebuild(&config.identity_dir, data, map_of, without_silent, file);
     let rebuilt = rebuilding.await;
     let rebuilt = rebuilt.map_err(failed)?;
     if !context.quiet {
         eprintln!(
-            "{} is a snapshot now, {} lists its files: `wmall meta snapshot restore {}` on every metadata node",
+            "wrote the snapshot {} and the list of its files {}; run `wmall meta snapshot restore {}` on \
+             every metadata node",
             file.display(),
             file.with_extension("files").display(),
             file.display()
@@ -237,19 +241,23 @@ async fn rebuild(
         let others = r.other_maps.iter().map(|m| format!("{} (version {})", m.node, m.version));
         let others: Vec<String> = others.collect();
         let rows = [
-            ("map", format!("version {}, of {}", r.map_version, names(&r.map_of))),
+            ("map", format!("version {}, from {}", r.map_version, names(&r.map_of))),
             ("other maps", if others.is_empty() { "-".into() } else { others.join(", ") }),
             ("told", names(&r.nodes)),
             ("silent", names(&r.silent)),
-            ("pieces", format!("{}, {} of pools that nobody knows", r.pieces, r.unknown_pool)),
-            ("files", format!("{} with a manifest, {} of one chunk", r.files_by_manifest, r.files_by_chunk)),
-            ("uncertain", format!("{} of these may never have been committed", r.uncertain)),
+            ("pieces", format!("{} ({} chunks in unknown pools were ignored)", r.pieces, r.unknown_pool)),
+            ("files", format!("{} with a manifest, {} single-chunk", r.files_by_manifest, r.files_by_chunk)),
+            ("uncertain", format!("{} of the single-chunk files may never have been committed", r.uncertain)),
             (
                 "derived",
-                format!("{} chunks of files may have been files too, and are held by those alone", r.derived),
+                format!(
+                    "{} chunks may also have been single-chunk files; they are kept only as long as the \
+                     files that contain them",
+                    r.derived
+                ),
             ),
-            ("missing", format!("{} chunks without a piece", r.chunks_without_piece)),
-            ("incomplete", format!("{} manifests that are not whole", r.incomplete.len())),
+            ("missing", format!("{} chunks with too few pieces to read", r.chunks_without_piece)),
+            ("incomplete", format!("{} manifests from which no file could be recovered", r.incomplete.len())),
         ];
         rows.map(|(what, text)| format!("{what:<12}{text}")).join("\n")
     })
@@ -279,7 +287,8 @@ async fn member(context: &Context, command: MemberCommand) -> Result<(), Failure
             store.set_member_address(member).await?;
             if !context.quiet {
                 eprintln!(
-                    "write the new address into the configuration of {name} as well: it counts at its next start"
+                    "also put the new address in the configuration of {name}: the configured address \
+                     applies when it next starts"
                 );
             }
         }

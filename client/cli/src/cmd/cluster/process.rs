@@ -39,7 +39,7 @@ impl Validators {
 
 fn unknown(name: &NodeName) -> RpcError {
     RpcError::not_found(format!("node or running validator named {name}"))
-        .hint("`wmall status` and `wmall chain status` name them")
+        .hint("`wmall status` lists the nodes, and `wmall chain status` the validators")
 }
 
 fn is_in_map(store: &Client, name: &NodeName) -> bool {
@@ -81,10 +81,10 @@ pub(crate) async fn ok_to_stop(context: &Context, names: Vec<NodeName>) -> Resul
     check_quorum_without(context, &others).await?;
     context.format.print(&view, |view| {
         let (now, without) = (grades(&view.now), grades(&view.without));
-        let chain = if others.is_empty() { "" } else { "\nthe chain does not depend on these validators" };
+        let chain = if others.is_empty() { "" } else { "\nthe chain can continue without these validators" };
         format!("chunks now:       {now}\nduring the stop:  {without}{chain}")
     })?;
-    let hint = "wait until repairs have ended (`wmall status`), or stop fewer at a time";
+    let hint = "wait until repairs have finished (`wmall status`), or stop fewer nodes at a time";
     view.harm().map_or(Ok(()), |harm| Err(Failure::refused(harm).hint(hint)))
 }
 
@@ -94,6 +94,6 @@ async fn check_quorum_without(context: &Context, names: &[NodeName]) -> Result<(
     let validators = Validators::ask(context, first).await?;
     names.iter().try_for_each(|name| validators.address_of(name).map(drop))?;
     let names: Vec<&str> = names.iter().map(NodeName::as_str).collect();
-    let hint = "wait until the others are active (`wmall chain status`), or stop fewer at a time";
+    let hint = "wait until the other validators are active (`wmall chain status`), or stop fewer at a time";
     harm_of_stop(&validators.answers, &names).map_or(Ok(()), |harm| Err(Failure::refused(harm).hint(hint)))
 }

@@ -37,8 +37,9 @@ pub(crate) async fn save(context: &Context, file: &Path) -> Result<(), Failure> 
 
 pub(crate) async fn recover(context: &Context, args: &RecoverArgs) -> Result<(), Failure> {
     if !args.from_survivor {
-        let why = "name what the metadata are recovered from: --from-survivor is the only way there is";
-        return Err(Failure::usage(why).hint("`wmall meta snapshot restore` begins with a file instead"));
+        let why = "specify the source of the recovery; --from-survivor is the only one supported";
+        return Err(Failure::usage(why)
+            .hint("to recover from a snapshot file instead, use `wmall meta snapshot restore`"));
     }
     let path = context.role_config()?;
     let survivor = Survivor::open(&node_config::metadata_node(path)?).await?;
@@ -47,7 +48,8 @@ pub(crate) async fn recover(context: &Context, args: &RecoverArgs) -> Result<(),
     if args.dry_run {
         return context.format.print(survivor.standing(), |_| what);
     }
-    consent::explicit(args.yes, &what, "--yes does it, --dry-run says again what would be lost").await?;
+    consent::explicit(args.yes, &what, "add --yes to proceed, or --dry-run to review what would be lost")
+        .await?;
     let recovered = survivor.recover().await?;
     context.format.print(&recovered, |r| format!("{}\n\n{}", describe(&r.snapshot), steps(path, r)))
 }
@@ -56,27 +58,22 @@ pub(crate) async fn recover(context: &Context, args: &RecoverArgs) -> Result<(),
 fn losses(standing: &Standing) -> String {
     let Standing { member, id, last, last_term, term, members, .. } = standing;
     let names = members.iter().map(|m| {
-        let role = if m.voter { "" } else { " (was being taken in)" };
+        let role = if m.voter { "" } else { " (was still joining)" };
         format!("{} {}={}{role}", m.id, m.name, m.address)
     });
     let elections = match term > last_term {
         true => format!(
-            "\nIt has heard of term {term}, later than that of its last entry: the others may have gone on \
-             without it."
+            "\nThis member has seen term {term}, which is later than its last entry's term: the others may \
+             have continued without it."
         ),
         false => String::new(),
     };
     format!(
-        "{member} would begin a new life of the metadata as the only member, with all of its own log.\n\
-         member      {id} {member}\n\
-         last entry  {last}, of term {last_term}\n\
-         {}\n\
-         members     {}\n\
-         Lost for good is all that the others acknowledged and this member does not have: entries behind {last}, \
-         if there are any.{elections}\n\
-         If another member is left too, recover with the one whose last entry has the higher term, then the \
-         higher index.\n\
-         None of the others may ever start again with the folder that it has.",
+        "{member} would become the only metadata node, and would keep its whole log.\nmember      {id} \
+         {member}\nlast entry  {last}, of term {last_term}\n{}\nmembers     {}\nAny entries after {last} \
+         that the other members acknowledged would be lost permanently.{elections}\nIf another member has \
+         survived too, recover from the one whose last entry has the higher term, then the higher \
+         index.\nThe other members must never be started with their old data directories again.",
         uncertain(standing),
         names.collect::<Vec<_>>().join(", ")
     )
@@ -85,8 +82,8 @@ fn losses(standing: &Standing) -> String {
 fn uncertain(standing: &Standing) -> String {
     let Standing { applied, past_applied, .. } = standing;
     format!(
-        "applied     {applied}; {past_applied} entries behind it, which may or may not have been agreed on, are \
-         taken as if they had been"
+        "applied     {applied}; {past_applied} later entries may or may not have been committed, and are \
+         treated as committed"
     )
 }
 
@@ -97,19 +94,15 @@ fn steps(config: &Path, recovered: &Recovered) -> String {
     let next = members.iter().map(|m| m.id).max().unwrap_or(0) + 1;
     let (config, kept) = (config.display(), kept.display());
     format!(
-        "{member} is the only member now. Its folder of before is kept: {kept}\n\
-         1. In {config}, leave this node alone in `members`, and take out `join`. A start does not go by them \
-         any more, a restore would:\n\
-         \x20    [[members]]\n\
-         \x20    id = {id}\n\
-         \x20    name = \"{member}\"\n\
-         \x20    address = \"{address}\"\n\
-         2. Start it, and look at `wmall status` and at your data.\n\
-         3. Empty the folders of the other members. They, or others, come as new members: `join = true` and an \
-         id that no member ever had, from {next} on, then `wmall metadata-node init` and `run`, and \
-         `wmall meta member add NAME=HOST:PORT --id N`.\n\
-         4. In the configurations of clients and data nodes {member} stays in `metadata`. Take out those that do \
-         not come back under their name and address, and put in those that are new.\n\
-         5. When your data is back and `wmall health` reports no ARCHIVE_GAP, let deletion go on: `wmall meta allow-deletion`."
+        "{member} is now the only member. Its old data directory is kept at {kept}\n1. In {config}, remove \
+         `join` and list only this node in `members`. Starting ignores these settings from now on, but a \
+         restore uses them:\n\x20    [[members]]\n\x20    id = {id}\n\x20    name = \"{member}\"\n\x20    \
+         address = \"{address}\"\n2. Start the node, then check `wmall status` and your data.\n3. Empty \
+         the data directories of the other members. Add them, or replacements, as new members: set `join = \
+         true` and an unused id ({next} or higher), run `wmall metadata-node init` and `run`, then `wmall \
+         meta member add NAME=HOST:PORT --id N`.\n4. In the configurations of clients and data nodes, \
+         keep {member} in `metadata`. Remove the members that do not return with the same name and \
+         address, and add the new ones.\n5. Once your data is readable and `wmall health` reports no \
+         ARCHIVE_GAP, re-enable deletion with `wmall meta allow-deletion`."
     )
 }

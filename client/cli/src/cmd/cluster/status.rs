@@ -37,7 +37,7 @@ async fn changed_settings(store: &Client, status: &ClusterStatus) -> String {
                 .collect::<Vec<_>>()
                 .join(", ")
         });
-        vec![name, settings.unwrap_or_else(|error| format!("some; {}", error.reason))]
+        vec![name, settings.unwrap_or_else(|error| format!("cannot list them: {}", error.reason))]
     });
     format!("\n\n{}", table(&["node", "settings that differ from its file"], rows))
 }
@@ -51,12 +51,10 @@ fn describe(status: &ClusterStatus) -> String {
         vec![m.name.clone(), m.address.clone(), role.into(), matched, heard]
     });
     format!(
-        "{}\n\n\
-         chunks    {} stable, {} warning, {} danger, {} unavailable, {} lost\n\
-         data      {} files, {} objects, {} ({} at full redundancy), {} tickets\n\
-         repair    {} slots on their way, {} waiting, {} without a place{}\n\
-         trash     {} removed objects, {} chunks ({}) to be deleted{}\n\
-         cluster   {}\n\n{}\n\n{}",
+        "{}\n\nchunks    {} stable, {} warning, {} danger, {} unavailable, {} lost\ndata      {} files, {} \
+         objects, {} ({} at full redundancy), {} repair tickets\nrepair    {} slots moving, {} queued, {} \
+         that no disk can take{}\ntrash     {} removed objects, {} chunks ({}) to be deleted{}\ncluster   \
+         {}\n\n{}\n\n{}",
         status.summary,
         c.stable,
         c.warning,
@@ -75,7 +73,7 @@ fn describe(status: &ClusterStatus) -> String {
         status.trash,
         status.condemned_chunks,
         bytes(status.condemned_bytes),
-        if status.deletion_held { "; deletion is held back" } else { "" },
+        if status.deletion_held { "; deletion is suspended" } else { "" },
         status.cluster,
         table(&["metadata node", "address", "role", "log", "heard"], members),
         nodes(&status.nodes)

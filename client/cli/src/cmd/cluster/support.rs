@@ -43,7 +43,7 @@ impl Bundle {
         header.set_mode(0o600);
         header.set_mtime(wmall_runtime::clock::now_ms() / 1000);
         let added = self.tar.append_data(&mut header, format!("wmall-support/{name}"), bytes);
-        added.map_err(|e| Failure::local("cannot put the bundle together", &e))
+        added.map_err(|e| Failure::local("cannot assemble the bundle", &e))
     }
 
     /// Adds settings, metrics and log of a process, or notes that there are none.

@@ -33,7 +33,9 @@ struct Shown {
 /// Shows it until `q`, Escape or Ctrl-C.
 pub(crate) async fn run(context: &Context) -> Result<(), Failure> {
     if !std::io::stdout().is_terminal() {
-        return Err(Failure::usage("`top` needs a terminal").hint("`wmall status` prints the same once"));
+        return Err(
+            Failure::usage("`top` needs a terminal").hint("`wmall status` prints the same information once")
+        );
     }
     let store = context.connect().await?;
     let mut shown = Shown { status: store.status().await?, at: Instant::now(), error: None };
@@ -102,7 +104,9 @@ fn draw(frame: &mut Frame<'_>, shown: &Shown) {
     let [head, ratio, chunks, finding, nodes] = Layout::vertical(parts).areas(frame.area());
 
     let age = match &shown.error {
-        Some(error) => Line::from(format!("{} s old: {error}", shown.at.elapsed().as_secs())).red(),
+        Some(error) => {
+            Line::from(format!("last updated {} s ago: {error}", shown.at.elapsed().as_secs())).red()
+        }
         None => Line::from("press q to quit").dim(),
     };
     frame.render_widget(Paragraph::new(vec![Line::from(status.summary.clone()).bold(), age]), head);
@@ -116,7 +120,7 @@ fn draw(frame: &mut Frame<'_>, shown: &Shown) {
     };
     let mut line: Vec<Span<'_>> = Grade::ALL.map(grade).into();
     let repair = &status.repair;
-    line.push(Span::raw(format!("{} slots move, {} wait", repair.moving, repair.waiting)));
+    line.push(Span::raw(format!("{} slots moving, {} queued", repair.moving, repair.waiting)));
     frame.render_widget(Line::from(line), chunks);
 
     frame.render_widget(findings_list(&findings), finding);
@@ -140,7 +144,8 @@ fn ratio_gauge(capacity: &CapacityReport) -> Gauge<'static> {
         CapacityLevel::Warning => Color::Yellow,
         _ => Color::Red,
     };
-    let gauge = Gauge::default().block(Block::bordered().title("completeness ratio, alarm at 0.70"));
+    let gauge =
+        Gauge::default().block(Block::bordered().title("completeness ratio (how full), warning at 0.70"));
     gauge.gauge_style(level).ratio(fill.clamp(0.0, 1.0)).label(format!("{fill:.2}"))
 }
 

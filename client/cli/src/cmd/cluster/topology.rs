@@ -175,8 +175,13 @@ pub(crate) async fn node(context: &Context, command: NodeCommand) -> Result<(), 
         NodeCommand::Maintenance { name, time, end, force, consent } => {
             let for_ms = (!end).then_some(time.as_millis() as u64);
             let what = match end {
-                true => format!("{name} is expected to be up again: its silence is a failure from now on"),
-                false => format!("{name} may be silent for {}", humantime::format_duration(time)),
+                true => format!(
+                    "maintenance of {name} ends: from now on it counts as failed if it does not respond"
+                ),
+                false => format!(
+                    "{name} is in maintenance and may be down for {}",
+                    humantime::format_duration(time)
+                ),
             };
             operate(context, Operation::Maintenance { node: name, for_ms, force }, Some((consent, what)))
                 .await
@@ -215,7 +220,9 @@ async fn operate(
     if given {
         store.operate(operation).await?;
     } else if let Some((_, what)) = what {
-        context.format.print(&Would { would: what }, |w| format!("it would be done: {}", w.would))?;
+        context.format.print(&Would { would: what }, |w| {
+            format!("dry run, nothing was changed; the effect would be: {}", w.would)
+        })?;
     }
     store.close().await;
     Ok(())
@@ -244,8 +251,10 @@ pub(crate) async fn disk(context: &Context, command: DiskCommand) -> Result<(), 
         DiskCommand::Replace { old, with, args } => drain::replace(context, (old, with), args).await,
         DiskCommand::Release { disk } => operate(context, Operation::Release(disk), None).await,
         DiskCommand::Rm { disk, consent } => {
-            let what =
-                format!("{disk} is empty, and would be forgotten; it would come back only as a new disk");
+            let what = format!(
+                "{disk} is empty and would be removed from the cluster map; it could return only as a \
+                     new disk"
+            );
             operate(context, Operation::Forget(disk), Some((consent, what))).await
         }
     }

@@ -117,7 +117,7 @@ impl Releases {
         let all = table(&["process", "", "release", "feature levels"], self.processes.iter().map(row));
         let level = self.feature_level;
         let next = match self.known_by_all {
-            None => "a process has not said its release yet".into(),
+            None => "a process has not reported its release yet".into(),
             Some(known) if known > level => {
                 let brings: Vec<_> = LEVELS
                     .iter()
@@ -125,11 +125,11 @@ impl Releases {
                     .map(|(_, what)| *what)
                     .collect();
                 format!(
-                    "every process knows level {known}: `wmall upgrade finalize` brings {}",
+                    "every process supports level {known}: `wmall upgrade finalize` enables {}",
                     brings.join("; ")
                 )
             }
-            Some(_) => "nothing waits for `wmall upgrade finalize`".into(),
+            Some(_) => "there is no upgrade to finalize".into(),
         };
         format!("the cluster is at feature level {level}; {next}\n\n{all}")
     }
@@ -157,10 +157,10 @@ async fn preflight(context: &Context, store: &Client) -> Result<(), Failure> {
     let mut needed = Vec::new();
     for node in status.nodes.iter().filter(|node| node.state == NodeState::Up) {
         let harm = store.stop_view(vec![NodeName::clone(&node.name)]).await?.harm();
-        needed.extend(harm.map(|harm| format!("without {} {harm}", node.name)));
+        needed.extend(harm.map(|harm| format!("without {}, {harm}", node.name)));
     }
     let problem = (!needed.is_empty()).then(|| needed.join("; "));
-    checks.push(Check { what: "each data node may be stopped alone", problem, is_needed: true });
+    checks.push(Check { what: "any one data node can be stopped", problem, is_needed: true });
     context.format.print(&checks, |checks| {
         let row = |check: &Check| {
             let verdict = match check {
@@ -178,7 +178,7 @@ async fn preflight(context: &Context, store: &Client) -> Result<(), Failure> {
             "the cluster is not ready for an upgrade: {count} of {} conditions failed",
             checks.len()
         ))
-        .hint("mend them first: while a process is replaced, nothing else may fail")),
+        .hint("fix the failed conditions first: nothing else may fail while a process is being upgraded")),
     }
 }
 
@@ -200,23 +200,35 @@ fn judge(status: &ClusterStatus, validators: Vec<Process>) -> Vec<Check> {
     let unfinished = releases.known_by_all.is_some_and(|known| known > status.feature_level);
     let check = |what, problem| Check { what, problem, is_needed: true };
     vec![
-        check("every metadata node answers", named(away.map(|m| m.name.clone()).collect())),
-        check("every metadata node has the log", named(behind.map(|m| m.name.clone()).collect())),
-        check("every data node answers", named(down.map(|n| n.name.to_string()).collect())),
-        check("every validator answers, and knows the feature level", named(lagging)),
-        check("every chunk has all its pieces", (incomplete > 0).then(|| format!("{incomplete} do not"))),
-        check("nothing moves", (moving > 0).then(|| format!("{moving} slots are on their way, or wait"))),
+        check("every metadata node responds", named(away.map(|m| m.name.clone()).collect())),
+        check(
+            "every metadata node is caught up with the log",
+            named(behind.map(|m| m.name.clone()).collect()),
+        ),
+        check("every data node responds", named(down.map(|n| n.name.to_string()).collect())),
+        check("every validator responds and supports the feature level", named(lagging)),
+        check(
+            "every chunk has all its pieces",
+            (incomplete > 0).then(|| format!("{incomplete} chunks are missing pieces")),
+        ),
+        check(
+            "no data is being moved",
+            (moving > 0).then(|| format!("{moving} slots are moving or waiting to move")),
+        ),
         Check {
             is_needed: has_backups,
             ..check(
                 "there is a recent backup of the metadata",
-                (!is_young).then(|| "`wmall meta snapshot save FILE` writes one now".into()),
+                (!is_young).then(|| "create one with `wmall meta snapshot save FILE`".into()),
             )
         },
         check(
             "the last upgrade has been finalized",
-            unfinished
-                .then(|| "`wmall upgrade finalize`, or the next release may not run beside this one".into()),
+            unfinished.then(|| {
+                "run `wmall upgrade finalize`; otherwise the next release may be incompatible with \
+                     this cluster"
+                    .into()
+            }),
         ),
     ]
 }
@@ -229,24 +241,24 @@ async fn finalize(context: &Context, store: &Client, consent: Consent) -> Result
         // The refusal names who is in the way.
         None => present + 1,
         Some(_) if LEVELS.iter().any(|(level, _)| *level > present) => present + 1,
-        Some(_) => return line(&format!("the cluster is at feature level {present}, the newest there is")),
+        Some(_) => {
+            return line(&format!("the cluster is at feature level {present}, which is already the newest"));
+        }
     };
     // The metadata nodes refuse it for their own sake and that of data nodes. They do not know validators.
     let old = releases.validators_without(level);
     if !old.is_empty() {
         let reason =
-            format!("these validators do not say that they know feature level {level}: {}", old.join(", "));
-        return Err(
-            Failure::refused(reason).hint("upgrade them first, or start them: `wmall upgrade status`")
-        );
+            format!("these validators do not report support for feature level {level}: {}", old.join(", "));
+        return Err(Failure::refused(reason).hint("upgrade or start them first; see `wmall upgrade status`"));
     }
     let unseen = match releases.processes.iter().any(|process| process.role == VALIDATOR) {
         true => "Clients",
-        false => "Clients, and validators of a chain that the configuration does not name,",
+        false => "Clients, and validators of any chain that is not in this configuration,",
     };
     let what = format!(
-        "the feature level is raised to {level}: from then on no earlier release can be put back. {unseen} can't \
-         be seen from here; they should be of the new release too"
+        "the feature level will be raised to {level}, after which the cluster cannot be rolled back to an \
+         earlier release. {unseen} cannot be checked from here; they should run the new release too"
     );
     let operation = Operation::RaiseFeatureLevel(level);
     if consent::given(consent, store, &operation, &what).await? {

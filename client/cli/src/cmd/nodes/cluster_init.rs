@@ -59,7 +59,10 @@ pub(crate) fn cluster(command: ClusterCommand) -> Result<(), Failure> {
         ClusterCommand::Issue(args) => return issue(&args),
     };
     if !matches!(metadata.len(), 1 | 3 | 5) {
-        return Err(Failure::usage(format!("{} metadata nodes; a cluster has 1, 3 or 5", metadata.len())));
+        return Err(Failure::usage(format!(
+            "{} metadata nodes were given, but a cluster needs 1, 3 or 5",
+            metadata.len()
+        )));
     }
     let mut nodes = Vec::new();
     for (i, text) in metadata.iter().enumerate() {
@@ -86,19 +89,21 @@ pub(crate) fn cluster(command: ClusterCommand) -> Result<(), Failure> {
                 || join(node).as_ref() == Some(&n.address)
         };
         if nodes[..i].iter().any(clash) {
-            let reason = format!("{} has the name or an address of another node", node.name);
-            return Err(Failure::usage(reason)
-                .hint("a metadata node also listens a thousand ports on, for those who join"));
+            let reason = format!("{} has the same name or address as another node", node.name);
+            return Err(Failure::usage(reason).hint(
+                "choose distinct names and ports; a metadata node also uses its port plus 1000 for \
+                     join requests",
+            ));
         }
     }
     let settings = Settings { max_bytes: disk_bytes, ..Settings::default() };
     let layout = write_cluster(&dir, &nodes, &settings)?;
     let folder = layout.root().display();
     line(&format!(
-        "{folder}/ca            the certificate authority: keep it off the nodes\n\
-         {folder}/nodes/NAME    identity and configuration of each node: copy to its machine\n\
-         {folder}/identities    the first admin, a viewer, and a client who may do what `wmall user set client …` says\n\
-         {folder}/client.toml   for `wmall --config`"
+        "{folder}/ca            the certificate authority: keep it off the nodes\n{folder}/nodes/NAME    \
+         identity and configuration of each node: copy to its machine\n{folder}/identities    the first \
+         admin, a viewer, and a client (grant it access with `wmall user set client \
+         …`)\n{folder}/client.toml   client configuration, for `wmall --config`"
     ))
 }
 
@@ -115,7 +120,7 @@ pub(crate) fn second_port(port: u16) -> u16 {
 
 /// Issues a certificate with the folder of `cluster init`, with no cluster at hand.
 fn issue(args: &ClusterIssueArgs) -> Result<(), Failure> {
-    let failed = |e| Failure::local("the certificate was not issued", &e);
+    let failed = |e| Failure::local("cannot issue the certificate", &e);
     let issuer = Issuer::load(&args.dir.join("ca")).map_err(failed)?;
     let role = Role::from(args.role);
     issuer.issue(&args.out, role, &args.name, args.lifetime).map_err(failed)?;

@@ -120,7 +120,7 @@ pub(crate) struct NodeOf {
 
 /// The binary that the nodes run: this one.
 fn binary() -> Result<PathBuf, Failure> {
-    std::env::current_exe().map_err(|e| Failure::local("cannot tell where this program is", &e))
+    std::env::current_exe().map_err(|e| Failure::local("cannot determine the path of this executable", &e))
 }
 
 pub(crate) async fn run(context: &Context, command: DevnetCommand) -> Result<(), Failure> {
@@ -199,7 +199,7 @@ fn row(node: &NodeView) -> Vec<String> {
     let role = match &entry.kind {
         NodeKind::MetadataNode { .. } => "metadata".to_string(),
         NodeKind::DataNode { zone } => format!("data in {zone}"),
-        NodeKind::Validator { rpc } => format!("validator, users at {rpc}"),
+        NodeKind::Validator { rpc } => format!("validator, RPC at {rpc}"),
     };
     let running = if node.running { "yes" } else { "no" };
     let (address, http) = (entry.address.to_string(), entry.ops.to_string());
@@ -214,7 +214,7 @@ async fn up(dir: &Path, options: &UpOptions) -> Result<(), Failure> {
         return line(&format!("`wmall devnet down --dir {}` stops it and deletes its data", dir.display()));
     }
     // Without anybody who reads this it ends as it would by Ctrl-C.
-    let said = said.and_then(|()| line("Ctrl-C ends it"));
+    let said = said.and_then(|()| line("press Ctrl-C to stop it and delete its data"));
     if said.is_ok() {
         wait_for_signal().await?;
     }
@@ -225,7 +225,7 @@ async fn up(dir: &Path, options: &UpOptions) -> Result<(), Failure> {
 async fn up_in_process(dir: &Path, options: &UpOptions) -> Result<(), Failure> {
     let cluster = InProcess::up(dir, options).await?;
     announce(&cluster.layout().client())?;
-    line("Ctrl-C ends it; its folder stays")?;
+    line("press Ctrl-C to stop it; its directory is kept")?;
     wait_for_signal().await?;
     cluster.down().await;
     Ok(())
@@ -237,7 +237,7 @@ fn announce(client: &Path) -> Result<(), Failure> {
 
 async fn wait_for_signal() -> Result<(), Failure> {
     let shutdown = Shutdown::new();
-    shutdown.on_signals().map_err(|e| Failure::local("cannot listen for signals", &e))?;
+    shutdown.on_signals().map_err(|e| Failure::local("cannot install signal handlers", &e))?;
     shutdown.requested().await;
     Ok(())
 }

@@ -93,7 +93,7 @@ struct Joining {
 impl Joining {
     fn of(args: JoinArgs, role: Role) -> Result<Self, Failure> {
         let JoinArgs { join, dir, name, listen, advertise, ops } = args;
-        let missing = |what: &str| Failure::usage(format!("joining takes {what} as well"));
+        let missing = |what: &str| Failure::usage(format!("{what} is required to join with a token"));
         let token = join.ok_or_else(|| missing("--join"))?;
         if token.role != role {
             return Err(JoinError::OtherRole { token: token.role, wanted: role }.into());
@@ -118,7 +118,8 @@ fn existing(folder: &Path, token: &JoinToken, name: &NodeName) -> Result<Option<
     if !Identity::exists(folder) {
         return Ok(None);
     }
-    let there = Identity::load(folder).map_err(|e| Failure::local("the identity that is there", &e))?;
+    let there =
+        Identity::load(folder).map_err(|e| Failure::local("cannot load the existing identity", &e))?;
     let peer = there.peer();
     Ok(((peer.cluster, peer.role, &peer.node) == (token.cluster, token.role, name)).then_some(there))
 }
@@ -140,14 +141,14 @@ fn has_expired(identity: &Identity) -> bool {
 async fn enrol_user(folder: &Path, token: &JoinToken, name: &NodeName) -> Result<&'static str, Failure> {
     let Some(there) = existing(folder, token, name)? else {
         wmall_transport::join(folder, token, name).await?;
-        return Ok("is in");
+        return Ok("has joined");
     };
     match wmall_transport::join_again(folder, token, name).await {
-        Ok(_) => Ok("is in, with a renewed certificate"),
+        Ok(_) => Ok("has joined, with a renewed certificate"),
         // Provisioning scripts repeat the command long after its token has expired.
         Err(JoinError::Refused(error)) if error.code == ErrorCode::BadToken && !has_expired(&there) => {
             eprintln!("warning: the certificate was not renewed: {}", error.reason);
-            Ok("is in, with its existing certificate")
+            Ok("has joined, with its existing certificate")
         }
         Err(error) => Err(error.into()),
     }
@@ -157,13 +158,14 @@ pub(crate) async fn data_node(args: DataJoinArgs) -> Result<(), Failure> {
     use wmall_data_node::{Config, DiskConfig, RawConfig};
     let DataJoinArgs { join, zone, disk, disk_bytes, replace: _ } = args;
     let joining = Joining::of(join, Role::Data)?;
-    let zone = zone.ok_or_else(|| Failure::usage("joining takes --zone as well"))?;
+    let zone = zone.ok_or_else(|| Failure::usage("--zone is required to join with a token"))?;
     let disk = DiskConfig {
         name: NodeName::new("disk-1").map_err(Failure::usage)?,
         path: match disk {
             // As the shell understands it, and not relative to the configuration.
             Some(path) => {
-                let path = std::path::absolute(path).map_err(|e| Failure::local("the disk's folder", &e))?;
+                let path = std::path::absolute(path)
+                    .map_err(|e| Failure::local("cannot resolve the path given with --disk", &e))?;
                 // One within the node's folder moves with it.
                 let within = path.strip_prefix(&joining.dir).ok().filter(|rest| rest.file_name().is_some());
                 within.unwrap_or(&path).into()
@@ -195,7 +197,9 @@ pub(crate) async fn metadata_node(args: MetadataJoinArgs) -> Result<(), Failure>
     use wmall_metadata_node::{Config, MemberEntry, RawConfig};
     let MetadataJoinArgs { join, id, join_listen, join_advertise } = args;
     let joining = Joining::of(join, Role::Metadata)?;
-    let id = id.ok_or_else(|| Failure::usage("joining takes --id as well: one that no member ever had"))?;
+    let id = id.ok_or_else(|| {
+        Failure::usage("--id is required to join with a token; choose a Raft id that no member has ever had")
+    })?;
     let address = joining.advertise.clone().unwrap_or_else(|| joining.listen.into());
     let member = MetadataAddress { name: joining.name.clone(), address: address.clone() };
     let entry = MemberEntry { id, name: joining.name.clone(), address };
@@ -218,19 +222,20 @@ pub(crate) async fn metadata_node(args: MetadataJoinArgs) -> Result<(), Failure>
     write_config(&file, config.to_text())?;
     wmall_metadata_node::init(&Config::load(&file)?).await.map_err(|e| Failure::metadata_init(&e))?;
     said(&joining.name, "metadata-node", &file)?;
-    line(&format!("then take it in: wmall meta member add {member} --id {id}"))
+    line(&format!("then add it to the cluster: wmall meta member add {member} --id {id}"))
 }
 
 /// Metadata nodes issue certificates; a new one gets what that takes from the others, by its new identity.
 async fn fetch_issuer(own: &Identity, token: &JoinToken, folder: &Path) -> Result<(), Failure> {
-    let endpoint = Endpoint::client(own).map_err(|e| Failure::local("no socket could be had", &e))?;
+    let endpoint = Endpoint::client(own).map_err(|e| Failure::local("cannot open a socket", &e))?;
     let members = Members::new(endpoint.clone(), &token.addresses());
     let answer = members.call_around(&MetadataRequest::Issuer.into(), ISSUER_TIMEOUT).await;
     endpoint.close().await;
     let Response::Issuer { certificate, key } = answer? else {
-        return Err(Failure::check("internal", "the answer is of another kind than the question"));
+        return Err(Failure::check("internal", "the metadata node sent an unexpected response type"));
     };
-    Issuer::save(folder, &certificate, &key).map_err(|e| Failure::local("cannot keep the issuer", &e))
+    Issuer::save(folder, &certificate, &key)
+        .map_err(|e| Failure::local("cannot save the cluster CA's certificate and key", &e))
 }
 
 /// `user init`: a certificate and a client's configuration.
@@ -238,7 +243,7 @@ pub(crate) async fn user(token: &JoinToken, dir: &Path) -> Result<(), Failure> {
     if !matches!(token.role, Role::Client | Role::Admin | Role::Viewer | Role::Validator) {
         return Err(JoinError::OtherRole { token: token.role, wanted: Role::Client }.into());
     }
-    let name = token.name.clone().ok_or_else(|| Failure::usage("the token names no user"))?;
+    let name = token.name.clone().ok_or_else(|| Failure::usage("the token does not specify a user name"))?;
     make_folder(dir)?;
     let dir = dir.canonicalize().map_err(|e| Failure::local(format!("cannot use {}", dir.display()), &e))?;
     let outcome = enrol_user(&dir.join("identity"), token, &name).await?;
@@ -262,5 +267,5 @@ pub(crate) fn write_config(file: &Path, text: Result<String, ConfigError>) -> Re
 }
 
 fn said(name: &NodeName, role: &str, file: &Path) -> Result<(), Failure> {
-    line(&format!("{name} is in; start it: wmall --config {} {role} run", file.display()))
+    line(&format!("{name} has joined; start it: wmall --config {} {role} run", file.display()))
 }

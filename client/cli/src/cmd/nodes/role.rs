@@ -33,7 +33,7 @@ pub(crate) enum RoleCommand<J: clap::Args> {
 /// A token that signals, and the parent's end if asked, will set.
 pub(crate) fn shutdown(exit_with_parent: bool) -> Result<Shutdown, Failure> {
     let shutdown = Shutdown::new();
-    shutdown.on_signals().map_err(|e| Failure::local("cannot listen for signals", &e))?;
+    shutdown.on_signals().map_err(|e| Failure::local("cannot install signal handlers", &e))?;
     if exit_with_parent {
         shutdown.on_stdin_closed();
     }
@@ -51,7 +51,7 @@ pub(crate) fn reloads<T: Serialize + DeserializeOwned + Send + 'static>(
     }
     let path = file.to_path_buf();
     let listening = wmall_runtime::reload::on_hangup(running, move || load(&path));
-    listening.map_err(|e| Failure::local("cannot listen for signals", &e))
+    listening.map_err(|e| Failure::local("cannot install signal handlers", &e))
 }
 
 pub(crate) async fn metadata_node(

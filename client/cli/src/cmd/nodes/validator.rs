@@ -47,19 +47,20 @@ pub(crate) async fn validator(context: &Context, command: ValidatorCommand) -> R
         ValidatorCommand::Role(command) => command,
         ValidatorCommand::Resume { height, yes } => {
             let what = format!(
-                "This discards the validator's votes above block {height}. A later block that was final, but is \
-                 neither in the archive nor at any validator, is lost. Every member must use the same height."
+                "This discards the validator's votes above block {height}. Any later final block that is \
+                 neither in the archive nor on a validator is lost. Every member must use the same height."
             );
-            consent::explicit(yes, &what, "--yes does it; see CHAIN_STOPPED in docs/runbook.md first")
+            consent::explicit(yes, &what, "read CHAIN_STOPPED in docs/runbook.md, then add --yes to proceed")
                 .await?;
             wmall_chain::resume(&config, height).map_err(|why| Failure::validator(&why))?;
             return line(&format!(
-                "ready to vote after block {height}; start it when every member has done this"
+                "ready to vote after block {height}; start the validator once every member has run this \
+                 command"
             ));
         }
         ValidatorCommand::Snapshot => {
             let taken = wmall_chain::take_snapshot(&config).map_err(|why| Failure::validator(&why))?;
-            return line(&format!("{taken} is the last block of its state"));
+            return line(&format!("{taken} is the block height of the snapshot"));
         }
     };
     match command {
@@ -70,7 +71,7 @@ pub(crate) async fn validator(context: &Context, command: ValidatorCommand) -> R
         RoleCommand::Init(args) => {
             let key = wmall_chain::init(&config, InitOptions { rejoin: args.rejoin });
             let key = key.map_err(|e| Failure::role("validator init", &e))?;
-            line(&format!("validator {key}: `chain genesis add` names it in a new chain"))
+            line(&format!("validator {key}: add it to a new chain with `chain genesis add`"))
         }
         RoleCommand::Run { exit_with_parent } => {
             wmall_runtime::logging::init_node(

@@ -53,7 +53,7 @@ pub(crate) async fn ls(context: &Context, args: LsArgs) -> Result<(), Failure> {
     store.close().await;
     listing.end()?;
     if let Some(last) = after.filter(|_| more) {
-        eprintln!("there are more; --after {:?} goes on behind the last, --limit shows more", last.as_str());
+        eprintln!("there are more objects; continue with --after {:?}, or raise --limit", last.as_str());
     }
     Ok(())
 }
@@ -87,7 +87,7 @@ async fn ls_removed(
     if let Some((name, version)) = after.filter(|_| more) {
         let name = name.as_str();
         eprintln!(
-            "there are more; --after {name:?} --former {version} goes on behind the last, --limit shows more"
+            "there are more versions; continue with --after {name:?} --former {version}, or raise --limit"
         );
     }
     Ok(())

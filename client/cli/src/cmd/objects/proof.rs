@@ -31,7 +31,10 @@ pub(crate) async fn make(context: &Context, cid: FileId, chunk: usize) -> Result
     store.close().await;
     let count = manifest.chunks().len();
     let proof = manifest.prove(chunk).ok_or_else(|| {
-        Failure::check("not_found", format!("there is no chunk {chunk}: the file has {count}, from 0 on"))
+        Failure::check(
+            "not_found",
+            format!("there is no chunk {chunk}: the file has {count} chunks, numbered from 0"),
+        )
     })?;
     let json = serde_json::to_string_pretty(&proof);
     line(&json.map_err(|e| Failure::local("cannot print the proof", &e))?)
@@ -52,7 +55,7 @@ pub(crate) struct VerifyProofArgs {
 pub(crate) fn check(proof: &Path, cid: FileId, data: Option<&Path>) -> Result<(), Failure> {
     let text = read(proof, MAX_PROOF_BYTES)?;
     let parsed: InclusionProof = serde_json::from_slice(&text)
-        .map_err(|e| Failure::check("bad_proof", format!("{} holds no proof: {e}", proof.display())))?;
+        .map_err(|e| Failure::check("bad_proof", format!("{} is not a valid proof: {e}", proof.display())))?;
     let verdict = match data {
         Some(path) => parsed.verify_bytes(cid, &read(path, u64::from(MAX_CHUNK_SIZE))?),
         None => parsed.verify(cid),
@@ -66,7 +69,7 @@ fn read(path: &Path, limit: u64) -> Result<Vec<u8>, Failure> {
     let failed = |e: std::io::Error| Failure::local(format!("cannot read {}", path.display()), &e);
     let length = std::fs::metadata(path).map_err(failed)?.len();
     if length > limit {
-        let why = format!("{} has {length} bytes; {limit} at most", path.display());
+        let why = format!("{} is too large: {length} bytes, but the limit is {limit}", path.display());
         return Err(Failure::check("out_of_bounds", why));
     }
     std::fs::read(path).map_err(failed)

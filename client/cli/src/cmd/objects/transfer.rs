@@ -133,7 +133,10 @@ impl Input {
         let file = File::open(path).await.map_err(failed)?;
         let before = file.metadata().await.map_err(failed)?;
         if before.is_dir() {
-            return Err(Failure::usage(format!("{} is a folder; put its files one by one", path.display())));
+            return Err(Failure::usage(format!(
+                "{} is a directory; upload its files one by one",
+                path.display()
+            )));
         }
         Ok(Self { path: path.to_path_buf(), file, before })
     }
@@ -161,9 +164,9 @@ impl Input {
             if same {
                 return Ok(());
             }
-            let reason = format!("{} changed while it was read; nothing was committed", path.display());
+            let reason = format!("{} changed while it was being read; nothing was committed", path.display());
             let error = RpcError::new(ErrorCode::Changed, reason);
-            Err(error.hint("put it again when nobody writes to it").into())
+            Err(error.hint("upload it again when nothing is writing to it").into())
         }));
         Ok(store.put_seekable(&mut self.file, &options).await?)
     }
@@ -193,7 +196,7 @@ pub(crate) async fn rm(
     match source {
         Source::Object(bucket, name) => store.remove(bucket, name, condition(false, if_match), purge).await?,
         Source::File(_) if if_match.is_some() => {
-            return Err(Failure::usage("--if-match is for names; a CID is what it is"));
+            return Err(Failure::usage("--if-match applies only to BUCKET/NAME, not to a CID"));
         }
         Source::File(file) => store.unpin(file, purge).await?,
     }
@@ -217,7 +220,9 @@ pub(crate) async fn undelete(context: &Context, source: Source, version: Option<
     match source {
         Source::Object(bucket, name) => store.restore(bucket, name, version).await?,
         Source::File(_) if version.is_some() => {
-            return Err(Failure::usage("--former is for names; a CID has none"));
+            return Err(Failure::usage(
+                "--former applies only to BUCKET/NAME, because a CID has no versions",
+            ));
         }
         Source::File(file) => store.repin(file).await?,
     }
@@ -228,8 +233,10 @@ pub(crate) async fn undelete(context: &Context, source: Source, version: Option<
 /// Appends the file's own name to a prefix.
 fn own_name(prefix: Option<&ObjectName>, file: &Path, stdin: bool) -> Result<ObjectName, Failure> {
     let name = file.file_name().filter(|_| !stdin).and_then(|n| n.to_str());
-    let unnamed =
-        || Failure::usage("the input has no name to append after the slash").hint("write BUCKET/NAME");
+    let unnamed = || {
+        Failure::usage("the input has no file name to append after the slash")
+            .hint("give the full object name, as BUCKET/NAME")
+    };
     ObjectName::new(format!("{}{}", prefix.map_or("", ObjectName::as_str), name.ok_or_else(unnamed)?))
         .map_err(Failure::usage)
 }
@@ -305,20 +312,21 @@ pub(crate) async fn verify(context: &Context, source: &Source, deep: bool) -> Re
         (true, true) => return Ok(()),
         (true, false) => {
             let why =
-                format!("nothing bad was found; {} pieces could not be asked for", report.pieces_unasked);
-            return Err(Failure::check("verify_incomplete", why)
-                .hint("`wmall status` shows which data nodes do not answer; verify again when they do"));
+                format!("no damage was found, but {} pieces could not be checked", report.pieces_unasked);
+            return Err(Failure::check("verify_incomplete", why).hint(
+                "`wmall status` shows which data nodes do not respond; verify again when they are back",
+            ));
         }
         (false, _) => {}
     }
     let why = format!("{} chunks unreadable, {} pieces bad", report.unreadable, report.pieces_bad);
-    Err(Failure::check("verify_failed", why).hint("`wmall chunk show` tells where a chunk's pieces are"))
+    Err(Failure::check("verify_failed", why).hint("`wmall chunk show` lists the disks that store a chunk"))
 }
 
 fn describe(report: &VerifyReport) -> String {
     let mut text = format!(
-        "{} chunks: {} stable, {} warning, {} danger, {} unavailable, {} lost\n\
-         pieces: {} signed for, {} read and good, {} bad, {} could not be asked for; {} known to be absent",
+        "{} chunks: {} stable, {} warning, {} danger, {} unavailable, {} lost\npieces: {} confirmed by \
+         their disks, {} read and good, {} bad, {} could not be checked; {} known to be absent",
         report.chunks,
         report.grades.stable,
         report.grades.warning,

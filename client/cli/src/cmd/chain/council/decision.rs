@@ -96,9 +96,9 @@ impl Decision {
         let (expiry, next) = if self.valid_until_ms < wmall_runtime::clock::now_ms() {
             ("expired", "draft it again")
         } else if signed >= usize::from(needed) {
-            ("expires", "`chain submit` sends it")
+            ("expires", "send it with `chain submit`")
         } else {
-            ("expires", "`chain council sign` signs it")
+            ("expires", "sign it with `chain council sign`")
         };
         format!(
             "decision {}\n{expiry} {}, lane {}\n\n{change}\n\n{}\n\n{signed} of {needed} signatures; {next}",

@@ -89,7 +89,9 @@ pub(crate) async fn run(
             let seats = chain.validators().await?.seats;
             let mut keys: Vec<PublicKey> = seats.iter().map(|seat| seat.key.0).collect();
             if let Some(unknown) = remove.iter().find(|key| !keys.contains(&key.0)) {
-                return Err(Failure::usage(format!("{unknown} is no validator; `chain seats` lists them")));
+                return Err(Failure::usage(format!(
+                    "{unknown} is not a validator; `chain seats` lists the validators"
+                )));
             }
             keys.retain(|key| !remove.iter().any(|removed| removed.0 == *key));
             keys.extend(joining.iter().map(|ready| ready.key));
@@ -111,7 +113,10 @@ pub(crate) async fn run(
             };
             let lane = lane.map_or_else(|| next_lane(context, chain), Ok)?;
             let decision = draft(chain, Act::Parameters(Parameters::from(&next)).body(), lane).await?;
-            context.confirm("note: a draft sets all parameters, so of two open drafts the one submitted last decides them all");
+            context.confirm(
+                "note: a draft sets all parameters, so if two drafts are pending, the one submitted last \
+                 overrides the other",
+            );
             save_draft(context, chain, &decision, &out).await
         }
         CouncilCommand::Show { file } => show(context, chain, &read_decision(&file)?).await,
@@ -122,8 +127,8 @@ pub(crate) async fn run(
             }
             check_member(chain, &key, force).await?;
             if decision.signatures.len() >= usize::from(decision.unsigned.signatures) {
-                return Err(Failure::usage("the decision has all signatures that it needs")
-                    .hint("`chain submit` sends it"));
+                return Err(Failure::usage("the decision already has all the signatures it needs")
+                    .hint("send it with `chain submit`"));
             }
             key.add_to(&mut decision);
             write(&file, &encode(&decision))?;
@@ -158,7 +163,7 @@ pub(crate) fn check_signed(transaction: &Transaction) -> Result<(), Failure> {
         return Ok(());
     }
     Err(Failure::check("refused", format!("the decision has {signed} of {needed} signatures"))
-        .hint("members add theirs with `wmall chain council sign`"))
+        .hint("have more council members sign it with `wmall chain council sign`"))
 }
 
 /// Prints what a parameter decision changes as of now. That includes undoing a decision made since it was drafted.
@@ -200,7 +205,10 @@ pub(crate) async fn ready(
     let signer = (key.public(), &key.signer() as &dyn wmall_rbft::Signer);
     check_replaceable::<Ready>(out)?;
     write(out, &encode(&Ready::sign(&chain.genesis().id(), epoch, address.to_string(), signer)))?;
-    line(&format!("{}: the council gives it a seat with `chain council seats --add`", out.display()))
+    line(&format!(
+        "{}: give this file to the council, which adds the validator with `chain council seats --add`",
+        out.display()
+    ))
 }
 
 /// Returns the lane after the one that this client used last, or a random one if that is not known.
@@ -252,7 +260,7 @@ fn check_replaceable<T: bincode::Decode<()>>(out: &Path) -> Result<(), Failure> 
     {
         return Ok(());
     }
-    Err(Failure::usage(format!("{} holds another kind of file, and was not replaced", out.display()))
+    Err(Failure::usage(format!("{} is a different kind of file, so it was not overwritten", out.display()))
         .hint("choose another --out"))
 }
 
@@ -270,7 +278,7 @@ fn read_decision(file: &Path) -> Result<Transaction, Failure> {
 }
 
 fn read_ready(file: &Path) -> Result<Ready, Failure> {
-    let hint = "`chain ready` writes such a file";
+    let hint = "create the statement with `chain ready`";
     decode(&read(file)?).map_err(|e| {
         Failure::usage(format!("{} is not a readiness statement: {}", file.display(), e.0)).hint(hint)
     })

@@ -7,8 +7,12 @@ use crate::output::table;
 
 /// Sets one parameter, by its name in `chain.toml`.
 pub(super) fn change(mut parameters: ParametersView, text: &String) -> Result<ParametersView, Failure> {
-    let malformed =
-        || Failure::usage(format!("{text:?} is not NAME=NUMBER, with a name that is shown without --set"));
+    let malformed = || {
+        Failure::usage(format!(
+            "{text:?} is not NAME=NUMBER with a known parameter name; run the command without --set to \
+             list the names"
+        ))
+    };
     let (name, number) = text.split_once('=').ok_or_else(malformed)?;
     let (name, number) = (name.trim(), number.trim());
     let number = match name {

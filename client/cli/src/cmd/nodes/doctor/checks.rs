@@ -21,7 +21,7 @@ const CLOCK_OFF_MS: u64 = 1_000;
 const CERTIFICATE: Duration = Duration::from_secs(86_400);
 /// File systems that lose what was written, or keep it on another machine (`statfs(2)`).
 const UNFIT: [(u64, &str); 4] =
-    [(0x0102_1994, "tmpfs"), (0x6969, "NFS"), (0x794c_7630, "an overlay"), (0xfe53_4d42, "SMB")];
+    [(0x0102_1994, "tmpfs"), (0x6969, "NFS"), (0x794c_7630, "an overlay file system"), (0xfe53_4d42, "SMB")];
 
 /// Facts about a machine.
 pub(super) struct Facts {
@@ -112,48 +112,58 @@ pub(super) fn judge(facts: &Facts) -> Vec<Check> {
                 "has no AVX2: hashing and Reed-Solomon coding are slow"
             })
             .into(),
-            "take another machine, or have the virtual machine pass its host's processor through",
+            "use another machine, or pass the host's CPU features through to the virtual machine",
         ),
         check(
             "open files",
             poor_if(facts.open_files.is_some_and(|limit| limit < OPEN_FILES)),
             facts.open_files.map_or_else(|| "no limit".into(), |limit| limit.to_string()),
-            "`LimitNOFILE=1048576` in the unit, or `ulimit -Hn 1048576`",
+            "set `LimitNOFILE=1048576` in the systemd unit, or run `ulimit -Hn 1048576`",
         ),
     ];
     for (what, granted, advice) in [
         ("receive buffers", facts.receive_buffer, "sysctl -w net.core.rmem_max=8388608"),
         ("send buffers", facts.send_buffer, "sysctl -w net.core.wmem_max=8388608"),
     ] {
-        let found = granted.map_or_else(|| "not known".into(), |granted| format!("up to {}", bytes(granted)));
+        let found = granted.map_or_else(|| "unknown".into(), |granted| format!("up to {}", bytes(granted)));
         checks.push(check(what, poor_if(granted.is_some_and(|g| g < SOCKET_BUFFER)), found, advice));
     }
     let clock = match facts.is_clock_synchronized {
         Some(true) => "is synchronized",
-        Some(false) => "nothing keeps it right",
-        None => "not known",
+        Some(false) => "is not synchronized",
+        None => "unknown",
     };
     let advice = "timedatectl set-ntp true";
     checks.push(check("clock", poor_if(facts.is_clock_synchronized == Some(false)), clock.into(), advice));
     checks.extend(judge_disk(&facts.disk));
     checks.extend(facts.ports.iter().map(|(address, is_free)| {
         let found =
-            format!("{address} is {}", if *is_free { "free" } else { "taken, or not of this machine" });
-        check("port", poor_if(!is_free), found, "`ss -lnptu` says by whom, unless the node runs already")
+            format!("{address} is {}", if *is_free { "free" } else { "in use, or not a local address" });
+        check(
+            "port",
+            poor_if(!is_free),
+            found,
+            "unless the node itself is running, find the process with `ss -lnptu`",
+        )
     }));
     let of_node = |certificate: &Result<Duration, String>| match certificate {
-        Ok(left) => {
-            judge_certificate("node's certificate", *left, "see the node's log: it renews it by itself")
-        }
-        Err(why) => {
-            check("node's certificate", Verdict::Wrong, why.clone(), "a new one by a token: `init --join`")
-        }
+        Ok(left) => judge_certificate(
+            "node's certificate",
+            *left,
+            "check the node's log: it should renew the certificate automatically",
+        ),
+        Err(why) => check(
+            "node's certificate",
+            Verdict::Wrong,
+            why.clone(),
+            "get a new certificate with a join token: `init --join`",
+        ),
     };
     checks.extend(facts.certificate.as_ref().map(of_node));
     match &facts.cluster {
         Some(cluster) => checks.extend(judge_cluster(cluster)),
         None => {
-            let found = "not looked at: `--config` names no client's configuration";
+            let found = "not checked: pass a client configuration with `--config`";
             checks.push(check("cluster", Verdict::Fine, found.into(), ""));
         }
     }
@@ -167,7 +177,7 @@ fn judge_certificate(what: &'static str, left: Duration, advice: &'static str) -
 
 fn judge_disk(disk: &Disk) -> [Check; 3] {
     let unfit = UNFIT.iter().find(|(kind, _)| *kind == disk.kind).map(|(_, name)| *name);
-    let file_system = unfit.map_or_else(|| "keeps what is written".into(), |name| format!("is {name}"));
+    let file_system = unfit.map_or_else(|| "is suitable".into(), |name| format!("is {name}"));
     let sync = match disk.sync {
         took if took < IMPOSSIBLE_SYNC => Verdict::Wrong,
         took => poor_if(took > SLOW_SYNC),
@@ -177,19 +187,20 @@ fn judge_disk(disk: &Disk) -> [Check; 3] {
             "file system",
             if unfit.is_some() { Verdict::Wrong } else { Verdict::Fine },
             file_system,
-            "put the folder on a disk of this machine, with ext4 or XFS",
+            "put the directory on a local disk with ext4 or XFS",
         ),
         check(
             "durable writes",
             sync,
             format!("{:.2} ms for 4 KiB", disk.sync.as_secs_f64() * 1e3),
-            "see `smartctl -a`, `iostat -x 1`; a disk that answers at once does not sync",
+            "check `smartctl -a` and `iostat -x 1`; a near-zero time means that the disk does not really \
+             sync",
         ),
         check(
             "room",
             poor_if(disk.free < FREE),
             format!("{} of {} free", bytes(disk.free), bytes(disk.size)),
-            "make room, or take another volume",
+            "free up space, or use another volume",
         ),
     ]
 }
@@ -198,7 +209,7 @@ fn judge_cluster(cluster: &Result<ClusterFacts, String>) -> Vec<Check> {
     let ClusterFacts { off_ms, certificate, releases } = match cluster {
         Ok(facts) => facts,
         Err(why) => {
-            let advice = "`wmall status`; see that UDP reaches the metadata nodes";
+            let advice = "run `wmall status`, and check that UDP traffic reaches the metadata nodes";
             return vec![check("cluster", Verdict::Wrong, why.clone(), advice)];
         }
     };
@@ -209,19 +220,23 @@ fn judge_cluster(cluster: &Result<ClusterFacts, String>) -> Vec<Check> {
         check(
             "version",
             poor_if(!others.is_empty()),
-            if others.is_empty() { own.into() } else { format!("{own} here, {} there", others.join(", ")) },
-            "install the cluster's version, or go on with the upgrade: `wmall upgrade status`",
+            if others.is_empty() {
+                own.into()
+            } else {
+                format!("{own} here, {} in the cluster", others.join(", "))
+            },
+            "install the cluster's version, or continue the upgrade: `wmall upgrade status`",
         ),
         check(
             "clock by the cluster's",
             poor_if(*off_ms > CLOCK_OFF_MS),
-            format!("{off_ms} ms off"),
+            format!("{off_ms} ms off the cluster's clock"),
             "timedatectl set-ntp true",
         ),
         judge_certificate(
             "certificate",
             *certificate,
-            "a new one by a token: `wmall user init --join TOKEN`",
+            "renew it with a join token: `wmall user init --join TOKEN`",
         ),
     ]
 }

@@ -114,7 +114,8 @@ fn measure(folder: &Path) -> std::io::Result<Disk> {
 fn ports_of(config: &Path) -> Result<Vec<(String, bool)>, Failure> {
     let text = std::fs::read_to_string(config);
     let text = text.map_err(|error| Failure::local(format!("cannot read {}", config.display()), &error))?;
-    let config: toml::Table = text.parse().map_err(|error| Failure::local("no configuration", &error))?;
+    let config: toml::Table =
+        text.parse().map_err(|error| Failure::local("cannot parse the node's configuration", &error))?;
     // Nodes speak QUIC with each other, and HTTP with everybody else.
     let own = [config.get("listen"), config.get("join_listen")].into_iter().flatten();
     let own = own.filter_map(toml::Value::as_str).map(|at| (at.to_string(), UdpSocket::bind(at).is_ok()));

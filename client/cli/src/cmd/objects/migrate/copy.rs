@@ -41,9 +41,8 @@ pub(super) async fn copy(
         let report = new.verify(&Source::Object(staging, name), false, None).await?;
         if !report.is_good() {
             let reason = format!("the copy of {} cannot be read back from the new cluster", file.id);
-            return Err(
-                Failure::check("verify_failed", reason).hint("see `wmall health`, then run this again")
-            );
+            return Err(Failure::check("verify_failed", reason)
+                .hint("check `wmall health`, then run the same command again"));
         }
     }
     Ok(copied)
@@ -58,7 +57,9 @@ async fn transfer(
     let expected = file.id;
     // A download that breaks off looks like the end of the file, so only the right CID may commit.
     let same_cid = move |found, _| {
-        let other = || RpcError::new(ErrorCode::Changed, format!("its bytes have the CID {found}"));
+        let other = || {
+            RpcError::new(ErrorCode::Changed, format!("the downloaded bytes have a different CID, {found}"))
+        };
         if found == expected { Ok(()) } else { Err(ClientError::from(other())) }
     };
     let options = PutOptions {

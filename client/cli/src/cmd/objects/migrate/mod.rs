@@ -86,14 +86,15 @@ pub(crate) async fn run(context: &Context, args: &MigrateArgs) -> Result<(), Fai
     if !args.dry_run {
         migration.create_pools_and_buckets().await?;
         migration.copy_files(context, args.jobs.into(), &mut report).await?;
-        let advice = "stop its writers and run the same command again; copied files are not copied twice";
+        let advice = "stop all writes to the old cluster and run the same command again; files that were already \
+             copied are skipped";
         check_unchanged(snapshot, old.snapshot(&scratch.path().join("copied")).await?, advice)?;
         context.confirm("importing objects, removed objects and pins");
         references::import_removed(new, snapshot, now_ms()).await?;
         references::import_objects(new, snapshot, &mut report).await?;
         references::import_pins(new, snapshot, now_ms()).await?;
-        let advice = "stop its writers and run the same command again; if they removed anything, start with an empty \
-                      cluster, because imports are never undone";
+        let advice = "stop all writes to the old cluster and run the same command again; if anything was removed \
+             from it, start over with an empty new cluster, because imports are never undone";
         check_unchanged(snapshot, old.snapshot(&scratch.path().join("imported")).await?, advice)?;
         migration.check_counts(&mut report).await?;
         migration.apply_rules().await?;
@@ -109,8 +110,11 @@ fn check_unchanged(before: &Snapshot, after: Snapshot, advice: &str) -> Result<(
     if before.digest(cutoff_ms).map_err(unreadable)? == after.digest(cutoff_ms).map_err(unreadable)? {
         return Ok(());
     }
-    Err(Failure::check("changed", "the old cluster changed during the migration, which is not finished")
-        .hint(advice))
+    Err(Failure::check(
+        "changed",
+        "the migration is not finished, because the old cluster changed while it was being copied",
+    )
+    .hint(advice))
 }
 
 /// After a metadata rebuild, the first release also served every chunk as a file of its own. Nothing tells which of
@@ -159,8 +163,10 @@ impl Migration {
             status = self.new.status().await?;
         }
         if status.feature_level < IMPORTS {
-            let reason =
-                format!("the new cluster is at feature level {}, and needs {IMPORTS}", status.feature_level);
+            let reason = format!(
+                "the new cluster is at feature level {}, but migration needs level {IMPORTS}",
+                status.feature_level
+            );
             return Err(Failure::check("unsupported", reason).hint("`wmall upgrade finalize`"));
         }
         for old in &self.pools {
@@ -170,7 +176,8 @@ impl Migration {
                 .find(|new| new.name == old.name && (new.scheme, new.pg_bits) != (old.scheme, old.pg_bits))
             {
                 eprintln!(
-                    "warning: pool {} stays {} with {} groups in the new cluster; it was {} with {}",
+                    "warning: pool {} already exists in the new cluster and stays {} with {} placement \
+                     groups; in the old cluster it is {} with {}",
                     old.name,
                     new.scheme,
                     1u64 << new.pg_bits,
@@ -186,18 +193,22 @@ impl Migration {
             let pool = self.pool_name(old.pool)?;
             if !status.pools.iter().any(|known| known.id == new.pool && known.name == *pool) {
                 report.conflict(format!(
-                    "bucket {} exists in the new cluster, in another pool than {pool}",
+                    "bucket {} already exists in the new cluster, but not in pool {pool}",
                     old.name
                 ))?;
             } else if !is_resumed && new.objects != 0 && new.objects != old.objects {
-                report
-                    .conflict(format!("bucket {} exists in the new cluster, with other objects", old.name))?;
+                report.conflict(format!(
+                    "bucket {} already exists in the new cluster, with different objects",
+                    old.name
+                ))?;
             } else if new.rules != old.rules && new.rules != BucketRules::default() {
-                report
-                    .conflict(format!("bucket {} exists in the new cluster, with other rules", old.name))?;
+                report.conflict(format!(
+                    "bucket {} already exists in the new cluster, with different rules",
+                    old.name
+                ))?;
             } else if new.rules.retention_ms > 0 && new.objects < old.objects && !report.may_skip() {
                 report.conflict(format!(
-                    "bucket {} already has a retention, so it accepts no imports",
+                    "bucket {} already has a retention period in the new cluster, so it accepts no imports",
                     old.name
                 ))?;
             }
@@ -210,7 +221,8 @@ impl Migration {
             {
                 let name = old.name;
                 report.conflict(format!(
-                    "user {name} has other scopes in the new cluster; `wmall user set {name}` clears them"
+                    "user {name} has different scopes in the new cluster; clear them with `wmall user set \
+                     {name}`"
                 ))?;
             }
         }

@@ -41,7 +41,8 @@ pub(super) async fn import_objects(
         Ok(true) => Ok(()),
         Ok(false) => report.omit_object(bucket, &name, file),
         Err(error) if error.code() == ErrorCode::PreconditionFailed => report.conflict(format!(
-            "{bucket}/{name} has other content in the new cluster; `wmall rm --purge` it there"
+            "{bucket}/{name} has different content in the new cluster; remove it there with `wmall rm \
+             --purge`"
         )),
         Err(error) => Err(error.into()),
     };

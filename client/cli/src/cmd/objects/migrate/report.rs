@@ -82,7 +82,8 @@ impl Report {
     pub(super) fn unreadable_file(&mut self, file: FileId, why: &str) -> Result<(), Failure> {
         if !self.may_skip.contains(&file) {
             return self.conflict(format!(
-                "the old cluster cannot read {file}: {why} (if it is lost for good: --skip-unreadable {file})"
+                "the old cluster cannot read {file}: {why} (if the file is permanently lost, add \
+                 --skip-unreadable {file})"
             ));
         }
         eprintln!("skipped file {file}: {why}");
@@ -112,8 +113,8 @@ impl Report {
         }
         let reason = format!("the migration is not finished; problems listed above: {}", self.problems);
         Err(Failure::check("migration_incomplete", reason).hint(
-            "check `wmall health` of the old cluster, resolve the problems and run the same command again; if an earlier \
-             run was complete, there is nothing to do",
+            "check `wmall health` on the old cluster, resolve the problems and run the same command again; \
+             if an earlier run completed, there is nothing to do",
         ))
     }
 
@@ -121,7 +122,9 @@ impl Report {
         let outcome = match (self.complete, self.skipped_files) {
             (false, _) => "dry run: nothing was changed".into(),
             (true, 0) => "the migration is complete, and every file was verified".into(),
-            (true, skipped) => format!("the migration is complete, without {skipped} unreadable files"),
+            (true, skipped) => {
+                format!("the migration is complete, except for {skipped} unreadable files that were skipped")
+            }
         };
         let rows = [
             ("pools", self.pools.to_string()),

@@ -20,7 +20,7 @@ pub(super) struct OldCluster {
 pub(super) fn error_of(output: &Output) -> String {
     let stderr = String::from_utf8_lossy(&output.stderr);
     let error = stderr.lines().find(|line| line.starts_with("error"));
-    error.map_or_else(|| format!("the old binary ended with {}", output.status), String::from)
+    error.map_or_else(|| format!("the old binary exited with {}", output.status), String::from)
 }
 
 impl OldCluster {
@@ -30,7 +30,7 @@ impl OldCluster {
         command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
         command.spawn().map_err(|e| {
             Failure::local(format!("cannot run {}", self.binary.display()), &e)
-                .hint("pass its path, such as ./wmall-old")
+                .hint("pass the path of the old binary to --old-binary, such as ./wmall-old")
         })
     }
 
@@ -47,11 +47,12 @@ impl OldCluster {
         if !output.status.success() || !path.exists() {
             let reason = format!("cannot read the old cluster's metadata: {}", error_of(&output));
             return Err(Failure::check("source_failed", reason).hint(
-                "start the old cluster with its own binary, and pass that binary and an operator's client.toml",
+                "start the old cluster with its own binary, and pass that binary and an admin's \
+                 client.toml",
             ));
         }
         Snapshot::open(path).map_err(unreadable)?.ok_or_else(|| {
-            Failure::usage("--old-config names a cluster that is not of the first release (format 1)")
+            Failure::usage("the cluster in --old-config does not run the first release (format 1)")
                 .hint("later releases are upgraded in place: `wmall upgrade preflight`")
         })
     }
