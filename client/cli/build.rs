@@ -1,4 +1,4 @@
-//! Records the commit for `wmall --version`. Where there is no checkout, the variable `WMALL_COMMIT` names it.
+//! Records the Git commit for `wmall --version`. Outside a checkout, set it with the variable `WMALL_COMMIT`.
 
 use std::process::Command;
 
@@ -8,7 +8,7 @@ fn git(args: &[&str]) -> Option<String> {
 }
 
 fn commit_of_checkout() -> Option<String> {
-    // The sources may lie unpacked inside some other repository.
+    // The sources may have been unpacked inside an unrelated repository.
     git(&["ls-files", "--error-unmatch", "build.rs"])?;
     // The reflog changes with every commit and checkout.
     let watched =

@@ -1,8 +1,9 @@
-//! Ends of a command from outside: by a signal, and by a stdout that nobody reads any more.
+//! Terminates a command when it receives a signal or when its stdout is closed.
 //!
-//! Either way what the command has not finished is removed first. A command of which nobody reads the answer
-//! ends at once, also one that has nothing to print for a while. Roles, a devnet in the foreground, and
-//! commands that change folders of this machine are left out: they end by themselves, in order.
+//! In both cases, unfinished output files are removed first. A closed stdout is detected immediately, even
+//! while the command has nothing to print. Running nodes and a foreground devnet are exempt from both,
+//! because they shut down gracefully by themselves. Commands that modify local node directories ignore a
+//! closed stdout, so that they are not interrupted halfway.
 
 use std::io::IsTerminal;
 use std::os::fd::AsFd;
@@ -17,7 +18,7 @@ use crate::cmd::nodes::role::RoleCommand;
 use crate::cmd::nodes::validator::ValidatorCommand;
 use crate::exit::{STDOUT_CLOSED, by_signal};
 
-/// The ends that a command is watched for.
+/// The events that terminate a command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Watched {
     signals: bool,
@@ -48,7 +49,7 @@ impl Watched {
     }
 }
 
-/// Begins to watch. Needs a tokio runtime around it.
+/// Starts watching for the events that terminate `command`. Must be called inside a tokio runtime.
 pub(crate) fn watch(command: &Command) {
     let Watched { signals, stdout } = Watched::of(command);
     if signals {
@@ -59,7 +60,7 @@ pub(crate) fn watch(command: &Command) {
     }
 }
 
-/// Ends the process, from any of its threads.
+/// Removes unfinished output files and exits the process. May be called from any thread.
 fn finish(code: u8) -> ! {
     wmall_runtime::out_file::remove_all();
     std::process::exit(i32::from(code))
@@ -69,16 +70,17 @@ fn watch_signals() {
     let ignored = ignored_signals(&std::fs::read_to_string("/proc/self/status").unwrap_or_default());
     for kind in [SignalKind::interrupt(), SignalKind::terminate(), SignalKind::hangup()] {
         let number = kind.as_raw_value();
-        // A process that is started with a signal ignored, as by `nohup`, is meant to go on.
+        // If the process was started with this signal ignored, as by `nohup`, keep ignoring it.
         if ignored & 1 << (number - 1) != 0 {
             continue;
         }
-        // Without a handler the signal ends the process all the same, and leaves unfinished files.
+        // If no handler can be installed, the signal still terminates the process, but leaves unfinished
+        // files behind.
         if let Ok(mut signal) = signal(kind) {
             tokio::spawn(async move {
                 signal.recv().await;
                 wmall_runtime::out_file::remove_all();
-                // By the signal itself: a shell ends its loop only if it sees that.
+                // Terminate by the signal itself, because a shell aborts a loop only if its child did so.
                 let _ = signal_hook::low_level::emulate_default_handler(number);
                 std::process::exit(i32::from(by_signal(number)))
             });
@@ -86,26 +88,26 @@ fn watch_signals() {
     }
 }
 
-/// The signals that a process ignores, one bit each, by what the kernel says of it.
+/// Returns the bit mask of ignored signals, given the contents of `/proc/self/status`.
 fn ignored_signals(status: &str) -> u64 {
     let line = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
     line.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok()).unwrap_or(0)
 }
 
-/// Waits until stdout has no reader. A file always has one, and keeps this thread until the end.
+/// Exits the process once the reader of stdout has gone. If stdout is a regular file, blocks forever.
 fn watch_stdout() {
     let stdout = std::io::stdout();
-    // A terminal that goes away sends a signal to those that should end with it.
+    // A closed terminal sends SIGHUP to the processes that should exit with it.
     if stdout.is_terminal() {
         return;
     }
     loop {
-        // Errors and hang-ups are told unasked.
+        // `poll` always reports errors and hang-ups, so no events are requested.
         let mut fds = [PollFd::from_borrowed_fd(stdout.as_fd(), PollFlags::empty())];
         match poll(&mut fds, None) {
             Ok(_) if fds[0].revents().intersects(PollFlags::ERR | PollFlags::HUP) => finish(STDOUT_CLOSED),
             Err(rustix::io::Errno::INTR) => {}
-            // It can't be watched; the next thing that is printed finds out.
+            // Stdout cannot be polled. The next write will detect that it is closed.
             _ => return,
         }
     }

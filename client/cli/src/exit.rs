@@ -1,8 +1,15 @@
-//! Failures as the user sees them: a stable code, why, and what to try; and the exit codes.
+//! User-facing errors, each with a stable code, a reason and a hint, and the process's exit codes.
 //!
-//! 0 ok, 1 failed, 2 usage, 3 health warning, 4 health error, 5 unsafe and refused, 6 timed out while the
-//! work goes on, 69 unreachable, 77 denied, 78 bad config (the last three from sysexits.h). 128 and a number:
-//! ended by that signal; 141 with nothing said, as by SIGPIPE: nobody reads stdout any more.
+//! - 0: success
+//! - 1: failure
+//! - 2: invalid command line
+//! - 3: health warning
+//! - 4: health error
+//! - 5: rejected as unsafe
+//! - 6: timed out while the work continues
+//! - 69: unreachable, 77: permission denied, 78: invalid configuration (all three from sysexits.h)
+//! - 128 + N: terminated by signal N
+//! - 141, with no message: stdout was closed, as with SIGPIPE
 
 use std::fmt::Display;
 use std::path::Path;
@@ -33,15 +40,15 @@ const GOES_ON: u8 = 6;
 const UNREACHABLE: u8 = 69;
 const DENIED: u8 = 77;
 const BAD_CONFIG: u8 = 78;
-/// As shells show a process that SIGPIPE ended.
+/// Exit code for a closed stdout, which is what shells report for SIGPIPE.
 pub(crate) const STDOUT_CLOSED: u8 = by_signal(13);
 
-/// As shells show a process that this signal ended.
+/// Returns the exit code that shells report for a process terminated by signal `number`.
 pub(crate) const fn by_signal(number: i32) -> u8 {
     128 + (number as u8 & 0x7f)
 }
 
-/// Why a command failed.
+/// The error that a command failed with.
 #[derive(Debug, Clone, Serialize, JsonSchema)]
 #[schemars(rename = "Error")]
 pub(crate) struct Failure {
@@ -49,8 +56,8 @@ pub(crate) struct Failure {
     reason: String,
     hint: String,
     exit: u8,
-    /// Log lines of nodes name it, and so does the trace, if one was collected. None if nothing was asked of
-    /// anybody.
+    /// Request id, which also appears in the nodes' logs and in the trace, if one was collected. Null if no
+    /// request was sent or the error is local.
     request: Option<String>,
 }
 
@@ -64,12 +71,12 @@ impl Failure {
         self
     }
 
-    /// Something on this machine.
+    /// Creates an error for a failure on this machine, such as an unreadable file.
     pub(crate) fn local(what: impl Display, why: &dyn std::error::Error) -> Self {
         Self::new("local", format!("{what}: {}", chain(why)), FAILED)
     }
 
-    /// Something could not be written to stdout.
+    /// Creates an error for a failed write to stdout.
     pub(crate) fn stdout(why: &std::io::Error) -> Self {
         match why.kind() {
             std::io::ErrorKind::BrokenPipe => Self::new("stdout_closed", why.to_string(), STDOUT_CLOSED),
@@ -77,17 +84,17 @@ impl Failure {
         }
     }
 
-    /// The command line does not make sense.
+    /// Creates an error for an invalid command line.
     pub(crate) fn usage(why: impl Display) -> Self {
         Self::new("usage", why.to_string(), USAGE)
     }
 
-    /// A file or an address that a configuration names cannot be used.
+    /// Creates an error for a configuration that refers to an unusable file or address.
     pub(crate) fn bad_config(file: &Path, why: &dyn std::error::Error) -> Self {
         Self::new("bad_config", format!("{}: {}", file.display(), chain(why)), BAD_CONFIG)
     }
 
-    /// The first release wrote this directory or file.
+    /// Creates an error for a directory or file that was written by the first release.
     pub(crate) fn old_format(path: &Path) -> Self {
         let reason = format!(
             "{} contains data from the first release (format 1); nothing was changed",
@@ -96,48 +103,49 @@ impl Failure {
         Self::new("old_format", reason, FAILED).hint(MIGRATE_HINT)
     }
 
-    /// Something needs attention.
+    /// Creates the error that reports health findings through the exit code.
     pub(crate) fn unhealthy(errors: bool, findings: usize) -> Self {
         let (code, exit) = if errors { ("health_error", ERRORS) } else { ("health_warning", WARNINGS) };
         Self::new(code, format!("findings that need attention: {findings}"), exit)
     }
 
-    /// The job that was waited for is still under way.
+    /// Creates a timeout error for a job or transaction that is still in progress.
     pub(crate) fn goes_on(why: impl Into<String>) -> Self {
         Self::new("timeout", why, GOES_ON)
     }
 
-    /// Adds that a transaction can still execute until a given time.
+    /// If a transaction's outcome is unknown, adds its expiry time to the reason and warns against paying
+    /// twice.
     pub(crate) fn in_doubt(mut self, transaction: Option<(Hex, u64)>) -> Self {
         let Some((id, until_ms)) = transaction else { return self };
-        // The formatter fails beyond the year 9999, and a signed file can name any time.
+        // The formatter fails beyond the year 9999, and a signed file can contain any time.
         let until = UNIX_EPOCH + Duration::from_secs(until_ms.div_ceil(1000).min(253_402_300_799));
         self.reason += &format!("; it can still execute until {}", humantime::format_rfc3339_seconds(until));
         self.hint(format!("do not pay again while `wmall chain tx {id}` reports it as pending"))
     }
 
-    /// The chain produces no blocks.
+    /// Creates an error for a chain that has stopped producing blocks.
     pub(crate) fn halted(why: &str) -> Self {
         Self::new("chain_halted", format!("the chain has halted: {why}"), ERRORS)
             .hint("run `wmall health` for the finding's code, then follow its steps in docs/runbook.md")
     }
 
-    /// A check that came out badly.
+    /// Creates a general failure (exit code 1) with the given error code.
     pub(crate) fn check(code: &str, why: impl Into<String>) -> Self {
         Self::new(code, why, FAILED)
     }
 
-    /// A step that may lose data, and was not done.
+    /// Creates an error for an operation that was rejected as unsafe.
     pub(crate) fn refused(why: impl Into<String>) -> Self {
         Self::new(ErrorCode::Unsafe.as_str(), why, UNSAFE)
     }
 
-    /// A long-running role ended with this error.
+    /// Creates an error for a node that failed to initialise or stopped running.
     pub(crate) fn role(role: &str, why: &dyn std::error::Error) -> Self {
         Self::new("node_stopped", format!("{role}: {}", chain(why)), FAILED)
     }
 
-    /// A metadata node's folder was not made.
+    /// Converts an error from initialising a metadata node's data directory.
     pub(crate) fn metadata_init(why: &InitError) -> Self {
         match why.hint() {
             Some(hint) => Self::new(ErrorCode::Unsafe.as_str(), why.to_string(), UNSAFE).hint(hint),
@@ -145,7 +153,7 @@ impl Failure {
         }
     }
 
-    /// A data node ended with this error.
+    /// Converts the error that stopped a data node.
     pub(crate) fn data_node(why: &wmall_data_node::RunError) -> Self {
         match why {
             wmall_data_node::RunError::Replaced(error) => {
@@ -160,7 +168,7 @@ impl Failure {
         }
     }
 
-    /// A validator ended with this error.
+    /// Converts the error that stopped a validator.
     pub(crate) fn validator(why: &wmall_chain::RunError) -> Self {
         let failure = match why {
             wmall_chain::RunError::TwoVoices(_) | wmall_chain::RunError::Resume(_) => {
@@ -171,7 +179,7 @@ impl Failure {
         failure.hint(why.hint().unwrap_or_default())
     }
 
-    /// A metadata node ended with this error.
+    /// Converts the error that stopped a metadata node.
     pub(crate) fn metadata_node(why: &RunError) -> Self {
         match why {
             RunError::NotAMember(why) => {
@@ -181,18 +189,18 @@ impl Failure {
         }
     }
 
-    /// The reason alone.
+    /// Returns the reason, without the code or the hint.
     pub(crate) fn reason(&self) -> &str {
         &self.reason
     }
 
-    /// Reports it on stderr, in the format of the answers.
+    /// Prints the error on stderr in the given output format, and returns the exit code.
     pub(crate) fn report(&self, format: Format) -> ExitCode {
-        // The reader, who stopped reading, knows.
+        // The reader closed the pipe itself, so there is nothing to report.
         if self.exit == STDOUT_CLOSED {
             return ExitCode::from(self.exit);
         }
-        // No node has logged anything about an error that arose on this machine.
+        // Omit the request id for a local error, because no node has logged it.
         let is_local = self.code == "local" || [USAGE, BAD_CONFIG].contains(&self.exit);
         let request = RequestTag::sent().filter(|_| !is_local).map(|id| id.to_string());
         let Self { code, reason, hint, exit, .. } = self;
@@ -208,7 +216,7 @@ impl Failure {
                 }
             }
             Format::Json | Format::Jsonl | Format::Yaml => {
-                // Every line of JSON is YAML as well.
+                // A line of JSON is also valid YAML.
                 eprintln!("{}", json!({ "error": Self { request, ..self.clone() } }));
             }
         }
@@ -216,7 +224,7 @@ impl Failure {
     }
 }
 
-/// An error and its causes, in one line.
+/// Formats an error and its causes on one line.
 fn chain(error: &dyn std::error::Error) -> String {
     let mut text = error.to_string();
     let mut cause = error.source();

@@ -1,16 +1,16 @@
-//! The forms in which answers and errors are printed.
+//! Output formats for results and errors.
 
 use clap::ValueEnum;
 
-/// How a value is printed.
+/// Output format, as selected by `--output`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Format {
-    /// For people.
+    /// Human-readable text and tables.
     #[default]
     Table,
     /// One JSON document.
     Json,
-    /// JSON, each item of a list on a line of its own: for pipes, and for collectors of logs.
+    /// JSON Lines, with one list item per line, for pipes and log collectors.
     Jsonl,
     /// One YAML document.
     Yaml,

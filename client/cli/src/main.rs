@@ -1,6 +1,7 @@
-//! `wmall`: every role and every command in one binary, so that versions cannot skew.
+//! `wmall`: the command-line client and every kind of node in one binary, so that their versions always
+//! match.
 //!
-//! Data goes to stdout, progress and errors to stderr. Exit codes are in `exit.rs`.
+//! Data goes to stdout, and progress and errors go to stderr. Exit codes are defined in `exit.rs`.
 
 mod args;
 mod cmd;
@@ -12,7 +13,7 @@ mod progress;
 
 use std::process::ExitCode;
 
-/// glibc's allocator halves the speed of receiving QUIC.
+/// The global allocator. With glibc's allocator, QUIC receive throughput is halved.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
@@ -28,9 +29,9 @@ fn main() -> ExitCode {
         end::watch(&args.command);
         cmd::run(args).await
     });
-    // A blocking read of a terminal or pipe must not keep the process.
+    // A blocking read from a terminal or pipe must not keep the process alive.
     runtime.shutdown_timeout(std::time::Duration::from_millis(200));
-    // Tasks of the runtime hold the first span until they end.
+    // Flush traces only after the runtime has shut down, because its tasks keep the root span open.
     wmall_traces::finish();
     match outcome {
         Ok(()) => ExitCode::SUCCESS,

@@ -1,4 +1,4 @@
-//! Output on stdout: a table for people, JSON or YAML for programs, from the same value.
+//! Prints results on stdout, rendering the same value as a table for people or as JSON or YAML for programs.
 
 use std::io::{self, Write};
 
@@ -11,7 +11,8 @@ use crate::exit::Failure;
 use crate::format::Format;
 
 impl Format {
-    /// Prints a value, of which docs/schemas.json has the schema. The table is made only if it is wanted.
+    /// Prints a value in this format. Its schema must be in docs/schemas.json. `table` is called only for the
+    /// table format.
     pub(crate) fn print<T: Serialize + JsonSchema>(
         self,
         value: &T,
@@ -32,24 +33,24 @@ impl Format {
     }
 }
 
-/// Each item on a line.
+/// Serialises each item as one line of JSON.
 fn json_lines<T: Serialize>(items: &[T]) -> serde_json::Result<String> {
     let lines: Result<Vec<String>, _> = items.iter().map(serde_json::to_string).collect();
     Ok(lines?.join("\n"))
 }
 
-/// Prints to stdout as it is. Without a reader any more the command ends here.
+/// Prints text to stdout verbatim. Fails if stdout is closed, which ends the command.
 fn text(text: &str) -> Result<(), Failure> {
     let mut out = io::stdout().lock();
     out.write_all(text.as_bytes()).and_then(|()| out.flush()).map_err(|e| Failure::stdout(&e))
 }
 
-/// Prints a line to stdout. Without a reader any more the command ends here.
+/// Prints a line to stdout. Fails if stdout is closed, which ends the command.
 pub(crate) fn line(text: &str) -> Result<(), Failure> {
     writeln!(io::stdout().lock(), "{text}").map_err(|e| Failure::stdout(&e))
 }
 
-/// A table with these columns.
+/// Formats rows as a borderless table with upper-case column headers.
 pub(crate) fn table(columns: &[&str], rows: impl IntoIterator<Item = Vec<String>>) -> String {
     let mut table = Table::new();
     table.load_preset(presets::NOTHING).set_header(columns.iter().map(|c| c.to_uppercase()));
@@ -63,11 +64,12 @@ fn lines_of(table: &Table) -> String {
     table.lines().map(|l| l.trim_end().to_string()).collect::<Vec<_>>().join("\n")
 }
 
-/// A list of any length, printed page by page: the text is that of the whole, and a page is all that is held.
+/// Prints a list of any length page by page. The pages form a single document, and only one page is in memory
+/// at a time.
 pub(crate) struct Listing {
     format: Format,
     columns: &'static [&'static str],
-    /// Of the columns so far; none before the first page.
+    /// Column widths so far, or `None` before the first page.
     widths: Option<Vec<usize>>,
     any: bool,
 }
@@ -86,7 +88,7 @@ impl Listing {
         text(&self.page_text(items, row)?)
     }
 
-    /// Prints what comes behind the last page.
+    /// Finishes the listing, printing whatever must follow the last page.
     pub(crate) fn end(mut self) -> Result<(), Failure> {
         text(&self.end_text())
     }
@@ -113,7 +115,8 @@ impl Listing {
         })
     }
 
-    /// Rows under the header that went before, each column at least as wide as on the pages before.
+    /// Formats a page of rows, with a header only on the first page. Each column is at least as wide as on
+    /// earlier pages.
     fn rows_text(&mut self, rows: impl Iterator<Item = Vec<String>>) -> String {
         let mut table = Table::new();
         table.load_preset(presets::NOTHING);
@@ -144,12 +147,12 @@ impl Listing {
     }
 }
 
-/// Bytes for people.
+/// Formats a byte count with a binary unit, such as MiB.
 pub(crate) fn bytes(n: u64) -> String {
     indicatif::BinaryBytes(n).to_string()
 }
 
-/// A time for people and programs: RFC 3339 in UTC.
+/// Formats milliseconds since the Unix epoch as an RFC 3339 time in UTC.
 pub(crate) fn time(ms: u64) -> String {
     let format = &time::format_description::well_known::Rfc3339;
     let seconds = i64::try_from(ms / 1000).unwrap_or(0);
@@ -159,14 +162,14 @@ pub(crate) fn time(ms: u64) -> String {
         .unwrap_or_else(|| "-".into())
 }
 
-/// A day to come, with how far away it is.
+/// Formats a forecast date and the number of days until then.
 pub(crate) fn date(at_ms: Option<u64>, now_ms: u64) -> String {
     let Some(at) = at_ms else { return "not within 100 years".into() };
     let (date, days) = (time(at), at.saturating_sub(now_ms) / 86_400_000);
     format!("{} (in {days} days)", date.split('T').next().unwrap_or(&date))
 }
 
-/// A ratio in millionths with two digits.
+/// Formats a ratio given in millionths, with two decimal places.
 pub(crate) fn ratio(ppm: u64) -> String {
     if ppm >= CapacityReport::NO_ROOM_PPM {
         "no usable capacity".into()

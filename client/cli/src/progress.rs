@@ -1,4 +1,5 @@
-//! Progress on stderr: a bar on a terminal, a line every 30 seconds elsewhere, nothing when told so.
+//! Reports progress on stderr: a bar on a terminal, otherwise a line every 30 seconds, and nothing with
+//! `--quiet`.
 
 use std::io::IsTerminal;
 use std::sync::Arc;
@@ -8,16 +9,17 @@ use std::time::{Duration, Instant};
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use wmall_client::Progress;
 
-/// Between lines where there is no terminal.
+/// Interval between progress lines when stderr is not a terminal.
 const LINE_EVERY: Duration = Duration::from_secs(30);
 
-/// A bar, or what stands for it.
+/// A progress display. Its bar is hidden when stderr is not a terminal.
 pub(crate) struct Shown {
     bar: ProgressBar,
 }
 
 impl Shown {
-    /// Of so many units; 0 when that is not known. `in_bytes` is for how they are printed.
+    /// Creates a progress display for `total` units, or for an unknown total if it is 0. With `in_bytes`, the
+    /// units are formatted as bytes.
     pub(crate) fn new(what: &'static str, total: u64, in_bytes: bool, quiet: bool) -> Self {
         let bar = ProgressBar::with_draw_target(
             (total > 0).then_some(total),
@@ -39,7 +41,7 @@ impl Shown {
         Self { bar }
     }
 
-    /// To be handed to the SDK.
+    /// Returns a progress callback to pass to the SDK.
     pub(crate) fn callback(&self, quiet: bool) -> Progress {
         let bar = self.bar.clone();
         let last = Mutex::new(Instant::now());

@@ -1,7 +1,7 @@
 //! An example for each command, shown under its help.
 
-/// `$CID`, `$ACCOUNT` and `$TX` stand for what other commands print. A token is in the environment, and not
-/// on the command line, which others on the machine can see.
+/// Example command lines. `$CID`, `$ACCOUNT` and `$TX` stand for values that other commands print. Tokens are
+/// passed in the environment, because other users of the machine can see a command line.
 const EXAMPLES: &[&str] = &[
     "wmall put block.dat blocks/0001 --ack all",
     "wmall get blocks/0001 -O block.dat --range 0-99",
@@ -139,7 +139,7 @@ const EXAMPLES: &[&str] = &[
     "wmall man /usr/local/share/man/man1",
 ];
 
-/// The words of an example from the command on, without options of the program itself.
+/// Returns the words of an example from the subcommand onwards, skipping a leading `--config FILE`.
 fn command_words(example: &str) -> impl Iterator<Item = &str> {
     let words = example.split(' ').skip_while(|word| *word != "wmall").skip(1);
     let mut is_value = false;
@@ -150,7 +150,8 @@ fn command_words(example: &str) -> impl Iterator<Item = &str> {
     })
 }
 
-/// Adds the examples to the help of all commands below this one, which these words lead to.
+/// Adds an example to the help of every leaf command under `command`. `path` is the sequence of subcommand
+/// names that leads to `command`.
 pub(super) fn with_examples(command: clap::Command, path: &[String]) -> clap::Command {
     let command = command.mut_subcommands(|inner| {
         let path = [path, &[inner.get_name().to_string()]].concat();
@@ -174,7 +175,7 @@ mod tests {
     use super::super::{Args, command as command_line};
     use super::*;
 
-    /// Commands that have none below them, by their words.
+    /// Returns the full name of every command that has no subcommands.
     fn leaves(command: &clap::Command, path: &str) -> Vec<String> {
         if !command.has_subcommands() {
             return vec![path.trim().to_string()];
@@ -198,8 +199,8 @@ mod tests {
         token.to_string()
     }
 
-    /// Holds a line against the commands there are, with values in the place of words that stand for some.
-    /// The parts that a shell would act on are left out.
+    /// Asserts that a command line parses, after replacing its placeholders with valid values. Shell
+    /// redirections and comments are ignored.
     fn assert_is_taken(line: &str) {
         let (ids, token) = ("0".repeat(64), token());
         let value = |word: &str| match word {
@@ -212,12 +213,12 @@ mod tests {
         let (before, command) = line.split_once("wmall ").unwrap();
         let command = command.split(" > ").next().unwrap().split(" # ").next().unwrap();
         let mut words: Vec<String> = command.split_whitespace().map(value).collect();
-        // The token is in the environment, by the line itself or by one before it.
+        // The token comes from the environment, set on this line or an earlier one.
         let joins = words.iter().any(|word| word == "init") && words.iter().any(|word| word == "--dir");
         if before.contains("WMALL_TOKEN") || (joins && command.contains("-node init")) {
             words.extend(["--join".into(), token.clone()]);
         }
-        // So is the key, as `export WMALL_KEY=…` puts it there.
+        // The key may come from the environment too, through `export WMALL_KEY=…`.
         let signs =
             ["transfer", "record", "ingest"].iter().any(|word| command.contains(&format!("chain {word} ")));
         if signs && !command.contains("--key") {
@@ -229,8 +230,8 @@ mod tests {
         assert!(parsed.is_ok(), "{line}: {}", parsed.unwrap_err());
     }
 
-    /// A command in a sentence may lack arguments, or name several at once. Its words and options have to
-    /// exist.
+    /// Asserts that the subcommands and options in `line` exist. A command quoted in prose may omit arguments
+    /// or list alternatives, so it is not parsed in full.
     fn assert_words_are_known(line: &str) {
         let mut command = command_line();
         command.build();
@@ -248,7 +249,7 @@ mod tests {
         }
     }
 
-    /// The commands in blocks of code of a document, one each.
+    /// Returns the `wmall` commands in a Markdown document's code blocks, one per element.
     fn commands_in(text: &str) -> Vec<String> {
         let blocks = text.split("```").skip(1).step_by(2);
         let lines = blocks.flat_map(|block| {
@@ -271,7 +272,7 @@ mod tests {
                 }
                 let text = std::fs::read_to_string(&path).unwrap();
                 let in_sentences = text.split('`').filter_map(|span| span.strip_prefix("wmall "));
-                // Heads of files and contexts of hashes begin alike.
+                // formats.md is skipped: its file headers and hash contexts also start with "wmall ".
                 in_sentences.filter(|_| !path.ends_with("formats.md")).for_each(assert_words_are_known);
                 let commands = commands_in(&text);
                 commands.iter().for_each(|line| assert_is_taken(line));

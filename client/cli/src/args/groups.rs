@@ -1,4 +1,4 @@
-//! The top-level help, which lists the commands by who uses them.
+//! The top-level help, which groups the commands by audience.
 
 use clap::Command;
 
@@ -63,7 +63,7 @@ const GROUPS: &[Group] = &[
     },
 ];
 
-/// Replaces the flat list of commands. clap has headings only for options.
+/// Replaces clap's flat list of commands with a grouped one. clap itself supports headings only for options.
 pub(super) fn with_grouped_help(root: Command) -> Command {
     let heading = *root.get_styles().get_header();
     let mut text = String::new();
@@ -71,7 +71,7 @@ pub(super) fn with_grouped_help(root: Command) -> Command {
         text += &format!("{heading}{title}:{heading:#}\n");
         for name in *commands {
             let about = root.find_subcommand(name).and_then(Command::get_about).map(ToString::to_string);
-            // The first clause fits on one line; the command's own help has the rest.
+            // Show only the first clause, so that it fits on one line. The command's own help has the rest.
             let summary =
                 about.as_deref().and_then(|about| about.split(['.', ';']).next()).unwrap_or_default();
             let summary =

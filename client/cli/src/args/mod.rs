@@ -1,4 +1,4 @@
-//! The command line.
+//! Defines and parses the command line.
 
 mod examples;
 mod groups;
@@ -40,7 +40,7 @@ use crate::format::Format;
 const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), " (", env!("WMALL_BUILD_COMMIT"), ")");
 const GLOBAL: &str = "Global options";
 
-/// Reads the command line of this process; what makes no sense ends it.
+/// Parses this process's command line. Exits the process if it is invalid or asks for help.
 pub(crate) fn parse() -> Args {
     let mut command = command();
     let found = command.try_get_matches_from_mut(std::env::args_os());
@@ -48,7 +48,7 @@ pub(crate) fn parse() -> Args {
     args.unwrap_or_else(|error| refuse(&error.format(&mut command)))
 }
 
-/// Ends the process with help, or with an error in the format of the answers that were asked for.
+/// Prints the help, or a usage error in the requested output format, and exits.
 fn refuse(error: &clap::Error) -> ! {
     let words = std::env::args_os().skip(1).map(|word| word.to_string_lossy().into_owned());
     let format = wanted_format(words);
@@ -64,7 +64,7 @@ fn refuse(error: &clap::Error) -> ! {
     std::process::exit(error.exit_code())
 }
 
-/// The value of `--output` on a command line that could not be read.
+/// Extracts the value of `--output` from a command line that failed to parse.
 fn wanted_format(words: impl Iterator<Item = String>) -> Format {
     let words: Vec<String> = words.collect();
     let value = |(at, word): (usize, &String)| match word.as_str() {
@@ -75,13 +75,13 @@ fn wanted_format(words: impl Iterator<Item = String>) -> Format {
     Format::from_str(value.trim_start_matches('='), true).unwrap_or_default()
 }
 
-/// The whole command line.
+/// Builds the complete command definition, including examples and grouped help.
 pub(crate) fn command() -> clap::Command {
     groups::with_grouped_help(examples::with_examples(with_any_values(Args::command()), &[]))
 }
 
-/// Behind an option that has to have a value comes its value, also one that begins with a hyphen, as names of
-/// objects and files may.
+/// Lets every option that requires a value accept one that starts with a hyphen, as object and file names
+/// may.
 fn with_any_values(command: clap::Command) -> clap::Command {
     let any_value = |arg: clap::Arg| {
         let has_value =
@@ -91,21 +91,22 @@ fn with_any_values(command: clap::Command) -> clap::Command {
     command.mut_args(any_value).mut_subcommands(with_any_values)
 }
 
-/// A storage cluster for chain data: what goes in is durable in several places and comes out proven.
+/// A replicated, content-addressed storage cluster and a BFT ledger that archives its blocks in it.
 #[derive(Debug, Parser)]
 #[command(name = "wmall", version = VERSION, propagate_version = true, arg_required_else_help = true)]
 pub(crate) struct Args {
-    /// The configuration: a client's, or for the roles the node's own.
-    /// [default for clients: ~/.config/wmall/client.toml]
+    /// Configuration file of the client or, for commands that run or set up a node, of that node. [default
+    /// for clients: ~/.config/wmall/client.toml]
     #[arg(long, short, global = true, help_heading = GLOBAL, env = "WMALL_CONFIG", value_name = "FILE")]
     pub(crate) config: Option<PathBuf>,
-    /// How answers are printed.
+    /// Output format for results and errors.
     #[arg(long, short, global = true, help_heading = GLOBAL, value_enum, default_value_t)]
     pub(crate) output: Format,
-    /// No progress on stderr.
+    /// Do not print progress or confirmations on stderr.
     #[arg(long, short, global = true, help_heading = GLOBAL)]
     pub(crate) quiet: bool,
-    /// How long to wait for the metadata nodes, or for a transaction to become final, such as 5s.
+    /// Maximum time to wait for the metadata nodes or for a transaction to become final, such as 5s.
+    /// [default: `timeout` in the configuration (15s) for metadata nodes, 30s for the chain]
     #[arg(long, global = true, help_heading = GLOBAL, value_parser = parse_duration, value_name = "TIME")]
     pub(crate) timeout: Option<std::time::Duration>,
     #[command(subcommand)]
@@ -114,13 +115,18 @@ pub(crate) struct Args {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Store a file; its CID is the last line on stdout.
+    /// Upload a file.
+    ///
+    /// The file's content id (CID) is printed as the last line on stdout.
     Put(PutArgs),
-    /// Get a file, or a range of it, every byte verified.
+    /// Download a file or a byte range, and verify every byte.
     Get(GetArgs),
-    /// List the objects of a bucket.
+    /// List the objects in a bucket.
     Ls(LsArgs),
-    /// Remove a name, or let go of a file that was put without one. It can be had back for a while.
+    /// Remove an object, or a file that was uploaded without a name.
+    ///
+    /// Unless --purge is given, `wmall undelete` can restore an object during its bucket's undelete period,
+    /// and an unnamed file for one day.
     Rm(RmArgs),
     /// Restore a removed object or file.
     Undelete(UndeleteArgs),
@@ -130,106 +136,122 @@ pub(crate) enum Command {
     /// Show where a chunk's pieces are stored.
     #[command(subcommand)]
     Chunk(ChunkCommand),
-    /// Check a file: metadata, promises, one copy of every chunk.
+    /// Check that a file is stored intact.
+    ///
+    /// Verifies the file's manifest, asks each disk for a signed confirmation of its pieces, and reads every
+    /// chunk once.
     Verify(VerifyArgs),
     /// Print a proof that a chunk is part of a file.
     Proof(ProofArgs),
-    /// Check a proof, without a cluster.
+    /// Verify a chunk's inclusion proof offline.
     VerifyProof(VerifyProofArgs),
-    /// Is the cluster safe?
+    /// Show the state of the cluster, its nodes and its data.
     Status,
-    /// Findings that need attention, with codes: exit code 3 for warnings, 4 for errors.
+    /// Run the health checks and list the problems found.
+    ///
+    /// Each finding has a stable code. Exits with 3 if there are warnings, and with 4 if there are errors.
     Health {
         #[command(subcommand)]
         command: Option<HealthCommand>,
     },
-    /// The status on this terminal, once a second.
+    /// Show a live cluster status, refreshed every second.
     Top,
-    /// Links to the dashboard for browsers. Each signs in once, within five minutes.
+    /// Print sign-in links for the web dashboard.
+    ///
+    /// Each link works once, and expires after five minutes.
     Dashboard {
-        /// The only action, which may be left out.
+        /// Optional: `login` is the only action, and the default.
         #[arg(value_parser = ["login"])]
         action: Option<String>,
     },
-    /// The configuration that --config names: of a client, a node or a validator.
+    /// Inspect the configuration of a client, node or validator.
     #[command(subcommand)]
     Config(ConfigCommand),
-    /// How full is it, and would it hold without its largest node?
+    /// Show how full the cluster is, and plan its growth.
+    ///
+    /// Reports the completeness ratio, which is the space needed at full redundancy divided by the usable
+    /// capacity. Also shows what the ratio would be without the largest node or zone.
     Capacity {
         #[command(subcommand)]
         command: Option<CapacityCommand>,
     },
-    /// Looks at this machine, its disk and its way to the cluster: exit code 3 for what makes a node slow, 4
-    /// for what no node should run with.
+    /// Check whether this machine is fit to run a node.
+    ///
+    /// Checks the processor, system limits, clock, disk and connection to the cluster. Exits with 3 if a node
+    /// would perform poorly, and with 4 if no node should run here.
     Doctor(DoctorArgs),
-    /// List the cluster's own repairs and findings, with their reasons.
+    /// List cluster events, such as repairs and health findings.
     Events(EventsArgs),
-    /// List, add, drain and remove nodes.
+    /// List, drain and configure nodes, and manage join tokens.
     #[command(subcommand)]
     Node(NodeCommand),
-    /// Disks of data nodes.
+    /// List, drain, replace and remove the disks of data nodes.
     #[command(subcommand)]
     Disk(DiskCommand),
-    /// Weights of disks: staged, looked at, applied.
+    /// Stage, preview and apply changes to disk weights and zones.
     #[command(subcommand)]
     Layout(LayoutCommand),
-    /// Placement groups.
+    /// Inspect placement groups.
     #[command(subcommand)]
     Pg(PgCommand),
-    /// Jobs under way, and former ones.
+    /// List and control drain and disk replacement jobs.
     #[command(subcommand)]
     Job(JobCommand),
-    /// Upgrade the cluster one process at a time: show the releases, check the cluster, finish the upgrade.
+    /// Check and finalize a rolling upgrade.
     #[command(subcommand)]
     Upgrade(UpgradeCommand),
-    /// Copy the whole content of a cluster of the first release (format 1) into this one.
+    /// Copy a first-release (format 1) cluster into this cluster.
+    ///
+    /// If the migration is interrupted, run the same command again to resume it.
     Migrate(MigrateArgs),
     /// Collect diagnostics for support.
     #[command(subcommand)]
     Support(SupportCommand),
-    /// Pools: how redundant data is.
+    /// Manage pools, which set the redundancy of stored data.
     #[command(subcommand)]
     Pool(PoolCommand),
-    /// Buckets: namespaces of objects.
+    /// Manage buckets, the namespaces that contain objects.
     #[command(subcommand)]
     Bucket(BucketCommand),
-    /// Users, and what they may do.
+    /// Manage users and their bucket permissions.
     #[command(subcommand)]
     User(UserCommand),
-    /// The audit log of operators' acts, each line checked against the one before.
+    /// Show the audit log of administrative actions.
+    ///
+    /// The entries form a hash chain, and each one is verified against the previous one.
     Audit(AuditArgs),
-    /// The metadata nodes: members, snapshots, restores.
+    /// Manage the metadata nodes: membership, backup and recovery.
     #[command(subcommand)]
     Meta(MetaCommand),
-    /// A cluster's certificate authority and first identities.
+    /// Set up a new cluster, and issue certificates offline.
     #[command(subcommand)]
     Cluster(ClusterCommand),
-    /// The metadata node's role.
+    /// Initialise, check and run a metadata node.
     #[command(subcommand)]
     MetadataNode(RoleCommand<MetadataJoinArgs>),
-    /// The data node's role.
+    /// Initialise, check and run a data node.
     #[command(subcommand)]
     DataNode(RoleCommand<DataJoinArgs>),
-    /// The chain: accounts, transactions, blocks, validators.
+    /// Work with accounts, transactions, blocks and governance.
     #[command(subcommand)]
     Chain(ChainCommand),
-    /// The validator's role.
+    /// Initialise, check and run a validator.
     #[command(subcommand)]
     Validator(ValidatorCommand),
-    /// A whole cluster on this machine.
+    /// Run a local development cluster on this machine.
     #[command(subcommand)]
     Devnet(DevnetCommand),
     /// Print the completion script for a shell.
     Completions {
-        /// The shell.
+        /// Shell to generate the script for.
         #[arg(value_enum)]
         shell: clap_complete::Shell,
     },
-    /// Print the JSON Schema of all that commands print with `-o json`.
+    /// Print the JSON Schema of every command's `-o json` output.
     Schemas,
     /// Write a manual page for each command.
     Man {
-        /// The folder, such as /usr/local/share/man/man1.
+        /// Directory to write the pages to, such as /usr/local/share/man/man1.
         dir: PathBuf,
     },
 }
@@ -273,7 +295,7 @@ mod tests {
         assert_eq!((get.out, get.range), (Some("-out".into()), Some((0, Some(9)))));
         let Ok(Command::Put(put)) = parsed(&["wmall", "put", "--", "-file"]) else { panic!("put") };
         assert_eq!(put.file, PathBuf::from("-file"));
-        // A value that may be left out is no value if it looks like an option.
+        // An optional value must not consume a word that looks like an option.
         let Ok(Command::Node(NodeCommand::Drain { args, .. })) =
             parsed(&["wmall", "node", "drain", "data-1", "--wait", "--yes"])
         else {

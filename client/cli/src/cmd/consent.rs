@@ -1,5 +1,4 @@
-//! Whether something that moves data or lets go of it is really to be done: `--dry-run`, `--yes`, or a
-//! question.
+//! Confirmation of operations that move or discard data: `--dry-run`, `--yes` and the interactive prompt.
 
 use std::io::{BufRead, IsTerminal, Write};
 
@@ -8,19 +7,20 @@ use wmall_proto::job::Operation;
 
 use crate::exit::Failure;
 
-/// Whether to do it.
+/// Options that control whether an operation is previewed, confirmed interactively or run immediately.
 #[derive(Debug, Clone, Copy, clap::Args)]
 pub(crate) struct Consent {
-    /// Say what would happen, or why it would be refused, and change nothing.
+    /// Show what would happen, or why the operation would be rejected, and change nothing.
     #[arg(long)]
     pub(crate) dry_run: bool,
-    /// Do not ask first. Only who sits at a terminal is asked.
+    /// Do not ask for confirmation. The command only asks when run from a terminal.
     #[arg(long, short, conflicts_with = "dry_run")]
     pub(crate) yes: bool,
 }
 
-/// Returns true if the operation is to begin. A dry run returns false, or the error that the operation would
-/// end with. At a terminal the user is asked, unless `--yes` was given. A script is not asked, and goes on.
+/// Returns whether to run the operation. A dry run returns false, or the error that the operation would fail
+/// with. At a terminal the user is prompted unless `--yes` was given. Without a terminal the operation
+/// proceeds unprompted.
 pub(crate) async fn given(
     consent: Consent,
     store: &Client,
@@ -34,7 +34,7 @@ pub(crate) async fn given(
     if consent.yes || !std::io::stdin().is_terminal() {
         return Ok(true);
     }
-    // A refusal comes before the question.
+    // Report a rejection before prompting the user.
     store.dry_run(operation.clone()).await?;
     let what = what.to_string();
     tokio::task::spawn_blocking(move || ask(&what))
@@ -42,8 +42,8 @@ pub(crate) async fn given(
         .map_err(|e| Failure::local("the confirmation prompt failed", &e))?
 }
 
-/// Asks before a step that may lose acknowledged data. A script has to say `--yes`: without a terminal the
-/// step is refused, and the loss is told of.
+/// Asks for confirmation of a step that may lose acknowledged data. Without a terminal and without `--yes`,
+/// prints `what` and rejects the step.
 pub(crate) async fn explicit(yes: bool, what: &str, hint: &str) -> Result<(), Failure> {
     if yes {
         return Ok(());

@@ -8,7 +8,7 @@ use wmall_client::{ChainClient, Client, ClientConfig};
 use crate::exit::Failure;
 use crate::format::Format;
 
-/// Options of the command line that any command may need.
+/// Global command-line options, available to every command.
 pub(crate) struct Context {
     pub(crate) config: Option<PathBuf>,
     pub(crate) timeout: Option<std::time::Duration>,
@@ -17,7 +17,7 @@ pub(crate) struct Context {
 }
 
 impl Context {
-    /// A role's own configuration, which has no default.
+    /// Returns the path of the node's configuration file. Unlike the client configuration, it has no default.
     pub(crate) fn role_config(&self) -> Result<&Path, Failure> {
         self.config
             .as_deref()
@@ -31,13 +31,13 @@ impl Context {
         }
     }
 
-    /// How long a transaction may take to become final.
+    /// Returns how long to wait for a transaction to become final: `--timeout`, or 30 seconds.
     pub(crate) fn chain_timeout(&self) -> std::time::Duration {
         const USUAL: std::time::Duration = std::time::Duration::from_secs(30);
         self.timeout.unwrap_or(USUAL)
     }
 
-    /// The client's configuration.
+    /// Loads the client configuration.
     pub(crate) fn client_config(&self) -> Result<ClientConfig, Failure> {
         Ok(ClientConfig::load(&self.config_file()?)?)
     }
@@ -52,12 +52,12 @@ impl Context {
         Ok(self.config_file()?.with_file_name(name))
     }
 
-    /// Connects to the cluster that the configuration names.
+    /// Connects to the configured cluster.
     pub(crate) async fn connect(&self) -> Result<Client, Failure> {
         Ok(Client::connect(&self.timed_config()?).await?)
     }
 
-    /// As [`Self::connect`], for a cluster that may be away.
+    /// Like [`Self::connect`], but succeeds even if the cluster is unreachable.
     pub(crate) async fn open(&self) -> Result<Client, Failure> {
         Ok(Client::open(&self.timed_config()?).await?)
     }

@@ -1,4 +1,4 @@
-//! Files that commands read, and folders that they make.
+//! Helpers that read files and create directories, with user-facing errors.
 
 use std::path::Path;
 

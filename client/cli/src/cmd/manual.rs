@@ -1,4 +1,5 @@
-//! `completions` and `man`: what shells and `man` want to know of the command line.
+//! `wmall completions` and `wmall man`: generate shell completions and manual pages from the command
+//! definition.
 
 use std::path::Path;
 
@@ -6,14 +7,14 @@ use crate::args::command;
 use crate::exit::Failure;
 use crate::output::line;
 
-/// Prints the completions of a shell.
+/// Prints the completion script for `shell`.
 pub(crate) fn completions(shell: clap_complete::Shell) -> Result<(), Failure> {
     let mut text = Vec::new();
     clap_complete::generate(shell, &mut command(), "wmall", &mut text);
     line(String::from_utf8_lossy(&text).trim_end())
 }
 
-/// Writes a page for each command into a folder.
+/// Writes a manual page for each command to `dir`.
 pub(crate) fn pages(dir: &Path) -> Result<(), Failure> {
     let written = std::fs::create_dir_all(dir).and_then(|()| clap_mangen::generate_to(command(), dir));
     written.map_err(|e| Failure::local(dir.display(), &e))

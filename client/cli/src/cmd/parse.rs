@@ -1,4 +1,4 @@
-//! Words of the command line that are values of ours.
+//! Parsers for the values of command-line arguments.
 
 use wmall_client::Source;
 use wmall_proto::capacity::NewNodes;
@@ -15,7 +15,7 @@ pub(crate) fn parse_chunk(text: &str) -> Result<ChunkId, String> {
     text.parse().map_err(|e: wmall_proto::ids::ParseIdError| e.to_string())
 }
 
-/// A name has a slash; a CID has none.
+/// Parses `BUCKET/NAME` if the text contains a slash, and a CID otherwise.
 pub(crate) fn parse_source(text: &str) -> Result<Source, String> {
     if !text.contains('/') {
         return parse_file(text).map(Source::File);
@@ -36,7 +36,7 @@ pub(crate) fn parse_object(text: &str) -> Result<(BucketName, Option<ObjectName>
     Ok((bucket, Some(ObjectName::new(name).map_err(|e| e.to_string())?)))
 }
 
-/// The power of two that a number of groups is.
+/// Parses a number of placement groups, which must be a power of two, and returns its base-2 logarithm.
 pub(crate) fn parse_groups(text: &str) -> Result<u8, String> {
     let groups: Option<u32> =
         text.parse().ok().filter(|n: &u32| n.is_power_of_two() && *n <= 1 << MAX_PG_BITS);
@@ -74,17 +74,17 @@ pub(crate) fn parse_range(text: &str) -> Result<(u64, Option<u64>), String> {
     Ok((first, Some(last)))
 }
 
-/// A bound, or that there is none.
+/// A quota argument: a limit, or `None` for unlimited.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Quota(pub(crate) Option<u64>);
 
-/// A setting and its value: `log.filter=debug`.
+/// Parses `KEY=VALUE`, such as `log.filter=debug`.
 pub(crate) fn parse_setting(text: &str) -> Result<(String, String), String> {
     let (key, value) = text.split_once('=').ok_or_else(|| format!("{text:?} is not KEY=VALUE"))?;
     Ok((key.into(), value.into()))
 }
 
-/// Data nodes to come: `2x16T@hall-a`.
+/// Parses the count, capacity and zone of planned data nodes, such as `2x16T@hall-a`.
 pub(crate) fn parse_new_nodes(text: &str) -> Result<NewNodes, String> {
     let malformed = || format!("{text:?} is not NxBYTES@ZONE, such as 2x16T@hall-a");
     let (nodes, zone) = text.split_once('@').ok_or_else(malformed)?;

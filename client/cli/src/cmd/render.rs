@@ -1,4 +1,4 @@
-//! Texts and tables that more than one command prints.
+//! Text and table rendering shared by several commands.
 
 use wmall_metadata_node::{Audit, SnapshotSummary};
 use wmall_proto::grade::{Grade, GradeCounts, GradesView};
@@ -8,7 +8,7 @@ use super::context::Context;
 use crate::exit::Failure;
 use crate::output::{bytes, table};
 
-/// Grades in a line.
+/// Formats the non-zero counts per redundancy grade on one line.
 pub(crate) fn grades(counts: &GradeCounts) -> String {
     let part = |grade: &Grade| match counts.get(*grade) {
         0 => None,
@@ -18,7 +18,7 @@ pub(crate) fn grades(counts: &GradeCounts) -> String {
     if parts.is_empty() { "none".into() } else { parts.join(", ") }
 }
 
-/// Grades now, and after the loss that matters.
+/// Formats the current redundancy grades, and the grades if the node in `view.lost` failed.
 pub(crate) fn now_and_without(view: &GradesView) -> String {
     let without = match &view.lost {
         Some(node) => format!("\nwithout {node}: {}", grades(&view.without)),

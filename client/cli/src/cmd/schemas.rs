@@ -1,4 +1,4 @@
-//! The schema of all that commands print with `-o json`: docs/schemas.json.
+//! Generates docs/schemas.json, the JSON Schema of every command's `-o json` output.
 
 use schemars::generate::SchemaSettings;
 use schemars::{JsonSchema, SchemaGenerator};
@@ -28,15 +28,15 @@ use super::nodes::doctor;
 use super::objects::inspect;
 use crate::exit::Failure;
 
-/// Collects the outputs of commands, and the definitions that they share.
+/// Collects the output schemas of the commands, and the definitions that they share.
 struct Outputs {
     definitions: SchemaGenerator,
-    /// The schemas of what a command prints; several where that depends on its options.
+    /// Output schemas by command name. A command has several if its output depends on its options.
     of_command: Map<String, Value>,
 }
 
 impl Outputs {
-    /// Says that these commands print such a value.
+    /// Registers `T` as an output type of each of `commands`.
     fn add<T: JsonSchema>(&mut self, commands: &[&str]) {
         for command in commands {
             let schema: Value = self.definitions.subschema_for::<T>().into();
@@ -50,7 +50,8 @@ impl Outputs {
     }
 }
 
-/// The document: an object with a property for each command, and `error` for what is on stderr if it fails.
+/// Builds the schema document: an object with a property for each command, `error` for a failure printed on
+/// stderr, and `log` for JSON log lines.
 fn document() -> Value {
     let definitions = SchemaSettings::draft2020_12().for_serialize().into_generator();
     let mut all = Outputs { definitions, of_command: Map::new() };
@@ -71,7 +72,7 @@ fn document() -> Value {
     })
 }
 
-/// The document as text, with a line for each command and each definition: so a change shows as one.
+/// Formats the document with one line per command and per definition, so that diffs stay small.
 pub(crate) fn text() -> String {
     let lines = |members: &Map<String, Value>| {
         let line = |(name, value): (&String, &Value)| format!("    {}: {value}", Value::from(name.as_str()));

@@ -1,4 +1,4 @@
-//! Names an account on the command line.
+//! Command-line arguments that identify an account or its signing key.
 
 use std::path::{Path, PathBuf};
 
@@ -8,15 +8,15 @@ use wmall_ledger::AccountId;
 
 use crate::exit::Failure;
 
-/// The key that signs.
+/// The option that selects the signing key.
 #[derive(Debug, Args)]
 pub(crate) struct SignArgs {
-    /// The account's secret key, as `chain key new` writes it.
+    /// File with the secret key to sign with, as created by `chain key new`.
     #[arg(long, value_name = "FILE", env = "WMALL_KEY")]
     pub(crate) key: PathBuf,
 }
 
-/// An account, by its name or by its key.
+/// An account, given by its id or by the path of its key file.
 #[derive(Debug, Clone)]
 pub(crate) enum AccountOf {
     Name(Hex),
@@ -27,7 +27,7 @@ pub(crate) fn load(file: &Path) -> Result<KeyFile, Failure> {
     KeyFile::load(file).map_err(|e| Failure::local("cannot load the key file", &e))
 }
 
-/// An account that is given by its name or by its key.
+/// Returns the account's id, loading its key file if necessary.
 pub(crate) fn id_of(account: AccountOf) -> Result<AccountId, Failure> {
     Ok(match account {
         AccountOf::Name(id) => AccountId(id.0),

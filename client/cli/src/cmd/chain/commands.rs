@@ -1,4 +1,4 @@
-//! `chain`: the chain for its users, and `validator`: the role.
+//! Defines and dispatches the subcommands of `wmall chain`.
 
 use std::io::Read;
 use std::path::{Path, PathBuf};
@@ -31,98 +31,111 @@ use crate::progress::Shown;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ChainCommand {
-    /// Show the state of the chain and of each validator. Exits with 4 if the chain has halted.
+    /// Show the state of the chain and of each validator.
+    ///
+    /// Exits with 4 if the chain has halted.
     Status,
     /// Save a final block with its proof, for `chain verify`.
     Export {
-        /// The block.
+        /// Height of the block to export.
         #[arg(long)]
         height: u64,
-        /// The folder to write it to.
+        /// Directory to write the block and its proof to.
         #[arg(short = 'O', long = "out-dir")]
         dir: PathBuf,
     },
-    /// Read a part of the chain through: every block is there, proven, and follows the one before it.
+    /// Verify a range of blocks.
+    ///
+    /// Checks that every block is available, is proven final and links to the previous block.
     Audit {
-        /// The first block.
+        /// Height of the first block to check.
         #[arg(long, default_value_t = 1)]
         from: u64,
-        /// The last one. [default: the last that is final]
+        /// Height of the last block to check. [default: the latest final block]
         #[arg(long)]
         to: Option<u64>,
-        /// A checkpoint that `chain verify` has saved: it has to be part of the chain still.
+        /// Checkpoint file written by `chain verify --save`. The audit fails if the checkpoint is no longer
+        /// part of the chain.
         #[arg(long, value_name = "FILE")]
         trust: Option<PathBuf>,
     },
-    /// Check an exported block against the genesis, offline: its transactions, its receipts, its place in the
-    /// chain, and the signatures of the validators.
+    /// Verify an exported block offline.
+    ///
+    /// Starting from the genesis, checks the block's transactions, its receipts, its position in the chain
+    /// and the validators' signatures.
     Verify {
-        /// The block.
+        /// Height of the block to verify.
         #[arg(long)]
         height: u64,
-        /// The folder that `chain export` has written.
+        /// Directory that `chain export` wrote the block to.
         #[arg(long)]
         from: PathBuf,
-        /// The transaction that has to be in it.
+        /// Also check that the block contains the transaction with this id.
         #[arg(long, value_name = "ID")]
         tx: Option<Hex>,
-        /// Folder of the genesis. [default: that of the configuration]
+        /// Genesis directory of the chain. [default: `genesis` in the client configuration]
         #[arg(long)]
         genesis: Option<PathBuf>,
-        /// A checkpoint that was saved by an earlier check, to begin with in the genesis's place.
+        /// Checkpoint file written by an earlier --save. Verification starts from it instead of from the
+        /// genesis.
         #[arg(long, value_name = "FILE")]
         trust: Option<PathBuf>,
-        /// Save the checkpoint that proves the block, for `--trust`.
+        /// Save the checkpoint that proves the block to this file, for later use with --trust.
         #[arg(long, value_name = "FILE")]
         save: Option<PathBuf>,
     },
-    /// The validators of the present epoch, seat by seat.
+    /// List the validators of the current epoch.
     #[command(visible_alias = "validators")]
     Seats,
-    /// Move units of an asset to another account. Returns once that is final, with the proof checked.
+    /// Transfer an asset to another account.
+    ///
+    /// By default, returns once the transfer is final and its proof has been verified.
     Transfer {
         #[command(flatten)]
         sign: SignArgs,
-        /// The other account.
+        /// Id of the receiving account.
         to: Hex,
-        /// Units, in the smallest that the asset has.
+        /// Amount to transfer, in the asset's smallest unit.
         units: u64,
-        /// The asset's number.
+        /// Id of the asset to transfer.
         #[arg(long, default_value_t = 0)]
         asset: u32,
-        /// Take the units now, and give them to the other account after so long: `14days`.
+        /// Schedule the transfer: debit the sender now, and credit the recipient after this delay, such as
+        /// 14days.
         #[arg(long, value_name = "TIME", value_parser = parse_duration)]
         after: Option<Duration>,
         #[command(flatten)]
         send: SendArgs,
     },
-    /// Keep a file of at most 64 KiB in the chain's blocks, under a topic.
+    /// Store a file of up to 64 KiB on the chain, as a record under a topic.
     Record {
         #[command(flatten)]
         sign: SignArgs,
-        /// 1 to 64 bytes.
+        /// Topic to store the record under, 1 to 64 bytes long.
         #[arg(long)]
         topic: String,
-        /// The file.
+        /// File that contains the record's data.
         file: PathBuf,
         #[command(flatten)]
         send: SendArgs,
     },
-    /// Bring files into the chain's blocks, and return once all of them are final. Can be run again after an
-    /// interruption: what is there is not sent again. Needs a validator with an index.
+    /// Store files of any size on the chain, split into records.
+    ///
+    /// Returns once all records are final. After an interruption, run it again: records that are already on
+    /// the chain are not resent. Requires a validator that keeps a transaction index.
     Ingest {
         #[command(flatten)]
         sign: SignArgs,
-        /// Read them back from proven blocks, and compare.
+        /// Read each file back from verified blocks and compare it with the original.
         #[arg(long)]
         check: bool,
-        /// The files.
+        /// Files to store.
         #[arg(required = true)]
         files: Vec<PathBuf>,
     },
     /// Send a transaction that was signed elsewhere.
     Submit {
-        /// Its bytes.
+        /// File that contains the signed transaction, such as a council decision.
         file: PathBuf,
         /// Send a membership change even if too few of the new validators are running.
         #[arg(long)]
@@ -130,66 +143,76 @@ pub(crate) enum ChainCommand {
         #[command(flatten)]
         send: SendArgs,
     },
-    /// All that an account holds, proven.
+    /// Show an account's balances, verified by a proof.
     Account {
-        /// The account, or a key file of it.
+        /// Account id, or the path of the account's key file.
         #[arg(value_parser = parse_account)]
         account: AccountOf,
     },
-    /// Final transactions of an account or a topic.
+    /// List the final transactions of an account or a topic.
     History(HistoryArgs),
-    /// Each change of an account's balance, proven to be complete. Needs a validator with an index.
+    /// List every change to an account's balance.
+    ///
+    /// The list is proven to be complete. Requires a validator that keeps a transaction index.
     Statement {
-        /// The account, or a key file of it.
+        /// Account id, or the path of the account's key file.
         #[arg(value_parser = parse_account)]
         account: AccountOf,
-        /// The asset.
+        /// Id of the asset whose balance changes are listed.
         #[arg(long, default_value_t = 0)]
         asset: u32,
     },
     /// Show whether a transaction is pending, ordered, final, dropped, expired or unknown.
     Tx {
-        /// The transaction.
+        /// Id of the transaction.
         id: Hex,
     },
-    /// A block.
+    /// Show a block and the ids of its transactions.
     Block {
-        /// Its height. [default: the last one]
+        /// Height of the block. [default: the latest block]
         height: Option<u64>,
     },
-    /// Keys of accounts.
+    /// Create, show, export and import account keys.
     #[command(subcommand)]
     Key(KeyCommand),
-    /// Decisions of the council: the validators, and the parameters.
+    /// Draft and sign council decisions that change the validators or parameters.
+    ///
+    /// A decision is a file that council members pass around until it has enough signatures.
+    /// `wmall chain submit` then sends it to the chain.
     #[command(subcommand)]
     Council(CouncilCommand),
-    /// Say with a validator's key that it may be given a seat: the council adds the file.
+    /// Sign a statement that a new validator is ready to join.
+    ///
+    /// The council passes the resulting file to `chain council seats --add`.
     Ready {
-        /// The validator's key, as `validator init` made it.
+        /// The validator's key file, as created by `validator init`.
         #[arg(long, value_name = "FILE")]
         key: PathBuf,
-        /// Where the others will reach it.
+        /// Address at which the other validators will reach this validator.
         #[arg(long, value_name = "HOST:PORT", value_parser = wmall_proto::Address::parse_dialled)]
         address: wmall_proto::Address,
-        /// The file to write.
+        /// File to write the signed statement to.
         #[arg(long, value_name = "FILE")]
         out: PathBuf,
     },
-    /// Let a program on another machine use a validator's interface: prints its token, and adds the hash to a
-    /// file that `[rpc.access]` of `validator.toml` names.
+    /// Create a token for remote access to a validator's RPC interface.
+    ///
+    /// Prints the token once, and adds its hash to the validator's token file.
     Token {
-        /// The file.
+        /// Token file, as configured under `[rpc.access]` in validator.toml.
         file: PathBuf,
-        /// Whose token it is.
+        /// Name of the program or person that will use the token.
         name: String,
-        /// It also shows the validator's settings, metrics and log, and allows `wmall node set`.
+        /// Also allow reading the validator's settings, metrics and log, and using `wmall node set`.
         #[arg(long)]
         operator: bool,
     },
-    /// Begin a chain that is archived in the store at hand: keys, identities and configurations of all
-    /// validators, and their buckets. Takes an operator.
+    /// Create a new chain that is archived in this cluster.
+    ///
+    /// Generates the genesis and the key, identity and configuration of every validator, and creates the
+    /// archive buckets. Requires the admin role.
     Init(ChainInitArgs),
-    /// The beginning of a new chain whose members keep their keys to themselves.
+    /// Assemble the genesis of a new chain whose members each keep their own keys.
     #[command(subcommand)]
     Genesis(GenesisCommand),
 }
@@ -305,7 +328,7 @@ fn read_record(file: &Path) -> Result<Vec<u8>, Failure> {
     Ok(data)
 }
 
-/// Brings files in; with `check`, reads each back.
+/// Ingests the files. With `check`, reads each one back and compares it.
 async fn ingest(
     context: &Context,
     chain: &ChainClient,
@@ -354,7 +377,7 @@ async fn seats(context: &Context, chain: &ChainClient) -> Result<(), Failure> {
     })
 }
 
-/// The holdings of an account, proven as of a block.
+/// The balances of an account, proven as of a block.
 #[derive(Serialize, JsonSchema)]
 pub(crate) struct Holdings {
     id: Hex,

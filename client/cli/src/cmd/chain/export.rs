@@ -1,8 +1,9 @@
-//! `chain export` and `chain verify`: a block that proves itself without any validator. `chain audit`: all of
-//! them.
+//! `chain export` and `chain verify` save a block with its proof and verify it offline. `chain audit`
+//! verifies a range of blocks.
 //!
-//! `block-H.bin` has the block with the way to a signed checkpoint, `epochs.bin` the checkpoints that lead
-//! from the genesis to the validators who signed it.
+//! An export consists of two files. `block-H.bin` contains the block and the proof that links it to a
+//! certified checkpoint. `epochs.bin` contains the checkpoints that lead from the genesis to the validator
+//! set that signed it.
 
 use std::path::{Path, PathBuf};
 
@@ -22,7 +23,7 @@ use crate::progress::Shown;
 
 const EPOCHS: &str = "epochs.bin";
 
-/// The beginning of a check: the genesis, or a checkpoint of an earlier one.
+/// Root of trust for a verification: the genesis, or a checkpoint saved by an earlier verification.
 pub(crate) struct Trust {
     pub(crate) genesis: Option<PathBuf>,
     pub(crate) checkpoint: Option<PathBuf>,
@@ -34,7 +35,7 @@ pub(crate) struct VerifiedBlock {
     hash: Hex,
     epoch: u64,
     transactions: usize,
-    /// Of the transaction that was asked for.
+    /// Result code of the transaction given with `--tx`; null without that option.
     code: Option<u16>,
 }
 
@@ -62,8 +63,8 @@ pub(crate) async fn export(chain: &ChainClient, height: u64, dir: &Path) -> Resu
     ))
 }
 
-/// The client that knows the validators of an epoch, by the ends of those before. A later export into the
-/// same folder may have brought more.
+/// Builds a light client for epoch `until` by following the last checkpoint of each earlier epoch. Later
+/// checkpoints, which a newer export to the same directory may have added, are ignored.
 fn client(
     context: &Context,
     trust: &Trust,

@@ -1,4 +1,4 @@
-//! `wmall chain genesis`.
+//! `wmall chain genesis`: creates, extends and verifies a genesis directory.
 
 use std::path::PathBuf;
 
@@ -18,63 +18,69 @@ use crate::output::line;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum GenesisCommand {
-    /// Begin a folder that the members of a new chain pass around.
+    /// Create a genesis directory for the founding members to pass around.
     New {
-        /// The folder.
+        /// Genesis directory to create.
         #[arg(long)]
         dir: PathBuf,
-        /// A public key of the council, which decides on validators and parameters. Repeatable.
+        /// Public key of a member of the council, which governs the validator set and the parameters.
+        /// Repeatable.
         #[arg(long = "council", required = true, value_parser = parse_key, value_name = "KEY")]
         council: Vec<Hex>,
-        /// Signatures that an act of the council needs. [default: more than half]
+        /// Number of signatures that a council decision needs. [default: more than half of the council]
         #[arg(long)]
         threshold: Option<u8>,
-        /// An asset to begin with, as NAME:DECIMALS:ISSUER, the issuer being an account. Repeatable.
+        /// Asset to create in the genesis: its name, its number of decimal places and the id of the issuing
+        /// account. Repeatable.
         #[arg(long = "asset", value_name = "NAME:DECIMALS:ISSUER")]
         assets: Vec<String>,
-        /// The genesis folder of a chain that has lost too many validators to go on. This one begins with its
-        /// last state: accounts, balances and assets stay.
+        /// Genesis directory of an old chain that has lost too many validators to continue. The new chain
+        /// starts from the old chain's latest snapshot, and keeps its accounts, balances and assets.
         #[arg(long, value_name = "FOLDER", requires = "snapshots")]
         successor_of: Option<PathBuf>,
-        /// The folder `snapshots` in the data of one of the old chain's validators.
+        /// The `snapshots` directory inside the data directory of one of the old chain's validators.
         #[arg(long, value_name = "FOLDER", requires = "successor_of")]
         snapshots: Option<PathBuf>,
-        /// Archive its blocks in a store; `chain.toml` then says how they are cut.
+        /// Archive the chain's blocks in a storage cluster. The segment size can then be edited in
+        /// chain.toml.
         #[arg(long)]
         archive: bool,
     },
-    /// Add a validator, signed with its key.
+    /// Add a validator to the genesis, signed with the validator's key.
     Add {
-        /// The folder.
+        /// Genesis directory, as created by `chain genesis new`.
         #[arg(long)]
         dir: PathBuf,
-        /// The validator's key, as `validator init` made it.
+        /// The validator's key file, as created by `validator init`.
         #[arg(long, value_name = "FILE")]
         key: PathBuf,
-        /// Where the others reach it.
+        /// Address at which the other validators reach this validator.
         #[arg(long, value_name = "HOST:PORT", value_parser = wmall_proto::Address::parse_dialled)]
         address: wmall_proto::Address,
     },
-    /// Check all files, and print the chain's id: every member must see the same one.
+    /// Verify a genesis directory and print the chain id.
+    ///
+    /// Every member must get the same chain id.
     Verify {
-        /// The folder.
+        /// Genesis directory to verify.
         #[arg(long)]
         dir: PathBuf,
-        /// The genesis folder of the chain that this one goes on from: its validators must have signed the
-        /// state that this one begins with.
+        /// Genesis directory of the predecessor chain. Also checks that its validators signed the state that
+        /// the new chain starts from.
         #[arg(long, value_name = "FOLDER")]
         successor_of: Option<PathBuf>,
     },
 }
 
-/// A genesis whose files go together.
+/// Summary of a genesis that passed verification.
 #[derive(Serialize, JsonSchema)]
 pub(crate) struct VerifiedGenesis {
     chain: Hex,
     validators: Vec<String>,
-    /// The block of the old chain whose state it begins with.
+    /// Height of the predecessor chain's block whose state this chain starts from; null if there is no
+    /// predecessor.
     begins_behind: Option<u64>,
-    /// That its validators write to.
+    /// Buckets that the validators write the archive to.
     buckets: Vec<BucketName>,
 }
 

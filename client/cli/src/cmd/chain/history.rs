@@ -15,38 +15,38 @@ use crate::exit::Failure;
 use crate::format::Format;
 use crate::output::{line, table, time};
 
-/// Whose transactions.
+/// Selects the account or topic whose transactions are listed.
 #[derive(Debug, Args)]
 #[group(required = true, multiple = false)]
 pub(crate) struct SubjectArgs {
-    /// The account, or a key file of it.
+    /// Account id, or the path of the account's key file.
     #[arg(value_parser = parse_account)]
     pub(crate) account: Option<AccountOf>,
-    /// A topic of records instead.
+    /// List the records under this topic instead of an account's transactions.
     #[arg(long)]
     pub(crate) topic: Option<String>,
 }
 
-/// `chain history`.
+/// Arguments of `chain history`.
 #[derive(Debug, Args)]
 pub(crate) struct HistoryArgs {
     #[command(flatten)]
     pub(crate) subject: SubjectArgs,
-    /// Go on showing transactions as they become final.
+    /// Keep running, and print new transactions as they become final.
     #[arg(short, long, conflicts_with = "limit")]
     pub(crate) follow: bool,
-    /// Begin with this block.
+    /// Block height to start listing from.
     #[arg(long, value_name = "HEIGHT", default_value_t = 0)]
     pub(crate) first: u64,
-    /// Show so many at most.
+    /// Maximum number of transactions to show.
     #[arg(long, default_value_t = 100, value_name = "N")]
     pub(crate) limit: u32,
 }
 
-/// Transactions that a validator gives at once.
+/// Maximum number of transactions requested from a validator per call.
 const PAGE: u32 = 100;
 
-/// A transaction, for people.
+/// A final transaction in the history of an account or topic.
 #[derive(Serialize, JsonSchema)]
 #[schemars(rename = "HistoryEntry")]
 pub(crate) struct Entry {
@@ -56,7 +56,7 @@ pub(crate) struct Entry {
     code: u16,
     sender: Hex,
     act: String,
-    /// Of a record.
+    /// Data of the record, if the transaction stores one.
     #[serde(skip_serializing_if = "Option::is_none")]
     data: Option<Bytes>,
 }
@@ -117,7 +117,7 @@ pub(crate) async fn history(
     Ok(())
 }
 
-/// Shows transactions as they become final, each in a line of its own.
+/// Prints transactions as they become final, one per line.
 async fn follow(
     context: &Context,
     chain: &ChainClient,
@@ -137,7 +137,7 @@ async fn follow(
         .hint(format!("resume from the last block shown with --first {last}")))
 }
 
-/// All changes of a balance, as of a block.
+/// All changes to an account's balance of one asset, up to a block.
 #[derive(Serialize, JsonSchema)]
 pub(crate) struct Statement {
     account: Hex,

@@ -1,8 +1,8 @@
-//! `chain init`: a new chain that is archived in the store at hand, by one command on one machine. Members
-//! that keep their keys to themselves pass a genesis around in its place: `chain genesis`.
+//! `wmall chain init`: creates a chain that is archived in the configured cluster, with one command on one
+//! machine. Members that each keep their own keys use `chain genesis` instead.
 //!
-//! The genesis gets its name once it is whole. From then on it never changes, and the command, given again
-//! after a failure of the store, goes on from there.
+//! The genesis is staged and renamed into place once it is complete, and never changes after that. If a later
+//! call to the cluster fails, running the command again resumes from there.
 
 use std::collections::BTreeSet;
 use std::error::Error;
@@ -27,24 +27,25 @@ use crate::cmd::nodes::join;
 use crate::exit::Failure;
 use crate::output::line;
 
-/// `chain init`.
+/// Arguments of `chain init`.
 #[derive(Debug, Args)]
 pub(crate) struct ChainInitArgs {
-    /// The folder; that of `cluster init` will do.
+    /// Directory to write the chain's files to. It may be the directory of `cluster init`.
     #[arg(long)]
     pub(crate) dir: PathBuf,
-    /// A validator, as NAME=HOST:PORT, where the others reach it; 4 or more of them.
+    /// Name of a validator, and the address at which the other validators reach it. Repeat for each
+    /// validator; at least 4 are required.
     #[arg(long = "validator", required = true, value_name = "NAME=HOST:PORT")]
     pub(crate) validators: Vec<MetadataAddress>,
-    /// A public key of the council, which decides on validators and parameters. Repeatable. [default: a new
-    /// key in the folder]
+    /// Public key of a member of the council, which governs the validator set and the parameters. Repeatable.
+    /// [default: a new key, saved as council.key in --dir]
     #[arg(long = "council", value_parser = parse_key, value_name = "KEY")]
     pub(crate) council: Vec<Hex>,
 }
 
-/// Validators of a chain that bears the loss of one.
+/// Smallest number of validators that tolerates one faulty validator.
 const FEWEST: usize = 4;
-/// The tokens are used at once.
+/// Validity of the validators' join tokens. It is short because they are used immediately.
 const TOKEN_TTL: Duration = Duration::from_secs(600);
 
 fn failed(error: impl Error + 'static) -> Failure {
@@ -107,7 +108,7 @@ pub(crate) async fn init(context: &Context, args: ChainInitArgs) -> Result<(), F
     ))
 }
 
-/// Where a validator answers the users of its machine.
+/// Returns the loopback address on which a validator serves RPC to local clients.
 fn answers_at(address: &Address) -> SocketAddr {
     (Ipv4Addr::LOCALHOST, second_port(address.port())).into()
 }
@@ -116,7 +117,7 @@ fn folder_of(dir: &Path, validator: &NodeName) -> PathBuf {
     dir.join("nodes").join(validator.as_str())
 }
 
-/// Makes the keys, the validators' folders, and at last the genesis.
+/// Creates the keys, then the validators' directories, and finally the genesis.
 fn found(dir: &Path, validators: &[MetadataAddress], council: Vec<Hex>) -> Result<(), Failure> {
     if let Some(there) = validators.iter().map(|v| folder_of(dir, &v.name)).find(|folder| folder.exists()) {
         return Err(Failure::usage(format!("{} already exists", there.display())).hint(
@@ -138,7 +139,8 @@ fn found(dir: &Path, validators: &[MetadataAddress], council: Vec<Hex>) -> Resul
     std::fs::rename(staged, whole).map_err(failed)
 }
 
-/// The keys that were named, or one beside the genesis.
+/// Returns the given council keys or, if there are none, the key in `council.key`, which is generated if it
+/// is missing.
 fn council_keys(dir: &Path, named: Vec<Hex>) -> Result<Vec<Hex>, Failure> {
     if !named.is_empty() {
         return Ok(named);
@@ -165,7 +167,7 @@ fn write(dir: &Path, genesis: &GenesisFiles, validator: &MetadataAddress) -> Res
     Ok(write_validator(&folder.join("validator.toml"), &config, (genesis, address))?)
 }
 
-/// Makes a validator a user of the store who may write to these buckets.
+/// Registers a validator as a user of the store with the given scopes, unless it already has an identity.
 async fn enrol(store: &Client, folder: &Path, (name, scopes): (&NodeName, &[Scope])) -> Result<(), Failure> {
     let identity = folder.join("identity");
     if Identity::exists(&identity) {

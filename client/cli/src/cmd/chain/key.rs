@@ -1,4 +1,4 @@
-//! `chain key`: keys of accounts, and their copies under a passphrase.
+//! `wmall chain key`: creates and shows account keys, and exports and imports passphrase-encrypted copies.
 
 use std::path::PathBuf;
 
@@ -13,30 +13,32 @@ use crate::exit::Failure;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum KeyCommand {
-    /// Draw a key and write it to a new file that only you can read.
+    /// Generate a key and write it to a new file that only you can read.
     New {
-        /// The file.
+        /// Key file to create.
         file: PathBuf,
     },
-    /// Print the public key and the account of a key file.
+    /// Print the public key and the account id of a key file.
     Show {
-        /// The file.
+        /// Key file to read.
         file: PathBuf,
     },
-    /// Write a copy of a key under a passphrase, to be kept elsewhere. `openssl pkey` reads it too.
+    /// Write a passphrase-encrypted backup of a key.
+    ///
+    /// The backup can also be read with `openssl pkey`.
     Export {
-        /// The key file.
+        /// Key file to export.
         file: PathBuf,
-        /// The copy.
+        /// Encrypted backup file to create.
         out: PathBuf,
         #[command(flatten)]
         passphrase: PassphraseArgs,
     },
-    /// Make a key file of such a copy.
+    /// Restore a key file from a passphrase-encrypted backup.
     Import {
-        /// The copy.
+        /// Encrypted backup, as written by `chain key export`.
         file: PathBuf,
-        /// The key file.
+        /// Key file to create.
         out: PathBuf,
         #[command(flatten)]
         passphrase: PassphraseArgs,
@@ -45,12 +47,12 @@ pub(crate) enum KeyCommand {
 
 #[derive(Debug, Args)]
 pub(crate) struct PassphraseArgs {
-    /// The first line of this file is the passphrase. [default: ask]
+    /// Read the passphrase from the first line of this file. [default: prompt for it]
     #[arg(long, value_name = "FILE")]
     pub(crate) passphrase_file: Option<PathBuf>,
 }
 
-/// A key's public part, and the account that it opens.
+/// A public key and the id of its account.
 #[derive(Serialize, JsonSchema)]
 #[schemars(rename = "Key")]
 pub(crate) struct Shown {
@@ -75,7 +77,7 @@ pub(crate) fn key(context: &Context, command: KeyCommand) -> Result<(), Failure>
         }
         KeyCommand::Import { file, out, passphrase } => {
             let passphrase = passphrase.read(false)?;
-            // Earlier releases took a byte order mark in the passphrase file for a part of the passphrase.
+            // Earlier releases treated a byte order mark in the passphrase file as part of the passphrase.
             let key = KeyFile::unseal(&file, &passphrase)
                 .or_else(|_| KeyFile::unseal(&file, &format!("\u{feff}{passphrase}")));
             let key = key.map_err(sealed)?;
@@ -96,7 +98,8 @@ fn sealed(error: SealError) -> Failure {
 }
 
 impl PassphraseArgs {
-    /// The passphrase, which is asked for twice if it is a new one.
+    /// Reads the passphrase from the file or the terminal. At the terminal, a new passphrase must be entered
+    /// twice.
     fn read(&self, is_new: bool) -> Result<String, Failure> {
         let found = match &self.passphrase_file {
             Some(file) => {

@@ -9,7 +9,7 @@ use crate::cmd::context::Context;
 use crate::exit::Failure;
 use crate::output::table;
 
-/// The chain, as all validators that answer tell of it.
+/// State of the chain, combined from all validators that respond.
 #[derive(Serialize, JsonSchema)]
 pub(crate) struct ChainStatus {
     height: u64,
@@ -19,7 +19,7 @@ pub(crate) struct ChainStatus {
     epoch: u64,
     /// Why the chain produces no blocks; null while it runs.
     halted: Option<String>,
-    /// What needs attention, in words.
+    /// Health findings, each as `CODE: description`.
     problems: Vec<String>,
     validators: Vec<ValidatorStatus>,
 }
@@ -34,7 +34,7 @@ struct ValidatorStatus {
     is_other_chain: bool,
 }
 
-/// The state of a validator, with how far it has come back.
+/// Describes a validator's state, including its progress if it is catching up.
 fn doing(status: &StatusView) -> String {
     let Some(step) = &status.progress else {
         let why = status.archive_error.as_ref().filter(|_| status.state == "waiting");
@@ -55,7 +55,8 @@ pub(crate) async fn status(context: &Context, chain: &ChainClient) -> Result<(),
         return Err(last.map_or_else(Failure::from, |_| Failure::usage("no validator responds")));
     }
     let most = |value: fn(&StatusView) -> u64| answers.iter().map(|status| value(status)).max().unwrap_or(0);
-    // One validator that has found a gap outweighs those that have not scanned yet.
+    // If any validator has found a gap in the archive, use its persisted height: the others may not have
+    // scanned the archive yet.
     let with_gap = answers.iter().filter(|s| s.archive.as_ref().is_some_and(|archive| archive.gap.is_some()));
     let status = ChainStatus {
         halted: halt_of(&all),

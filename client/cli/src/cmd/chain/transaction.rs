@@ -1,4 +1,4 @@
-//! Sends transactions, and reports what has become of them.
+//! Sends transactions and reports their outcome.
 
 use clap::{Args, ValueEnum};
 use schemars::JsonSchema;
@@ -12,11 +12,11 @@ use crate::cmd::context::Context;
 use crate::exit::Failure;
 use crate::output::time;
 
-/// When a command that sends a transaction returns.
+/// Options shared by the commands that send a transaction.
 #[derive(Debug, Args)]
 pub(crate) struct SendArgs {
-    /// `ordered` is when a quorum has given it its place, in a fraction of a second; `final` is when its
-    /// effect is certain.
+    /// Stage to wait for. `ordered`: the transaction is in a committed block, which takes a fraction of a
+    /// second, but its result is not known yet. `final`: its result is proven.
     #[arg(long, value_enum, default_value = "final")]
     pub(crate) until: Until,
     /// Send the transaction without simulating it first. If it fails, its fee is still paid.
@@ -45,21 +45,22 @@ pub(crate) struct Done {
     code: u16,
     fee: u64,
     state: TransactionState,
-    /// The meaning of a nonzero code.
+    /// Explanation of the result code, if it is not zero.
     reason: Option<String>,
 }
 
-/// A transaction that is in no block.
+/// A transaction that is not in any block.
 #[derive(Serialize, JsonSchema)]
 pub(crate) struct Unexecuted {
     id: Hex,
     /// `pending`, `dropped`, `expired` or `unknown`.
     state: TransactionState,
-    /// Why it was dropped.
+    /// Why the transaction was dropped.
     reason: Option<String>,
-    /// The latest block time at which it can execute, if that is known.
+    /// Latest block time at which the transaction can execute, in milliseconds since the Unix epoch, if
+    /// known.
     valid_until_ms: Option<u64>,
-    /// Validators that did not respond, and may hold it.
+    /// Validators that did not respond, and may still have the transaction in their mempool.
     unreachable: Vec<String>,
 }
 
@@ -67,8 +68,8 @@ fn stage(args: &SendArgs) -> Stage {
     if args.until == Until::Ordered { Stage::Ordered } else { Stage::Final }
 }
 
-/// Fails if validators predict that the transaction would fail. If they make no prediction, sending it reports
-/// the cause.
+/// Fails if the simulation predicts that the transaction would fail. Succeeds if no simulation is possible,
+/// because sending the transaction then reports the cause.
 async fn simulate(chain: &ChainClient, unsigned: &Unsigned, signers: &[PublicKey]) -> Result<(), Failure> {
     let Some(reason) = chain.simulate(unsigned, signers).await.ok().and_then(|simulated| simulated.reason)
     else {
@@ -138,7 +139,7 @@ fn acknowledged(context: &Context, id: Hex, acknowledged: &Acknowledged) -> Resu
     }
 }
 
-/// A transaction without effect is a failure, though its fee is paid.
+/// Prints a final receipt. Returns an error if the transaction failed, in which case only its fee was paid.
 fn done(context: &Context, proof: &FinalReceipt) -> Result<(), Failure> {
     let receipt = &proof.receipt;
     let (id, height) = (receipt.id.into(), proof.header.sequence.0);
@@ -151,7 +152,7 @@ fn done(context: &Context, proof: &FinalReceipt) -> Result<(), Failure> {
         .hint(format!("only its fee of {fee} was paid; correct it and send a new one")))
 }
 
-/// `chain tx`. Fails for a transaction that no validator is going to execute.
+/// Runs `chain tx`. Fails if the transaction failed, was dropped, has expired or is unknown.
 pub(crate) async fn show(context: &Context, chain: &ChainClient, id: Hex) -> Result<(), Failure> {
     let status = chain.transaction_status(id).await?;
     match (status.receipt, status.height) {
@@ -169,7 +170,7 @@ pub(crate) async fn show(context: &Context, chain: &ChainClient, id: Hex) -> Res
         TransactionState::Unknown => ("not_found", "is unknown"),
         _ => return Ok(()),
     };
-    // These states have no proof, so the hint points to a check that has one.
+    // These states cannot be proven, so the hint points to `chain statement`, whose result is.
     let hint = "pay again only after the transaction's expiry time, and only if `wmall chain statement` does not \
          show the payment";
     Err(Failure::check(code, format!("transaction {id} {why}")).hint(hint))
@@ -191,7 +192,7 @@ fn describe(shown: &Unexecuted) -> String {
         }
         TransactionState::Expired => format!("has expired{}", until("it was valid until")),
         TransactionState::Unknown => "is unknown".into(),
-        // Expiry follows block time, which stands still on a halted chain.
+        // Expiry is based on block time, which does not advance on a halted chain.
         _ if shown.valid_until_ms.is_some_and(|until| until < wmall_runtime::clock::now_ms()) => {
             format!(
                 "is pending{}, but no later block has confirmed its expiry yet; see `wmall chain status`",

@@ -1,4 +1,4 @@
-//! `wmall audit`.
+//! `wmall audit`: lists, follows and verifies the audit log.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -12,18 +12,18 @@ use crate::exit::Failure;
 use crate::format::Format;
 use crate::output::{table, time};
 
-/// Between looks for more lines of the audit log.
+/// Interval between polls for new audit log entries.
 const LOOK: Duration = Duration::from_secs(1);
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct AuditArgs {
-    /// Number of the first line wanted.
+    /// Number of the first entry to show.
     #[arg(long, default_value_t = 1, value_name = "N")]
     pub(crate) first: u64,
-    /// Show at most so many.
+    /// Maximum number of entries to show.
     #[arg(long, default_value_t = 1000)]
     pub(crate) limit: u32,
-    /// Go on showing lines as they come.
+    /// Keep running, and print new entries as they are written.
     #[arg(short, long, conflicts_with = "limit")]
     pub(crate) follow: bool,
     #[command(subcommand)]
@@ -32,15 +32,15 @@ pub(crate) struct AuditArgs {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum AuditCommand {
-    /// Check lines that were saved with `-o jsonl`, without a cluster: each must follow from the one before.
+    /// Verify the hash chain of a saved audit log, offline.
     Verify {
-        /// The file.
+        /// File with entries saved by `wmall audit -o jsonl`.
         file: PathBuf,
     },
 }
 
-/// Lists the audit log from a line on. The line before it is read too, so that the first one shown is held
-/// against it.
+/// Lists the audit log from entry `--first` onwards. Also fetches the preceding entry, so that the first one
+/// shown can be verified against it.
 pub(crate) async fn audit(context: &Context, args: &AuditArgs) -> Result<(), Failure> {
     if let Some(AuditCommand::Verify { file }) = &args.command {
         return verify(file);
@@ -73,7 +73,7 @@ pub(crate) async fn audit(context: &Context, args: &AuditArgs) -> Result<(), Fai
         .print(&lines, |all| table(&["no", "time", "who", "refused", "what"], all.iter().map(audit_row)))
 }
 
-/// Shows all lines from this one on, and those that come, as long as somebody reads them.
+/// Prints the entries from `first` onwards, then polls for new ones until stdout is closed.
 async fn follow(context: &Context, store: &Client, first: u64) -> Result<(), Failure> {
     let mut next = first.saturating_sub(1).max(1);
     let (mut last, mut shown) = (None::<AuditRecord>, first.saturating_sub(1));
@@ -106,7 +106,7 @@ fn audit_row(line: &AuditRecord) -> Vec<String> {
     ]
 }
 
-/// Checks a file of lines.
+/// Verifies the hash chain of the entries in a JSON Lines file.
 fn verify(file: &Path) -> Result<(), Failure> {
     let failed = |why: &dyn std::error::Error| Failure::local(file.display(), why);
     let text = wmall_runtime::text::read(file).map_err(|e| failed(&e))?;
@@ -122,7 +122,7 @@ fn verify(file: &Path) -> Result<(), Failure> {
     }
 }
 
-/// Each line must carry the hash of the one before.
+/// Checks that the entries are numbered consecutively and that each contains the hash of the previous one.
 fn check(lines: &[AuditRecord]) -> Result<(), Failure> {
     let follows =
         |pair: &[AuditRecord]| pair[1].number == pair[0].number + 1 && pair[1].before == pair[0].hash();

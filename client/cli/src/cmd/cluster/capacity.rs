@@ -1,4 +1,4 @@
-//! `wmall capacity`.
+//! `wmall capacity`: reports how full the cluster is, forecasts its growth and previews node changes.
 
 use clap::Subcommand;
 use schemars::JsonSchema;
@@ -16,20 +16,22 @@ use crate::output::{bytes, date, ratio, table};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum CapacityCommand {
-    /// When it will be full, and how many more peers it takes.
+    /// Forecast when the cluster will be full, and how many data nodes to add.
     Forecast,
-    /// How full it would be with other nodes. Changes nothing.
+    /// Preview how full the cluster would be after adding or removing nodes.
+    ///
+    /// Nothing is changed.
     Plan {
-        /// Nodes to add, such as 2x16T@hall-a: two of 16 TiB in that zone. Repeatable.
+        /// Data nodes to add, such as 2x16T@hall-a for two nodes of 16 TiB each in zone hall-a. Repeatable.
         #[arg(long, value_name = "NxBYTES@ZONE", value_parser = parse_new_nodes)]
         add: Vec<NewNodes>,
-        /// A node to remove. Repeatable.
+        /// Name of a data node to remove. Repeatable.
         #[arg(long, value_name = "NODE")]
         remove: Vec<NodeName>,
     },
 }
 
-/// The forecast, beside the part of it that is exact.
+/// The cluster's statistical capacity forecast, together with the measured growth of the chain's archive.
 #[derive(Serialize, JsonSchema)]
 pub(crate) struct WithChain {
     #[serde(flatten)]
@@ -54,7 +56,7 @@ pub(crate) async fn capacity(context: &Context, command: Option<CapacityCommand>
     }
     let status = store.status().await?;
     let growth = match &command {
-        // The forecast of the store stands by itself.
+        // The store's forecast is still useful if the chain cannot be queried.
         Some(CapacityCommand::Forecast) => {
             ChainGrowth::read(context, &store, &status).await.unwrap_or_else(|failure| {
                 eprintln!("cannot determine the chain's growth: {}", failure.reason());

@@ -1,4 +1,4 @@
-//! Emptying nodes and disks: `drain`, `undrain`, `replace`.
+//! Moves data off nodes and disks: `drain`, `undrain` and `replace`.
 
 use wmall_client::Client;
 use wmall_proto::job::Operation;
@@ -12,12 +12,13 @@ use crate::cmd::parse::parse_duration;
 use crate::exit::Failure;
 use crate::output::bytes;
 
-/// How to empty something.
+/// Options shared by the commands that drain a node or disk.
 #[derive(Debug, clap::Args)]
 pub(crate) struct DrainArgs {
     #[command(flatten)]
     pub(crate) consent: Consent,
-    /// Wait until it is empty, a day at most or as long as is said.
+    /// Wait until all data has been moved, for at most TIME (one day if no value is given). The job keeps
+    /// running if the wait times out.
     #[arg(long, value_parser = parse_duration, value_name = "TIME", num_args = 0..=1)]
     #[arg(default_missing_value = "1day")]
     pub(crate) wait: Option<std::time::Duration>,
@@ -27,7 +28,7 @@ pub(crate) async fn drain(context: &Context, place: NodeOrDisk, args: DrainArgs)
     let store = context.connect().await?;
     let view = store.drain_view(place.clone()).await?;
     let operation = Operation::Drain(place.clone());
-    // One that is under way already is waited for like a new one.
+    // If a drain is already in progress, attach to its job instead of starting another.
     let under_way = view.job.filter(|_| !args.consent.dry_run);
     empty(context, &store, (place, operation, under_way), args, text(&view, true)).await?;
     store.close().await;
@@ -48,7 +49,8 @@ pub(crate) async fn replace(
     Ok(())
 }
 
-/// Has a place emptied, and tells how that stands; or tells what it would come to.
+/// Starts draining a node or disk, or attaches to the job `under_way`, and prints the progress. With
+/// `--dry-run`, only prints a preview.
 async fn empty(
     context: &Context,
     store: &Client,
@@ -57,11 +59,11 @@ async fn empty(
     what: String,
 ) -> Result<(), Failure> {
     if args.consent.dry_run {
-        // The figures first, also of what would be refused.
+        // Print the numbers first, even if the operation would be rejected.
         let view = store.drain_view(place).await?;
         context.format.print(&view, |_| what.clone())?;
         if view.job.is_some() && matches!(operation, Operation::Drain(_)) {
-            // It is under way, and would be waited for.
+            // The drain is already in progress, so the real command would attach to it.
             return Ok(());
         }
         return consent::given(args.consent, store, &operation, &what).await.map(|_| ());

@@ -1,4 +1,4 @@
-//! `wmall events`.
+//! `wmall events`: lists and follows the cluster's event log.
 
 use std::time::Duration;
 
@@ -12,23 +12,23 @@ use crate::output::{line, table, time};
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct EventsArgs {
-    /// Go on showing lines as they come.
+    /// Keep running, and print new events as they occur.
     #[arg(short, long)]
     pub(crate) follow: bool,
-    /// Begin with this line, instead of the last ones.
+    /// Start at the event with this number, instead of showing the most recent events.
     #[arg(long, value_name = "N")]
     pub(crate) first: Option<u64>,
-    /// Show so many at most.
+    /// Maximum number of past events to show.
     #[arg(long, default_value_t = 100, value_name = "N")]
     pub(crate) limit: u32,
 }
 
-/// Lines that are asked for at once: what the metadata nodes give at most.
+/// Number of events per request, which is the metadata nodes' limit.
 const PAGE: u32 = 1000;
-/// Between looks for more.
+/// Interval between polls for new events.
 const LOOK: Duration = Duration::from_secs(1);
 
-/// The last lines, and with `--follow` those that come.
+/// Prints the most recent events, or those from `--first` onwards. With `--follow`, then polls for new ones.
 pub(crate) async fn events(context: &Context, args: &EventsArgs) -> Result<(), Failure> {
     let (store, limit) = (context.connect().await?, args.limit as usize);
     let Some(first) = args.first else {
@@ -65,16 +65,16 @@ pub(crate) async fn events(context: &Context, args: &EventsArgs) -> Result<(), F
     Ok(())
 }
 
-/// The last lines that there are.
+/// The most recent events.
 pub(crate) struct Latest {
     pub(crate) lines: Vec<Event>,
-    /// There are earlier ones.
+    /// Whether earlier events were left out.
     earlier: bool,
-    /// The number behind the last.
+    /// Number of the event that will follow the last one.
     next: u64,
 }
 
-/// Reads the lines from the oldest on, and keeps the last of them, at most so many.
+/// Reads the whole event log, and returns at most `most` of its latest events.
 pub(crate) async fn latest(store: &Client, most: usize) -> Result<Latest, ClientError> {
     let mut latest = Latest { lines: Vec::new(), earlier: false, next: 1 };
     loop {
@@ -90,7 +90,7 @@ pub(crate) async fn latest(store: &Client, most: usize) -> Result<Latest, Client
     }
 }
 
-/// Shows lines from this number on, as long as somebody reads them.
+/// Prints the events from number `next` onwards, then polls for new ones until stdout is closed.
 async fn follow(context: &Context, store: &Client, mut next: u64) -> Result<(), Failure> {
     loop {
         let (lines, more) = store.events(next, PAGE).await?;

@@ -1,4 +1,5 @@
-//! The growth of a chain's archive: exact, since its blocks say when they were made.
+//! Measures how fast a chain's archive grows, from the sizes of its segments and the timestamps of their
+//! blocks.
 
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -12,42 +13,44 @@ use crate::cmd::context::Context;
 use crate::exit::Failure;
 use crate::output::{bytes, date, ratio, table};
 
-/// Segments that are looked at, from the newest on.
+/// Number of most recent segments to measure.
 const SEGMENTS: u64 = 100;
 const PAGE: u32 = 1000;
-/// Milliseconds of a day.
+/// Milliseconds per day.
 const DAY: u128 = 86_400_000;
-/// The furthest that a date looks, in days.
+/// Forecast horizon in days. Later dates are not reported.
 const HORIZON: u128 = 100 * 365;
 
-/// The growth.
+/// Growth rate of a chain's archive.
 #[derive(Debug, Serialize, JsonSchema)]
 pub(crate) struct ChainGrowth {
-    /// Blocks that it is taken from: all of the last segments.
+    /// Number of blocks measured: all blocks in the most recent segments.
     blocks: u64,
-    /// Their bytes, divided by their number.
+    /// Average size of a measured block, in bytes.
     bytes_per_block: u64,
-    /// Bytes of blocks in a day, at the rate at which these were made.
+    /// Bytes of blocks produced per day, at the measured rate.
     bytes_per_day: u64,
-    /// Bytes on disks in a day, with the redundancy of the archive's pool.
+    /// Disk space used per day, in bytes, including the redundancy of the archive's pool.
     stored_per_day: u64,
-    /// When 0.70, 0.85 and 1.00 are reached if nothing but the chain grows.
+    /// When the completeness ratio reaches 0.70, 0.85 and 1.00 if only the chain grows.
     alone: Vec<ChainCrossing>,
 }
 
-/// When the chain by itself brings the cluster to a completeness ratio.
+/// Forecast of when the chain's growth alone takes the completeness ratio to a threshold.
 #[derive(Debug, PartialEq, Eq, Serialize, JsonSchema)]
 struct ChainCrossing {
-    /// The ratio, in millionths.
+    /// The threshold, in millionths.
     ratio_ppm: u64,
-    /// Whether it is reached already.
+    /// Whether the threshold has already been reached.
     reached: bool,
-    /// The time, in milliseconds since the Unix epoch; none if it is more than a hundred years away.
+    /// When the threshold will be reached, in milliseconds since the Unix epoch; null if it is already
+    /// reached or more than 100 years away.
     at_ms: Option<u64>,
 }
 
 impl ChainCrossing {
-    /// The ratio grows with what is needed.
+    /// Extrapolates when the threshold is reached, assuming that the ratio is proportional to the bytes
+    /// needed.
     fn of(ratio_ppm: u64, capacity: &CapacityReport, per_day: u64, now_ms: u64) -> Self {
         let (needed, present) = (u128::from(capacity.needed_bytes), u128::from(capacity.ratio_ppm.max(1)));
         let left = (needed * u128::from(ratio_ppm) / present).saturating_sub(needed);
@@ -59,7 +62,8 @@ impl ChainCrossing {
 }
 
 impl ChainGrowth {
-    /// Of the configuration's chain. None if it has none, or no sealed segments yet.
+    /// Measures the growth of the configured chain. Returns `None` if no chain is configured, or if the chain
+    /// has no archive or no sealed segments yet.
     pub(crate) async fn read(
         context: &Context,
         store: &Client,
@@ -78,7 +82,7 @@ impl ChainGrowth {
             let name: ArchiveName = entry.name.as_str().parse().ok()?;
             (name.file == entry.record.file).then_some((name, entry.record.size))
         };
-        // Names beyond the chain's end are none of the chain's.
+        // A segment name beyond the chain's height cannot belong to this chain.
         let known = |(name, _): &(ArchiveName, u64)| name.last.0 <= height;
         let all: Vec<(ArchiveName, u64)> = entries.iter().rev().filter_map(size).filter(known).collect();
         let segments = (0..all.len()).map(|at| run(&all[at..])).max_by_key(Vec::len).unwrap_or_default();
@@ -100,7 +104,7 @@ impl ChainGrowth {
         Ok(Some(Self { blocks, bytes_per_block, bytes_per_day, stored_per_day, alone: alone.into() }))
     }
 
-    /// As lines below the forecast.
+    /// Formats the growth as text to append to the capacity forecast.
     pub(crate) fn describe(&self, now_ms: u64) -> String {
         let rows = self.alone.iter().map(|crossing| {
             let at = if crossing.reached { "reached".into() } else { date(crossing.at_ms, now_ms) };
@@ -118,8 +122,8 @@ impl ChainGrowth {
     }
 }
 
-/// Segments that follow from each other, from the first of these back to earlier ones. A validator may have
-/// put any other names between them.
+/// Returns the run of contiguous segments that starts at `all[0]` and goes back in height. Other entries are
+/// skipped, because a validator may have uploaded arbitrary names in between.
 fn run(all: &[(ArchiveName, u64)]) -> Vec<(ArchiveName, u64)> {
     let mut run: Vec<(ArchiveName, u64)> = Vec::new();
     for (name, size) in all {

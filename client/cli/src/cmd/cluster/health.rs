@@ -1,5 +1,6 @@
-//! `wmall health`: exit code 0 if nothing needs attention, 3 for warnings, 4 for errors. Muted findings are
-//! shown, and do not count. Findings about the chain come where the configuration has one.
+//! `wmall health`: runs the health checks. Exits with 0 if nothing needs attention, 3 for warnings and 4 for
+//! errors. Muted findings are shown but do not affect the exit code. The chain is checked too if one is
+//! configured.
 
 use clap::Subcommand;
 use wmall_chain_api::StatusView;
@@ -15,17 +16,17 @@ use crate::output::table;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum HealthCommand {
-    /// Leave a finding out of the exit code for a while.
+    /// Temporarily stop a finding from affecting the exit code.
     Mute {
-        /// Its code.
+        /// Code of the finding to mute, such as NODES_DOWN.
         code: String,
-        /// For so long.
+        /// How long the finding stays muted, such as 2h.
         #[arg(long, value_parser = parse_duration, value_name = "TIME", default_value = "1day")]
         ttl: std::time::Duration,
     },
-    /// Count it again.
+    /// Let a muted finding affect the exit code again.
     Unmute {
-        /// Its code.
+        /// Code of the finding to unmute, such as NODES_DOWN.
         code: String,
     },
 }
@@ -50,7 +51,8 @@ pub(crate) async fn run(context: &Context, command: Option<HealthCommand>) -> Re
     }
     let (status, answers) = (store.status().await?, validator_statuses(context).await?);
     let mut findings = health_with(&status, &chain_health(&answers));
-    // Only validators can tell when the risk is over. Without them, the default advice names the check.
+    // Only validators know when deletion is safe again. If none are configured, the default advice explains
+    // what to check.
     if status.deletion_held && harm_of_deletion(&answers, store.topology().version).is_some() {
         keep_deletion_held(&mut findings);
     }
@@ -69,14 +71,14 @@ fn report(context: &Context, findings: &[Finding]) -> Result<(), Failure> {
     }
 }
 
-/// The status of each configured validator. Empty if the configuration names no chain.
+/// Returns the status of each configured validator, or an empty list if no chain is configured.
 pub(crate) async fn validator_statuses(
     context: &Context,
 ) -> Result<Vec<(Address, Result<StatusView, ChainError>)>, Failure> {
     let Some(chain) = context.client_config()?.chain else { return Ok(Vec::new()) };
     Ok(match ChainClient::new(&chain, context.chain_timeout()) {
         Ok(client) => client.statuses().await,
-        // The store's findings are to be seen whatever is wrong with the chain's files.
+        // Report this as a finding, so that a broken chain configuration does not hide the store's findings.
         Err(error) => {
             chain.validators.into_iter().next().map(|address| (address, Err(error))).into_iter().collect()
         }

@@ -1,4 +1,4 @@
-//! `node token`, `node revoke`, `user`, `audit`.
+//! Commands for identities and access: `node token`, `node revoke`, `user` and `dashboard`.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -16,7 +16,7 @@ use crate::cmd::parse::parse_duration;
 use crate::exit::Failure;
 use crate::output::{table, time};
 
-/// The role that a certificate gives its holder.
+/// The role that a certificate grants.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum RoleName {
     /// A metadata node.
@@ -25,11 +25,11 @@ pub(crate) enum RoleName {
     Data,
     /// A validator of the ledger.
     Validator,
-    /// A user.
+    /// A user who reads and writes files.
     Client,
-    /// An operator.
+    /// An operator with full access.
     Admin,
-    /// An operator who sees the cluster and changes nothing.
+    /// An operator with read-only access to the cluster's state.
     Viewer,
 }
 
@@ -48,57 +48,66 @@ impl From<RoleName> for Role {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum TokenCommand {
-    /// Make a token with which one process may join, once. It is the last line on stdout.
+    /// Create a single-use token with which a node or user joins the cluster.
+    ///
+    /// The token is printed as the last line on stdout.
     Create {
-        /// The role of its holder.
+        /// Role of the node or user that will join.
         #[arg(long, value_enum)]
         role: RoleName,
-        /// Under which name. Nodes may leave it open and choose an unused one.
+        /// Name of the node or user that will join. For a node it may be omitted, and the node then chooses
+        /// an unused name.
         #[arg(long)]
         name: Option<NodeName>,
-        /// The scopes of the new user: BUCKET:read, BUCKET:write, BUCKET:admin, or * for every bucket.
-        /// Repeatable.
+        /// Permission to grant the new user: BUCKET:read, BUCKET:write or BUCKET:admin. Use * as BUCKET for
+        /// all buckets. Repeatable.
         #[arg(long = "scope", value_name = "SCOPE")]
         scopes: Vec<Scope>,
-        /// How long it is good.
+        /// Time until the token expires.
         #[arg(long, value_parser = parse_duration, default_value = "1h", value_name = "TIME")]
         ttl: Duration,
-        /// Have every disk of the data node that joins wait for `wmall layout accept`.
+        /// Place no data on the joining data node's disks until they are approved with `wmall layout accept`
+        /// and `wmall layout apply`.
         #[arg(long)]
         wait_for_layout: bool,
     },
-    /// Tokens that have not expired.
+    /// List the join tokens that have not expired.
     Ls,
-    /// Make a token void.
+    /// Revoke a join token.
     Rm {
-        /// Its id, as `ls` shows it.
+        /// Id of the token, as shown by `wmall node token ls`.
         id: String,
     },
 }
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum UserCommand {
-    /// All users, and what they may do.
+    /// List all users and their permissions.
     Ls,
-    /// Say what a user may do from now on; with no scope, nothing.
+    /// Replace a user's permissions.
+    ///
+    /// With no scopes, all of the user's permissions are removed.
     Set {
-        /// Their name.
+        /// Name of the user.
         name: NodeName,
-        /// BUCKET:read, BUCKET:write, BUCKET:admin, or * for every bucket.
+        /// Permissions to grant: BUCKET:read, BUCKET:write or BUCKET:admin. Use * as BUCKET for all buckets.
         scopes: Vec<Scope>,
     },
-    /// Become a user: get a certificate with a token, and write a configuration for it.
+    /// Join the cluster as a user, with a token.
+    ///
+    /// Obtains a certificate and writes a client configuration. In a directory that already has this user's
+    /// identity, renews the certificate.
     Init {
-        /// The token.
+        /// Join token from `wmall node token create`.
         #[arg(long, value_name = "TOKEN", env = "WMALL_TOKEN", hide_env_values = true)]
         join: JoinToken,
-        /// The folder for identity and configuration.
+        /// Directory to write the identity and client.toml to.
         #[arg(long)]
         dir: PathBuf,
     },
 }
 
-/// A token as it is handed over.
+/// A newly created join token, including its secret.
 #[derive(Serialize, JsonSchema)]
 pub(crate) struct NewToken {
     id: TokenId,
@@ -221,7 +230,7 @@ pub(crate) async fn user(context: &Context, command: UserCommand) -> Result<(), 
     }
 }
 
-/// Links to the dashboards, one a line.
+/// Prints a sign-in link for each dashboard, one per line.
 pub(crate) async fn dashboard(context: &Context) -> Result<(), Failure> {
     let store = context.connect().await?;
     let links = store.dashboards().await?;

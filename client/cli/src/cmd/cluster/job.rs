@@ -1,4 +1,4 @@
-//! `wmall job`.
+//! `wmall job`: lists, watches and controls the jobs that move data off disks.
 
 use std::time::{Duration, Instant};
 
@@ -13,41 +13,41 @@ use crate::output::{bytes, table, time};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum JobCommand {
-    /// All jobs, the newest first.
+    /// List all jobs, newest first.
     Ls,
-    /// One job.
+    /// Show a job's state and progress.
     Show {
-        /// Its number.
+        /// Job number, as shown by `wmall job ls`.
         number: u64,
     },
-    /// Wait until a job has ended.
+    /// Wait for a job to finish.
     Watch {
-        /// Its number.
+        /// Job number, as shown by `wmall job ls`.
         number: u64,
-        /// So long at most.
+        /// Maximum time to wait. The job keeps running if the wait times out.
         #[arg(long, value_parser = parse_duration, value_name = "TIME", default_value = "1day")]
         wait: std::time::Duration,
     },
-    /// Let nothing more begin to move.
+    /// Pause a job, so that it starts no new data moves.
     Pause {
-        /// Its number.
+        /// Job number, as shown by `wmall job ls`.
         number: u64,
     },
-    /// Let it go on.
+    /// Resume a paused job.
     Resume {
-        /// Its number.
+        /// Job number, as shown by `wmall job ls`.
         number: u64,
     },
-    /// End it here: the disks keep what they have.
+    /// Cancel a job. Its disks keep their remaining data and accept new data again.
     Cancel {
-        /// Its number.
+        /// Job number, as shown by `wmall job ls`.
         number: u64,
     },
 }
 
-/// Between looks.
+/// Interval between polls of a job's state.
 const LOOK: Duration = Duration::from_millis(500);
-/// Between lines of progress.
+/// Interval between progress lines on stderr.
 const TELL: Duration = Duration::from_secs(30);
 
 pub(crate) async fn run(context: &Context, command: JobCommand) -> Result<(), Failure> {
@@ -78,7 +78,8 @@ pub(crate) async fn run(context: &Context, command: JobCommand) -> Result<(), Fa
     context.format.print(&job, describe)
 }
 
-/// Waits for the end of a job. One that was cancelled is an error: what was waited for did not come about.
+/// Waits up to `limit` for a job to finish. Fails on timeout, and if the job was cancelled, because its work
+/// was not completed.
 pub(crate) async fn until_ended(
     context: &Context,
     store: &Client,

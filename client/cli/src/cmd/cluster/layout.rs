@@ -1,4 +1,5 @@
-//! `wmall layout`: weights are staged, looked at, and applied as a whole.
+//! `wmall layout`: stages changes to disk weights and zones in a draft, previews the draft, and applies it
+//! atomically.
 
 use clap::Subcommand;
 use wmall_proto::NodeName;
@@ -13,31 +14,34 @@ use crate::output::{bytes, table};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum LayoutCommand {
-    /// The layout, and what the draft would move.
+    /// Show the current layout, and how much data the draft would move.
     Show,
-    /// Give a disk another weight, in the draft.
+    /// Stage a new weight for a disk in the draft.
     Stage {
-        /// NODE/DISK.
+        /// Disk to change, as NODE/DISK.
         disk: NodeOrDisk,
-        /// Its share, relative to the others': 1 to 1000000.
+        /// New weight, 1 to 1000000. Disks receive data in proportion to their weights.
         #[arg(long, value_name = "N")]
         weight: u32,
     },
-    /// Take into the draft what waits of a node: weights above the usual, another zone, disks of a waiting
-    /// token.
+    /// Stage a node's changes that are awaiting approval.
+    ///
+    /// These are unusually large disk weights, a change of zone, and the disks of a node whose token was
+    /// created with --wait-for-layout.
     Accept {
-        /// The node.
+        /// Name of the data node.
         node: NodeName,
     },
-    /// Make the draft the layout.
+    /// Apply the draft, and start moving data accordingly.
     Apply {
-        /// The draft, by its number in `layout show`: what has changed since is not applied unseen.
+        /// Draft number, as shown by `wmall layout show`. The command fails if the draft has changed since
+        /// then.
         #[arg(long, value_name = "N")]
         draft: u64,
         #[command(flatten)]
         consent: Consent,
     },
-    /// Drop the draft.
+    /// Discard the draft.
     Revert,
 }
 
@@ -63,7 +67,7 @@ pub(crate) async fn run(context: &Context, command: LayoutCommand) -> Result<(),
     context.format.print(&view, describe)
 }
 
-/// Shows what is there, and what the node's configuration asks for, if that waits.
+/// Formats a current value, followed by the value that the node has requested if that awaits approval.
 fn asked(there: String, waits: Option<&impl std::fmt::Display>) -> String {
     waits.map_or_else(|| there.clone(), |asked| format!("{there} (requested: {asked})"))
 }

@@ -1,4 +1,4 @@
-//! `meta`: members, snapshots, restores.
+//! `wmall meta`: manages the metadata nodes' membership, snapshots and disaster recovery.
 
 use std::path::{Path, PathBuf};
 
@@ -17,36 +17,46 @@ use crate::output::{bytes, line, table, time};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum MetaCommand {
-    /// Snapshot files of all metadata.
+    /// Save, verify, restore and list metadata snapshots.
     #[command(subcommand)]
     Snapshot(SnapshotCommand),
-    /// The metadata nodes.
+    /// List, add and remove metadata nodes.
     #[command(subcommand)]
     Member(MemberCommand),
-    /// Make a snapshot file from what data nodes hold, when every metadata node and every backup is lost.
-    /// Files come back by their CIDs; names do not.
+    /// Rebuild a metadata snapshot from the contents of the data nodes.
+    ///
+    /// This is the last resort when all metadata nodes and all backups are lost. Files become readable by CID
+    /// again, but object names are not recovered.
     Rebuild {
-        /// The file to write.
+        /// Snapshot file to write.
         file: PathBuf,
-        /// A data node; those that it knows are asked too. Repeatable.
+        /// Name and address of a data node to query. The other data nodes in its cluster map are queried too.
+        /// Repeatable.
         #[arg(long = "data", required = true, value_name = "NAME=HOST:PORT")]
         data: Vec<MetadataAddress>,
-        /// Go by the map of this data node, and not by the newest one that two of them have alike.
+        /// Use this data node's cluster map, instead of the newest map on which two data nodes agree.
         #[arg(long, value_name = "NODE")]
         map_of: Option<NodeName>,
-        /// Go on without data nodes that do not answer, and without the files that only they can name.
+        /// Continue even if some data nodes do not respond. Files that only those nodes know about are not
+        /// recovered.
         #[arg(long)]
         without_silent: bool,
     },
-    /// Begin a new life of the metadata with the one member that is left, when a majority is lost for good.
-    /// Its entries are kept; those that only the lost members had acknowledged are not.
+    /// Recover the metadata from one surviving node after a majority is permanently lost.
+    ///
+    /// The survivor becomes the only member and keeps its whole log. Changes that only the lost members had
+    /// acknowledged are lost.
     Recover(RecoverArgs),
-    /// Let data be deleted again, after a restore that one has looked at.
+    /// Re-enable deletion of data after a metadata restore.
+    ///
+    /// A restore suspends deletion. Check your data before you run this command.
     AllowDeletion {
-        /// Allow it even if chunks are unreadable or the chain's archive has a gap. Their pieces may be deleted.
+        /// Allow deletion even if chunks are unreadable or the chain's archive has a gap. Pieces needed to
+        /// recover them may then be deleted.
         #[arg(long)]
         force: bool,
-        /// Skip the check of the chain's archive, after you have seen no ARCHIVE_GAP on the validators' machines.
+        /// Skip the check of the chain's archive. Use this only after confirming on the validators' machines
+        /// that there is no ARCHIVE_GAP finding.
         #[arg(long)]
         archive_checked: bool,
     },
@@ -54,58 +64,65 @@ pub(crate) enum MetaCommand {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum SnapshotCommand {
-    /// Write all metadata, as of now, to a file.
+    /// Save a snapshot of all current metadata to a file.
     Save {
-        /// The file.
+        /// Snapshot file to write.
         file: PathBuf,
-        /// One member's own, when none leads: of the stopped metadata node whose configuration --config
-        /// names, with all of its log; or of one that runs, with --from.
+        /// Save one metadata node's own copy, for use when there is no leader. Reads the stopped node given
+        /// by --config, including its whole log, or the running node given by --from.
         #[arg(long)]
         local: bool,
-        /// The metadata node that is asked, by its name in the client's configuration.
+        /// Running metadata node to take the snapshot from, by its name in the client configuration.
         #[arg(long, value_name = "NAME", requires = "local")]
         from: Option<NodeName>,
     },
-    /// Check a file, without a cluster.
+    /// Verify a snapshot file offline.
     Verify {
-        /// The file.
+        /// Snapshot file to verify.
         file: PathBuf,
     },
-    /// Make an empty metadata node, whose configuration --config names, begin with a file. To be done on
-    /// every member, with the same file, before any is started.
+    /// Restore a snapshot into the empty metadata node given by --config.
+    ///
+    /// Run this on every metadata node, with the same file, before starting any of them.
     Restore {
-        /// The file.
+        /// Snapshot file to restore.
         file: PathBuf,
-        /// The life that the restore on the first member has printed; for all others.
+        /// Incarnation id that the restore printed on the first metadata node. Omit it on the first node, and
+        /// pass it on all others.
         #[arg(long, value_name = "HEX")]
         life: Option<Incarnation>,
     },
-    /// The snapshots and backups that the metadata nodes keep.
+    /// List the snapshots and backups stored on the metadata nodes.
     Ls,
 }
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum MemberCommand {
-    /// All metadata nodes.
+    /// List the metadata nodes.
     Ls,
-    /// Take a metadata node in that runs, empty, with `join = true` in its configuration.
+    /// Add a metadata node to the cluster.
+    ///
+    /// The node must be running, with no data yet and with `join = true` in its configuration.
     Add {
-        /// Its name and where the others reach it.
+        /// Name of the new node, and the address at which other nodes reach it.
         #[arg(value_name = "NAME=HOST:PORT")]
         member: MetadataAddress,
-        /// Its Raft id, as in its configuration: one that no member ever had.
+        /// Raft id of the new node, as in its configuration. It must never have been used in this cluster.
         #[arg(long)]
         id: u64,
     },
-    /// Say where the others reach a metadata node from now on. At its next start it says that itself.
+    /// Change the address at which a metadata node is reached.
+    ///
+    /// Update the node's configuration too, because the node announces its configured address when it next
+    /// starts.
     SetAddress {
-        /// Its name and the new address.
+        /// Name of the metadata node, and its new address.
         #[arg(value_name = "NAME=HOST:PORT")]
         member: MetadataAddress,
     },
-    /// Let a metadata node go; its id is never used again.
+    /// Remove a metadata node from the cluster. Its Raft id can never be reused.
     Rm {
-        /// Its Raft id.
+        /// Raft id of the node, as shown by `wmall meta member ls`.
         id: u64,
     },
 }
@@ -193,7 +210,8 @@ async fn snapshot(context: &Context, command: SnapshotCommand) -> Result<(), Fai
     }
 }
 
-/// Saves the leader's, or that of one member. The file has its name once it is whole, checked, and on disk.
+/// Downloads a snapshot from the leader, or from the member `from`. The file appears under its name only once
+/// it is complete, verified and synced.
 async fn save(context: &Context, file: &Path, from: Option<&wmall_proto::NodeName>) -> Result<(), Failure> {
     let failed = |e| Failure::local(format!("cannot write {}", file.display()), &e);
     let store = context.connect().await?;
@@ -212,7 +230,8 @@ async fn save(context: &Context, file: &Path, from: Option<&wmall_proto::NodeNam
     context.format.print(&summary, describe)
 }
 
-/// No metadata node is asked for anything: the client's configuration says who one is, and that is all.
+/// Rebuilds a snapshot from the data nodes. No metadata node is contacted: the client configuration only
+/// supplies the caller's identity.
 async fn rebuild(
     context: &Context,
     file: &Path,

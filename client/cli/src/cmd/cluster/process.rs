@@ -1,7 +1,7 @@
-//! Commands about running processes of any role: `wmall node set` and `wmall node ok-to-stop`.
+//! Commands that target running processes of any role: `wmall node set` and `wmall node ok-to-stop`.
 //!
-//! The cluster's map has metadata and data nodes. Any other name is looked for among the validators of the
-//! client's configuration.
+//! The cluster map lists metadata and data nodes. Any other name is looked up among the validators in the
+//! client configuration.
 
 use std::time::Duration;
 
@@ -13,17 +13,18 @@ use crate::cmd::context::Context;
 use crate::cmd::render::grades;
 use crate::exit::Failure;
 
-/// How long the leader is asked for a name that the map does not have.
+/// Timeout for refreshing the cluster map from the leader when a name is not in the cached map.
 const LEADER_LIMIT: Duration = Duration::from_secs(2);
 
-/// The validators of the configuration, as they have answered.
+/// The configured validators and their status responses.
 struct Validators {
     client: ChainClient,
     answers: Vec<(Address, Result<StatusView, ChainError>)>,
 }
 
 impl Validators {
-    /// Asks all of them, for the sake of a name that the map does not have.
+    /// Queries the status of every configured validator. Reports `name` as not found if no chain is
+    /// configured.
     async fn ask(context: &Context, name: &NodeName) -> Result<Self, Failure> {
         let chain = context.client_config()?.chain.ok_or_else(|| unknown(name))?;
         let client = ChainClient::new(&chain, context.chain_timeout())?;
@@ -54,7 +55,8 @@ pub(crate) async fn set(
 ) -> Result<(), Failure> {
     let store = context.connect().await?;
     if !is_in_map(&store, &name) {
-        // The node may have just joined. Settings of a validator must not depend on a leader.
+        // The node may have just joined. Errors are ignored, because changing a validator's settings must
+        // work without a metadata leader.
         let _ = tokio::time::timeout(LEADER_LIMIT, store.current_topology()).await;
     }
     let validators =
@@ -72,7 +74,7 @@ pub(crate) async fn set(
 
 pub(crate) async fn ok_to_stop(context: &Context, names: Vec<NodeName>) -> Result<(), Failure> {
     let store = context.connect().await?;
-    // A member that is behind would not know a node that has just joined.
+    // Get the current map from the leader: a lagging member may not know a node that has just joined.
     store.current_topology().await?;
     let (nodes, others): (Vec<_>, Vec<_>) = names.into_iter().partition(|name| is_in_map(&store, name));
     let view = store.stop_view(nodes).await;
@@ -88,7 +90,7 @@ pub(crate) async fn ok_to_stop(context: &Context, names: Vec<NodeName>) -> Resul
     view.harm().map_or(Ok(()), |harm| Err(Failure::refused(harm).hint(hint)))
 }
 
-/// Refuses a stop of validators that the chain needs.
+/// Fails if the chain would lose its quorum without the named validators.
 async fn check_quorum_without(context: &Context, names: &[NodeName]) -> Result<(), Failure> {
     let Some(first) = names.first() else { return Ok(()) };
     let validators = Validators::ask(context, first).await?;

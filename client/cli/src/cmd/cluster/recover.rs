@@ -1,5 +1,6 @@
-//! Ways out when no metadata node leads any more: `meta recover`, and `meta snapshot save --local` of a
-//! stopped member. Both work on the folder of one member; no node is asked for anything.
+//! Recovery commands for when the metadata nodes cannot elect a leader: `meta recover`, and
+//! `meta snapshot save --local` on a stopped member. Both work on one member's data directory and contact no
+//! node.
 
 use std::path::Path;
 
@@ -13,19 +14,19 @@ use crate::exit::Failure;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct RecoverArgs {
-    /// The member that is left is the one whose configuration --config names. Its node must not run, and the
-    /// lost ones must never start again with the folders that they had.
+    /// Recover from the surviving metadata node given by --config. Required. That node must be stopped, and
+    /// the other members must never be started with their old data directories again.
     #[arg(long)]
     pub(crate) from_survivor: bool,
-    /// Say what would be lost, and change nothing.
+    /// Show what would be lost, and change nothing.
     #[arg(long)]
     pub(crate) dry_run: bool,
-    /// Do not ask first. Without a terminal it is refused otherwise.
+    /// Do not ask for confirmation. Required when not run from a terminal.
     #[arg(long, short, conflicts_with = "dry_run")]
     pub(crate) yes: bool,
 }
 
-/// Writes the state of a stopped member, with all of its log.
+/// Saves a snapshot of a stopped member's state, with its whole log applied.
 pub(crate) async fn save(context: &Context, file: &Path) -> Result<(), Failure> {
     let survivor = Survivor::open(&node_config::metadata_node(context.role_config()?)?).await?;
     if !context.quiet && survivor.standing().past_applied > 0 {
@@ -54,7 +55,7 @@ pub(crate) async fn recover(context: &Context, args: &RecoverArgs) -> Result<(),
     context.format.print(&recovered, |r| format!("{}\n\n{}", describe(&r.snapshot), steps(path, r)))
 }
 
-/// How far the member got, and what would be lost beyond that.
+/// Describes where the member's log ends, and what a recovery would lose.
 fn losses(standing: &Standing) -> String {
     let Standing { member, id, last, last_term, term, members, .. } = standing;
     let names = members.iter().map(|m| {
@@ -87,7 +88,7 @@ fn uncertain(standing: &Standing) -> String {
     )
 }
 
-/// The rest of the way, which is the operator's.
+/// Lists the steps that the operator must take after a recovery.
 fn steps(config: &Path, recovered: &Recovered) -> String {
     let Recovered { standing, address, kept, .. } = recovered;
     let Standing { member, id, members, .. } = standing;

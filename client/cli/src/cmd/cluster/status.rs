@@ -1,4 +1,4 @@
-//! `status`, `file`, `chunk`.
+//! `wmall status`: prints a summary of the cluster.
 
 use wmall_client::Client;
 use wmall_proto::health::heard;
@@ -20,9 +20,10 @@ pub(crate) async fn status(context: &Context) -> Result<(), Failure> {
     context.format.print(&status, |status| describe(status) + &changed)
 }
 
-/// A table of the settings that differ from their nodes' files; empty if there are none.
+/// Returns a table of the settings that were changed at run time and differ from the nodes' configuration
+/// files, or an empty string if there are none.
 async fn changed_settings(store: &Client, status: &ClusterStatus) -> String {
-    // The status must not wait for a node that is silent.
+    // Query only responsive nodes, so that the command does not wait for one that is down.
     let changed: Vec<&str> =
         heard(status).filter_map(|(name, _, facts)| (facts.changed_settings > 0).then_some(name)).collect();
     if changed.is_empty() {

@@ -1,4 +1,4 @@
-//! `wmall support`: everything that somebody who helps from afar wants to see, in one file.
+//! `wmall support`: collects the diagnostics needed for remote troubleshooting into one file.
 
 use std::path::Path;
 
@@ -17,22 +17,24 @@ use crate::output::line;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum SupportCommand {
-    /// Write the status, and the settings, metrics and last log lines of all metadata and data nodes, to one
-    /// file, with the state of each validator. It has no keys and no files of users; look through it before
-    /// you send it.
+    /// Write the cluster's diagnostics to a tar archive.
+    ///
+    /// The archive contains the cluster status, the state of each validator, and the settings, metrics and
+    /// recent log lines of every node. It contains no keys and no user files, but review it before you send
+    /// it.
     Bundle {
-        /// The file, a tar archive.
+        /// Tar archive to write.
         file: std::path::PathBuf,
     },
 }
 
-/// Lines of events in the file.
+/// Number of recent events included in a bundle.
 const EVENTS: usize = 1000;
 
-/// An archive that is put together.
+/// A support bundle that is being assembled in memory.
 struct Bundle {
     tar: tar::Builder<Vec<u8>>,
-    /// Parts that could not be had, each with the reason.
+    /// Parts that could not be collected, each with the reason.
     missing: Vec<String>,
 }
 
@@ -46,7 +48,7 @@ impl Bundle {
         added.map_err(|e| Failure::local("cannot assemble the bundle", &e))
     }
 
-    /// Adds settings, metrics and log of a process, or notes that there are none.
+    /// Adds the settings, metrics and log of a process, or records why they are missing.
     fn report<E: std::fmt::Display>(
         &mut self,
         process: &str,
@@ -65,7 +67,7 @@ impl Bundle {
         }
     }
 
-    /// Adds an answer, or notes that there is none.
+    /// Adds a response as JSON, or records why it is missing.
     fn answer<T: Serialize, E: std::fmt::Display>(
         &mut self,
         name: &str,
@@ -84,9 +86,9 @@ impl Bundle {
     }
 }
 
-/// Writes the file. Parts that can't be had are listed in `about.json`, and are no failure.
+/// Writes the bundle. Parts that cannot be collected are listed in `about.json` and do not fail the command.
 pub(crate) async fn bundle(context: &Context, path: &Path) -> Result<(), Failure> {
-    // It is wanted most when the cluster does not answer.
+    // Do not require a connection: a bundle is needed most when the cluster does not respond.
     let store = context.open().await?;
     let mut bundle = Bundle { tar: tar::Builder::new(Vec::new()), missing: Vec::new() };
     let (status, events, jobs, layout) =

@@ -1,4 +1,5 @@
-//! `wmall top`: the status on a terminal, once a second, from the same values as the dashboard.
+//! `wmall top`: shows the cluster status in the terminal and refreshes it every second. It uses the same data
+//! as the dashboard.
 
 use std::io::IsTerminal;
 use std::pin::pin;
@@ -19,18 +20,18 @@ use crate::cmd::context::Context;
 use crate::exit::Failure;
 use crate::output::bytes;
 
-/// Between questions, and between looks at the keyboard.
+/// Intervals between status requests and between keyboard polls.
 const ASK: Duration = Duration::from_secs(1);
 const LOOK: Duration = Duration::from_millis(100);
 
-/// The last answer, and why there is no newer one.
+/// The last status received, and the error if a refresh has failed since.
 struct Shown {
     status: ClusterStatus,
     at: Instant,
     error: Option<String>,
 }
 
-/// Shows it until `q`, Escape or Ctrl-C.
+/// Shows the status until the user presses `q`, Escape or Ctrl-C.
 pub(crate) async fn run(context: &Context) -> Result<(), Failure> {
     if !std::io::stdout().is_terminal() {
         return Err(
@@ -48,7 +49,7 @@ pub(crate) async fn run(context: &Context) -> Result<(), Failure> {
                 return Ok(());
             }
             if shown.at.elapsed() >= ASK {
-                // Keys count also while no leader answers.
+                // Keep handling keys while waiting, since the leader may not respond.
                 let mut asking = pin!(store.status());
                 let answer = loop {
                     tokio::select! {
@@ -73,7 +74,7 @@ pub(crate) async fn run(context: &Context) -> Result<(), Failure> {
     outcome
 }
 
-/// Whether a key was pressed that ends it.
+/// Polls the keyboard briefly, and returns whether a quit key was pressed.
 fn is_over() -> std::io::Result<bool> {
     if !event::poll(LOOK)? {
         return Ok(false);

@@ -1,4 +1,5 @@
-//! `node`, `disk` and `pg`: places, and how safe what is in them is.
+//! `wmall node`, `wmall disk` and `wmall pg`: inspect and manage nodes, disks and placement groups, and show
+//! the redundancy of their chunks.
 
 use clap::Subcommand;
 use schemars::JsonSchema;
@@ -21,67 +22,73 @@ use crate::output::table;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum NodeCommand {
-    /// All data nodes.
+    /// List the data nodes.
     Ls,
-    /// One data node with its disks, and what would be in danger without it.
+    /// Show a data node, its disks, and how losing it would affect redundancy.
     Show {
-        /// Its name.
+        /// Name of the data node.
         name: NodeName,
     },
-    /// Whether nodes and validators may be stopped, all at once: exit code 5 if something could not be
-    /// read or written without them, and those that are down already.
+    /// Check whether nodes or validators can safely be stopped together.
+    ///
+    /// Exits with 5 if data could not be read or written without them, taking into account the nodes that are
+    /// already down.
     OkToStop {
-        /// Their names.
+        /// Names of the data nodes, metadata nodes or validators to stop.
         #[arg(required = true)]
         names: Vec<NodeName>,
     },
-    /// Have a data node emptied: its pieces move elsewhere, and it gets no new ones.
+    /// Move all data off a data node, and place no new data on it.
     Drain {
-        /// Its name.
+        /// Name of the data node to drain.
         name: NodeName,
         #[command(flatten)]
         args: DrainArgs,
     },
-    /// Let a data node keep what it has, and take new pieces.
+    /// Cancel a drain: the data node keeps its remaining data and accepts new data.
     Undrain {
-        /// Its name.
+        /// Name of the data node.
         name: NodeName,
     },
-    /// Announce that a data node will be down: its silence causes no repairs, but for chunks that the next
-    /// loss would lose. Refused if chunks could not be read without it.
+    /// Announce planned downtime of a data node, to avoid needless repairs.
+    ///
+    /// While the node is down, only chunks that one more failure would lose are repaired. Rejected if some
+    /// chunks would be unreadable without the node.
     Maintenance {
-        /// Its name.
+        /// Name of the data node.
         name: NodeName,
-        /// For so long.
+        /// Duration of the maintenance, such as 2h.
         #[arg(long = "for", value_parser = parse_duration, value_name = "TIME", default_value = "1h")]
         time: std::time::Duration,
-        /// It is over.
+        /// End the maintenance now.
         #[arg(long, conflicts_with_all = ["time", "force"])]
         end: bool,
-        /// Although chunks could not be read meanwhile.
+        /// Start the maintenance even if some chunks would be unreadable while the node is down.
         #[arg(long)]
         force: bool,
         #[command(flatten)]
         consent: Consent,
     },
-    /// Change settings of a metadata or data node that runs. They last until it ends, or reads its file again
-    /// at SIGHUP.
+    /// Change settings of a running node or validator.
+    ///
+    /// The changes last until the process exits or rereads its configuration file on SIGHUP.
     Set {
-        /// Its name.
+        /// Name of the metadata node, data node or validator.
         name: NodeName,
-        /// Such as `log.filter=wmall_data_node=debug,info`, or `repair.slots_to_disk=16` of metadata nodes.
+        /// Settings to change, such as `log.filter=wmall_data_node=debug,info` or, on a metadata node,
+        /// `repair.slots_to_disk=16`.
         #[arg(required = true, value_name = "KEY=VALUE", value_parser = parse_setting)]
         settings: Vec<(String, String)>,
     },
-    /// Tokens, with which new nodes and users join.
+    /// Manage the tokens with which new nodes and users join.
     #[command(subcommand)]
     Token(TokenCommand),
-    /// Have everybody refuse the certificates that somebody has now.
+    /// Revoke all current certificates of a node or user.
     Revoke {
-        /// The holder's name.
+        /// Name of the node or user.
         name: NodeName,
-        /// Their role: for a name that is known in several, or in none since its certificate was issued
-        /// offline. [default: found by the name]
+        /// Role of the node or user. Required if the name is used in several roles, or is unknown to the
+        /// cluster because its certificate was issued offline. [default: looked up by name]
         #[arg(long, value_enum)]
         role: Option<RoleName>,
     },
@@ -89,44 +96,47 @@ pub(crate) enum NodeCommand {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum DiskCommand {
-    /// All disks. One is added by naming it in its node's configuration: `wmall data-node init`, and a
-    /// restart.
+    /// List the disks of all data nodes.
+    ///
+    /// To add a disk, list it in its node's configuration, run `wmall data-node init` and restart the node.
     Ls,
-    /// One disk, and what would be in danger without its node.
+    /// Show a disk, and how losing its node would affect redundancy.
     Show {
-        /// NODE/DISK.
+        /// Disk to show, as NODE/DISK.
         disk: NodeOrDisk,
     },
-    /// Have a disk emptied: its pieces move elsewhere, and it gets no new ones.
+    /// Move all data off a disk, and place no new data on it.
     Drain {
-        /// NODE/DISK.
+        /// Disk to drain, as NODE/DISK.
         disk: NodeOrDisk,
         #[command(flatten)]
         args: DrainArgs,
     },
-    /// Let a disk keep what it has, and take new pieces.
+    /// Cancel a drain: the disk keeps its remaining data and accepts new data.
     Undrain {
-        /// NODE/DISK.
+        /// Disk to stop draining, as NODE/DISK.
         disk: NodeOrDisk,
     },
-    /// Have a disk emptied into another one.
+    /// Move all data from one disk to a replacement disk.
     Replace {
-        /// NODE/DISK that goes.
+        /// Disk to replace, as NODE/DISK.
         old: NodeOrDisk,
-        /// NODE/DISK that takes over, as large or larger.
+        /// Replacement disk, as NODE/DISK. It must be at least as large as the old disk.
         #[arg(long)]
         with: NodeOrDisk,
         #[command(flatten)]
         args: DrainArgs,
     },
-    /// Let a disk out of quarantine. Its pieces count once they have been read and checked.
+    /// Release a disk from quarantine.
+    ///
+    /// Its pieces count towards redundancy again once they have been read and verified.
     Release {
-        /// NODE/DISK.
+        /// Disk to release, as NODE/DISK.
         disk: NodeOrDisk,
     },
-    /// Forget a disk that is empty and will not come back.
+    /// Permanently remove an empty disk from the cluster map.
     Rm {
-        /// NODE/DISK.
+        /// Disk to remove, as NODE/DISK.
         disk: NodeOrDisk,
         #[command(flatten)]
         consent: Consent,
@@ -135,25 +145,26 @@ pub(crate) enum DiskCommand {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum PgCommand {
-    /// The placement groups of a pool: their rows and grades. Only those that are not stable, unless all are
-    /// wanted.
+    /// List a pool's placement groups with their disks and redundancy grades.
+    ///
+    /// By default, lists only the placement groups whose grade is worse than stable.
     Ls {
-        /// The pool.
+        /// Name of the pool.
         pool: PoolName,
-        /// Stable ones too.
+        /// Include stable placement groups.
         #[arg(long)]
         all: bool,
     },
-    /// One placement group.
+    /// Show one placement group's disks and redundancy grades.
     Show {
-        /// The pool.
+        /// Name of the pool.
         pool: PoolName,
-        /// Its number.
+        /// Number of the placement group, as shown by `wmall pg ls`.
         number: u32,
     },
 }
 
-/// A place with the grades of what is in it.
+/// A node or disk, with the redundancy grades of the chunks stored on it.
 #[derive(Serialize, JsonSchema)]
 pub(crate) struct Graded<T> {
     #[serde(flatten)]
@@ -161,7 +172,7 @@ pub(crate) struct Graded<T> {
     grades: GradesView,
 }
 
-/// The effect of an act that was not done.
+/// Result of a dry run: what the operation would do.
 #[derive(Serialize, JsonSchema)]
 pub(crate) struct Would {
     would: String,
@@ -206,7 +217,8 @@ pub(crate) async fn node(context: &Context, command: NodeCommand) -> Result<(), 
     }
 }
 
-/// Has something done that has no figures of its own; if it is said what that is, only with consent.
+/// Runs an operation that has no result to print. If `what` is given, honours `--dry-run` and asks for
+/// confirmation with that description.
 async fn operate(
     context: &Context,
     operation: Operation,
@@ -260,7 +272,7 @@ pub(crate) async fn disk(context: &Context, command: DiskCommand) -> Result<(), 
     }
 }
 
-/// A placement group, its row and its grades.
+/// A placement group with its replica set (`row`) and redundancy grades.
 #[derive(Serialize, JsonSchema)]
 pub(crate) struct Group {
     pool: PoolId,

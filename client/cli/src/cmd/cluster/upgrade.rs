@@ -1,4 +1,4 @@
-//! `wmall upgrade`: the releases that run, whether an upgrade may begin, and its end.
+//! `wmall upgrade`: shows the running releases, checks whether a rolling upgrade can start, and finalizes it.
 
 use clap::Subcommand;
 use schemars::JsonSchema;
@@ -18,12 +18,15 @@ use crate::output::{line, table};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum UpgradeCommand {
-    /// The release of each process, and the feature level of the cluster.
+    /// Show the release of each process, and the cluster's feature level.
     Status,
-    /// Whether processes may be replaced now, one after the other: exit code 5 if something is in the way.
+    /// Check whether the cluster is ready for a rolling upgrade.
+    ///
+    /// Exits with 5 if a required condition is not met.
     Preflight,
-    /// Finish the upgrade: enable the features of the new release. The earlier release can't be put back
-    /// afterwards.
+    /// Finish the upgrade by enabling the new release's features.
+    ///
+    /// After this, the cluster cannot be rolled back to the earlier release.
     Finalize {
         #[command(flatten)]
         consent: Consent,
@@ -43,12 +46,12 @@ pub(crate) async fn run(context: &Context, command: UpgradeCommand) -> Result<()
 
 const VALIDATOR: &str = "validator";
 
-/// A process of the cluster.
+/// A node or validator, and the release that it runs.
 #[derive(Serialize, JsonSchema)]
 struct Process {
     name: String,
     role: &'static str,
-    /// None as long as it is not known.
+    /// Release that the process runs; null if it has not reported one.
     release: Option<Release>,
 }
 
@@ -56,12 +59,12 @@ struct Process {
 #[derive(Serialize, JsonSchema)]
 pub(crate) struct Releases {
     feature_level: u32,
-    /// The newest level that all metadata and data nodes know; none while the release of one is not known.
+    /// Highest feature level that all metadata and data nodes support; null if any node's release is unknown.
     known_by_all: Option<u32>,
     processes: Vec<Process>,
 }
 
-/// The validators of the chain that the configuration names.
+/// Queries the release of each validator in the client configuration.
 async fn validators(context: &Context) -> Result<Vec<Process>, Failure> {
     let Some(chain) = context.client_config()?.chain else { return Ok(Vec::new()) };
     let statuses = ChainClient::new(&chain, context.chain_timeout())?.statuses().await;
@@ -90,14 +93,15 @@ impl Releases {
             release: node.release.clone(),
         });
         let mut processes: Vec<Process> = members.chain(nodes).collect();
-        // The level is that of the store. Validators only have to know it.
+        // The feature level belongs to the store, so only its nodes determine it. Validators merely have to
+        // support it.
         let levels = processes.iter().map(|process| process.release.as_ref().map(|r| r.newest_level));
         let known_by_all = levels.collect::<Option<Vec<u32>>>().and_then(|all| all.into_iter().min());
         processes.extend(validators);
         Self { feature_level: status.feature_level, known_by_all, processes }
     }
 
-    /// Validators that do not say that they know a level.
+    /// Returns the names of the validators that do not report support for feature level `level`.
     fn validators_without(&self, level: u32) -> Vec<String> {
         let lacks = |process: &&Process| {
             let knows = process.release.as_ref().is_some_and(|release| release.newest_level >= level);
@@ -140,14 +144,14 @@ async fn status(context: &Context, store: &Client) -> Result<(), Failure> {
     context.format.print(&releases, Releases::describe)
 }
 
-/// A condition for taking the processes down one by one.
+/// A precondition for a rolling upgrade, and whether it is met.
 #[derive(Serialize, JsonSchema)]
 #[schemars(rename = "Condition")]
 pub(crate) struct Check {
     what: &'static str,
-    /// None if it holds.
+    /// Why the condition is not met; null if it is met.
     problem: Option<String>,
-    /// False if it is the operator's to judge.
+    /// Whether the condition is required. If false, it is advisory and does not fail the check.
     is_needed: bool,
 }
 
@@ -182,7 +186,7 @@ async fn preflight(context: &Context, store: &Client) -> Result<(), Failure> {
     }
 }
 
-/// The conditions that the status tells of.
+/// Evaluates the preconditions that can be decided from the cluster status and the validators' releases.
 fn judge(status: &ClusterStatus, validators: Vec<Process>) -> Vec<Check> {
     let named = |names: Vec<String>| (!names.is_empty()).then(|| names.join(", "));
     let away = status.members.iter().filter(|m| m.silent_ms > MEMBER_SILENT_MS);
@@ -238,14 +242,15 @@ async fn finalize(context: &Context, store: &Client, consent: Consent) -> Result
     let present = releases.feature_level;
     let level = match releases.known_by_all {
         Some(level) if level > present => level,
-        // The refusal names who is in the way.
+        // Try the next level anyway: the rejection names the node that blocks it.
         None => present + 1,
         Some(_) if LEVELS.iter().any(|(level, _)| *level > present) => present + 1,
         Some(_) => {
             return line(&format!("the cluster is at feature level {present}, which is already the newest"));
         }
     };
-    // The metadata nodes refuse it for their own sake and that of data nodes. They do not know validators.
+    // The metadata nodes check their own releases and those of the data nodes. They do not track validators,
+    // so check those here.
     let old = releases.validators_without(level);
     if !old.is_empty() {
         let reason =

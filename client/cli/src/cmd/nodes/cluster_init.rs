@@ -15,40 +15,43 @@ use crate::output::line;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ClusterCommand {
-    /// Make the CA, an identity and a configuration for each first node, and those of the first users.
+    /// Create the cluster CA, and identities and configurations for the first nodes and users.
     Init {
-        /// The folder; keep its `ca` part safe, and off the nodes.
+        /// Directory to write everything to. Its `ca` subdirectory contains the CA's private key: keep it
+        /// safe and off the nodes.
         #[arg(long)]
         dir: PathBuf,
-        /// A metadata node, as NAME=HOST:PORT; 1, 3 or 5 of them.
+        /// Name and address of a metadata node. Repeat for each one; a cluster has 1, 3 or 5.
         #[arg(long = "metadata", required = true, value_name = "NAME=HOST:PORT")]
         metadata: Vec<MetadataAddress>,
-        /// A data node, as NAME=HOST:PORT@ZONE.
+        /// Name, address and zone (failure domain) of a data node. Repeatable.
         #[arg(long = "data", value_name = "NAME=HOST:PORT@ZONE")]
         data: Vec<String>,
-        /// The most bytes that each data node's disk may use.
+        /// Maximum space that each data node may use on its disk, such as 500G or 16T.
         #[arg(long, value_parser = parse_bytes, default_value = "64G", value_name = "N")]
         disk_bytes: u64,
     },
-    /// Issue a certificate by hand, with the CA's folder: for who can't renew theirs any more.
+    /// Issue a certificate offline with the cluster CA's key.
+    ///
+    /// Use this for a node or user that can no longer renew its certificate.
     Issue(ClusterIssueArgs),
 }
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct ClusterIssueArgs {
-    /// The folder of `cluster init`.
+    /// Directory created by `cluster init`, which contains the CA.
     #[arg(long)]
     pub(crate) dir: PathBuf,
-    /// For what.
+    /// Role that the certificate grants.
     #[arg(long, value_enum)]
     pub(crate) role: RoleName,
-    /// For whom.
+    /// Name of the node or user that the certificate is for.
     #[arg(long)]
     pub(crate) name: NodeName,
-    /// The identity's folder; what is in it is replaced.
+    /// Identity directory to write. An existing identity in it is replaced.
     #[arg(long)]
     pub(crate) out: PathBuf,
-    /// How long it is valid.
+    /// Validity period of the certificate.
     #[arg(long, value_parser = parse_duration, default_value = "30days", value_name = "TIME")]
     pub(crate) lifetime: Duration,
 }
@@ -107,18 +110,19 @@ pub(crate) fn cluster(command: ClusterCommand) -> Result<(), Failure> {
     ))
 }
 
-/// Where strangers are answered, unless the configuration is changed.
+/// Returns the default address on which a metadata node accepts join requests.
 fn join_address(address: &Address) -> Address {
     address.at_port(second_port(address.port()))
 }
 
-/// The second port of a process that `init` writes a configuration for: a thousand ports on.
+/// Returns the secondary port that `init` configures for a process: `port` plus 1000, or minus 1000 if that
+/// would overflow.
 pub(crate) fn second_port(port: u16) -> u16 {
     const STEP: u16 = 1000;
     port.checked_add(STEP).unwrap_or_else(|| port - STEP)
 }
 
-/// Issues a certificate with the folder of `cluster init`, with no cluster at hand.
+/// Issues a certificate offline, with the CA in the directory of `cluster init`.
 fn issue(args: &ClusterIssueArgs) -> Result<(), Failure> {
     let failed = |e| Failure::local("cannot issue the certificate", &e);
     let issuer = Issuer::load(&args.dir.join("ca")).map_err(failed)?;

@@ -1,4 +1,4 @@
-//! `devnet`.
+//! `wmall devnet`: creates and controls a local development cluster.
 
 use std::path::{Path, PathBuf};
 
@@ -14,111 +14,112 @@ use crate::output::{line, table};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum DevnetCommand {
-    /// Make a cluster and start it.
+    /// Create a local cluster and start it.
     Up {
-        /// Its folder.
+        /// Directory for the devnet's configuration and data.
         #[arg(long)]
         dir: PathBuf,
-        /// Metadata nodes.
+        /// Number of metadata nodes.
         #[arg(long, default_value_t = 3)]
         metadata: u32,
-        /// Data nodes.
+        /// Number of data nodes.
         #[arg(long, default_value_t = 5)]
         data: u32,
-        /// Validators of a chain: 4 to 21.
+        /// Number of validators: 4 to 21, or 0 for no chain.
         #[arg(long, default_value_t = 0)]
         validators: u32,
-        /// Blocks of a segment of the chain's archive in the cluster; 0 for a chain without an archive.
+        /// Number of blocks per segment of the chain's archive, or 0 for a chain without an archive.
         #[arg(long, default_value_t = 10_000, value_name = "N")]
         segment_blocks: u64,
-        /// Blocks from one snapshot of the chain's state to the next.
+        /// Number of blocks between snapshots of the chain's state.
         #[arg(long, default_value_t = 50_000, value_name = "N")]
         snapshot_blocks: u64,
-        /// Blocks that the chain may be ahead of its archive.
+        /// Maximum number of blocks by which the chain may run ahead of its archive.
         #[arg(long, default_value_t = 1000, value_name = "N")]
         archive_bound: u64,
-        /// Zones that the data nodes are spread over. [default: each its own]
+        /// Number of zones to spread the data nodes over. [default: one zone per node]
         #[arg(long)]
         zones: Option<u32>,
-        /// The most bytes that each disk may use.
+        /// Maximum space that each disk may use, such as 500M or 8G.
         #[arg(long, value_parser = parse_bytes, default_value = "8G", value_name = "N")]
         disk_bytes: u64,
-        /// How long chunks that nothing refers to are kept.
+        /// How long unreferenced chunks are kept before they are deleted.
         #[arg(long, value_parser = parse_duration, default_value = "10min", value_name = "TIME")]
         condemned_grace: std::time::Duration,
-        /// How long an upload may take before it is given up.
+        /// Time within which an upload must commit.
         #[arg(long, value_parser = parse_duration, default_value = "1day", value_name = "TIME")]
         upload_grace: std::time::Duration,
-        /// How long a data node is silent before it counts as down, and what it held is made anew elsewhere.
+        /// How long a data node may be unresponsive before it is marked down and its data is re-replicated.
         #[arg(long, value_parser = parse_duration, default_value = "10min", value_name = "TIME")]
         down_grace: std::time::Duration,
-        /// How long a scrub of everything may take.
+        /// Time in which each data node scrubs (rereads and verifies) all of its data once.
         #[arg(long, value_parser = parse_duration, default_value = "14days", value_name = "TIME")]
         scrub_pass: std::time::Duration,
-        /// How long certificates are valid that are issued later.
+        /// Validity period of the certificates that the running cluster issues.
         #[arg(long, value_parser = parse_duration, default_value = "30days", value_name = "TIME")]
         certificate_life: std::time::Duration,
-        /// The feature level that the cluster begins with. [default: the newest]
+        /// Initial feature level of the cluster. [default: the newest]
         #[arg(long, value_name = "N")]
         feature_level: Option<u32>,
-        /// A pool to make. Repeatable. [default: 3x, and rs:4+2 with six data nodes or more]
+        /// Create a pool with this redundancy scheme. Repeatable. [default: 3x, and also rs:4+2 with six or
+        /// more data nodes]
         #[arg(long = "scheme", value_name = "SCHEME")]
         schemes: Vec<Scheme>,
-        /// Groups of each pool: a power of two.
+        /// Number of placement groups in each pool, a power of two.
         #[arg(long, value_parser = parse_groups, default_value = "1024", value_name = "N")]
         pgs: u8,
-        /// The IP address of all nodes, one of this machine.
+        /// Local IP address that all nodes listen on.
         #[arg(long, default_value = "127.0.0.1", value_name = "IP", env = "WMALL_DEVNET_IP")]
         ip: std::net::IpAddr,
-        /// All nodes in this process; it must stay in the foreground.
+        /// Run all nodes inside this process, in the foreground.
         #[arg(long, conflicts_with = "detach")]
         in_process: bool,
-        /// Return once it is up; `devnet down` ends it.
+        /// Return once the cluster is up and leave it running. Stop it with `wmall devnet down`.
         #[arg(long)]
         detach: bool,
     },
-    /// End a node at once, as a power cut would.
+    /// Kill a node with SIGKILL, to simulate a crash.
     Kill(NodeOf),
-    /// Stop a node in order.
+    /// Stop a node gracefully.
     Stop(NodeOf),
-    /// Start a node again.
+    /// Restart a stopped or killed node.
     Start {
         #[command(flatten)]
         node: NodeOf,
-        /// With nothing left of what it had: a data node on an empty disk, a metadata node as a new member.
-        /// A validator keeps its key alone, and casts no vote until it has rejoined.
+        /// Delete the node's data first. A data node starts with an empty disk, and a metadata node joins as
+        /// a new member. A validator keeps only its key, and does not vote until it has rejoined.
         #[arg(long)]
         wipe: bool,
     },
-    /// The nodes, and whether they run.
+    /// List the devnet's nodes and whether they are running.
     Status {
-        /// The devnet's folder.
+        /// Directory of the devnet, as given to `devnet up`.
         #[arg(long)]
         dir: PathBuf,
     },
-    /// Stop everything and remove the folder.
+    /// Stop all nodes and delete the devnet's data and configuration.
     Down {
-        /// The devnet's folder.
+        /// Directory of the devnet, as given to `devnet up`.
         #[arg(long)]
         dir: PathBuf,
     },
-    /// See it work: files in, a node killed, files out, proven.
+    /// Run a demo that stores files, kills a node, then reads the files back and verifies them.
     Demo {
-        /// Files to store; generated blocks if none.
+        /// Files to store. If none are given, sample blocks are generated.
         files: Vec<PathBuf>,
     },
 }
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct NodeOf {
-    /// The node, such as data-2.
+    /// Name of the node, such as data-2.
     pub(crate) node: String,
-    /// The devnet's folder.
+    /// Directory of the devnet, as given to `devnet up`.
     #[arg(long)]
     pub(crate) dir: PathBuf,
 }
 
-/// The binary that the nodes run: this one.
+/// Returns the path of this executable, which the devnet's nodes run.
 fn binary() -> Result<PathBuf, Failure> {
     std::env::current_exe().map_err(|e| Failure::local("cannot determine the path of this executable", &e))
 }
@@ -213,7 +214,7 @@ async fn up(dir: &Path, options: &UpOptions) -> Result<(), Failure> {
         said?;
         return line(&format!("`wmall devnet down --dir {}` stops it and deletes its data", dir.display()));
     }
-    // Without anybody who reads this it ends as it would by Ctrl-C.
+    // If stdout is closed, shut down as if Ctrl-C had been pressed.
     let said = said.and_then(|()| line("press Ctrl-C to stop it and delete its data"));
     if said.is_ok() {
         wait_for_signal().await?;

@@ -1,5 +1,5 @@
-//! `init --join`: from a token to a node or a user that can begin. Identity first, then configuration, then
-//! folders; each step that was done is found done when the command is given again.
+//! `init --join`: sets up a node or user from a join token. Creates the identity, then the configuration,
+//! then the data directories. Running the command again skips the steps that are already done.
 
 use std::io::Write;
 use std::net::SocketAddr;
@@ -20,25 +20,26 @@ use crate::cmd::parse::parse_bytes;
 use crate::exit::Failure;
 use crate::output::line;
 
-/// A node that joins with a token needs no configuration beforehand: these make it.
+/// Options from which a node that joins with a token generates its configuration.
 #[derive(Debug, clap::Args)]
 pub(crate) struct JoinArgs {
-    /// A token from `wmall node token create`.
+    /// Join the cluster with this token from `wmall node token create`. The node's identity and configuration
+    /// are generated, so --config is not needed.
     #[arg(long, value_name = "TOKEN", env = "WMALL_TOKEN", hide_env_values = true, requires = "dir")]
     pub(crate) join: Option<JoinToken>,
-    /// The folder for identity, configuration and data.
+    /// Directory for the node's identity, configuration and data.
     #[arg(long, requires = "join")]
     pub(crate) dir: Option<PathBuf>,
-    /// The node's name, if the token leaves it open.
+    /// Name of the node. Required if the token does not specify one.
     #[arg(long, requires = "join")]
     pub(crate) name: Option<NodeName>,
-    /// Where it listens for calls: an address of this machine, or `0.0.0.0:PORT` or `[::]:PORT` for all.
+    /// Local address to listen on for cluster traffic. Use `0.0.0.0:PORT` or `[::]:PORT` for all interfaces.
     #[arg(long, requires = "join", value_name = "IP:PORT")]
     pub(crate) listen: Option<SocketAddr>,
-    /// Where the others reach it. [default: --listen]
+    /// Address at which other nodes and clients reach this node. [default: --listen]
     #[arg(long, requires = "join", value_name = "HOST:PORT")]
     pub(crate) advertise: Option<Address>,
-    /// Where it listens for HTTP: metrics and health.
+    /// Local address on which to serve metrics and health checks over HTTP.
     #[arg(long, requires = "join", value_name = "IP:PORT")]
     pub(crate) ops: Option<SocketAddr>,
 }
@@ -47,17 +48,17 @@ pub(crate) struct JoinArgs {
 pub(crate) struct DataJoinArgs {
     #[command(flatten)]
     pub(crate) join: JoinArgs,
-    /// Its failure domain.
+    /// Zone (failure domain) of the node, such as a rack or a data centre.
     #[arg(long, requires = "join")]
     pub(crate) zone: Option<ZoneName>,
-    /// The folder of its disk, on a file system of its own. [default: disk-1 in --dir]
+    /// Directory in which to store the node's data, on a dedicated file system. [default: disk-1 in --dir]
     #[arg(long, requires = "join")]
     pub(crate) disk: Option<PathBuf>,
-    /// The most bytes that the disk may use.
+    /// Maximum space that the node may use on its disk, such as 500G or 16T.
     #[arg(long, requires = "join", value_parser = parse_bytes, default_value = "64G", value_name = "N")]
     pub(crate) disk_bytes: u64,
-    /// Format the folder of this disk, which is empty now, in place of the disk that was in it. Its pieces
-    /// are fetched anew; other disks are left as they are.
+    /// Name of a configured disk that was lost. Formats its directory, which must be empty, as a replacement,
+    /// and the node then fetches the disk's pieces again. Other disks are not touched.
     #[arg(long, conflicts_with = "join", value_name = "DISK")]
     pub(crate) replace: Option<NodeName>,
 }
@@ -66,21 +67,22 @@ pub(crate) struct DataJoinArgs {
 pub(crate) struct MetadataJoinArgs {
     #[command(flatten)]
     pub(crate) join: JoinArgs,
-    /// Its Raft id: one that no member ever had.
+    /// Raft id of the new node. It must never have been used in this cluster.
     #[arg(long, requires = "join")]
     pub(crate) id: Option<u64>,
-    /// Where it answers those who have a token.
+    /// Local address on which to accept join requests from new nodes and users.
     #[arg(long, requires = "join", value_name = "IP:PORT")]
     pub(crate) join_listen: Option<SocketAddr>,
-    /// Where they reach it. [default: --join-listen, or for all addresses the host of --advertise]
+    /// Address at which new nodes and users reach the join port. [default: --join-listen, with the host of
+    /// --advertise if it listens on all interfaces]
     #[arg(long, requires = "join_listen", value_name = "HOST:PORT")]
     pub(crate) join_advertise: Option<Address>,
 }
 
-/// How long a new metadata node may take to get the issuer from the others.
+/// Timeout for a new metadata node to fetch the cluster CA's certificate and key from the other members.
 const ISSUER_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// Arguments of every joining node.
+/// Validated arguments common to all joining nodes.
 struct Joining {
     token: JoinToken,
     dir: std::path::PathBuf,
@@ -124,7 +126,8 @@ fn existing(folder: &Path, token: &JoinToken, name: &NodeName) -> Result<Option<
     Ok(((peer.cluster, peer.role, &peer.node) == (token.cluster, token.role, name)).then_some(there))
 }
 
-/// Returns a node's identity: the existing one while its certificate is valid, otherwise one for the token.
+/// Returns the node's existing identity if its certificate is still valid. Otherwise obtains a certificate
+/// with the token.
 async fn identity(folder: &Path, token: &JoinToken, name: &NodeName) -> Result<Identity, Failure> {
     match existing(folder, token, name)? {
         Some(there) if !has_expired(&there) => Ok(there),
@@ -137,7 +140,8 @@ fn has_expired(identity: &Identity) -> bool {
     identity.peer().remaining(wmall_runtime::clock::now_ms()).is_zero()
 }
 
-/// Obtains a user's first certificate, or renews the existing one. Returns the outcome in words.
+/// Obtains a user's first certificate, or renews the existing one. Returns the outcome as a phrase to print
+/// after the user's name.
 async fn enrol_user(folder: &Path, token: &JoinToken, name: &NodeName) -> Result<&'static str, Failure> {
     let Some(there) = existing(folder, token, name)? else {
         wmall_transport::join(folder, token, name).await?;
@@ -162,11 +166,11 @@ pub(crate) async fn data_node(args: DataJoinArgs) -> Result<(), Failure> {
     let disk = DiskConfig {
         name: NodeName::new("disk-1").map_err(Failure::usage)?,
         path: match disk {
-            // As the shell understands it, and not relative to the configuration.
+            // Resolve the path against the working directory, not against the configuration file.
             Some(path) => {
                 let path = std::path::absolute(path)
                     .map_err(|e| Failure::local("cannot resolve the path given with --disk", &e))?;
-                // One within the node's folder moves with it.
+                // Keep a path inside the node's directory relative, so that the directory can be moved.
                 let within = path.strip_prefix(&joining.dir).ok().filter(|rest| rest.file_name().is_some());
                 within.unwrap_or(&path).into()
             }
@@ -225,7 +229,8 @@ pub(crate) async fn metadata_node(args: MetadataJoinArgs) -> Result<(), Failure>
     line(&format!("then add it to the cluster: wmall meta member add {member} --id {id}"))
 }
 
-/// Metadata nodes issue certificates; a new one gets what that takes from the others, by its new identity.
+/// Fetches and saves the cluster CA's certificate and key, which a metadata node needs in order to issue
+/// certificates. Authenticates to the other members with the node's new identity.
 async fn fetch_issuer(own: &Identity, token: &JoinToken, folder: &Path) -> Result<(), Failure> {
     let endpoint = Endpoint::client(own).map_err(|e| Failure::local("cannot open a socket", &e))?;
     let members = Members::new(endpoint.clone(), &token.addresses());
@@ -238,7 +243,7 @@ async fn fetch_issuer(own: &Identity, token: &JoinToken, folder: &Path) -> Resul
         .map_err(|e| Failure::local("cannot save the cluster CA's certificate and key", &e))
 }
 
-/// `user init`: a certificate and a client's configuration.
+/// Runs `user init`: obtains a certificate and writes a client configuration.
 pub(crate) async fn user(token: &JoinToken, dir: &Path) -> Result<(), Failure> {
     if !matches!(token.role, Role::Client | Role::Admin | Role::Viewer | Role::Validator) {
         return Err(JoinError::OtherRole { token: token.role, wanted: Role::Client }.into());
@@ -253,7 +258,7 @@ pub(crate) async fn user(token: &JoinToken, dir: &Path) -> Result<(), Failure> {
     line(&format!("{} {name} {outcome}; try: wmall --config {} status", token.role, file.display()))
 }
 
-/// A configuration that is there already is its operator's, and stays.
+/// Writes a configuration file. An existing file is left alone, because the operator may have edited it.
 pub(crate) fn write_config(file: &Path, text: Result<String, ConfigError>) -> Result<(), Failure> {
     if file.exists() {
         return Ok(());

@@ -1,4 +1,4 @@
-//! Loads the configuration of a node, and `check-config`.
+//! Loads node configurations, and reports the result of `check-config`.
 
 use std::error::Error;
 use std::path::Path;
@@ -28,7 +28,8 @@ pub(crate) fn reject_old_disk(disk: &Path) -> Result<(), Failure> {
     if wmall_data_node::is_format_1(disk) { Err(Failure::old_format(disk)) } else { Ok(()) }
 }
 
-/// Prints the outcome of a role's check, which is whether the node is initialised.
+/// Prints the result of `check-config`. `checked` is the configuration error, or whether the node is already
+/// initialised.
 pub(crate) fn report(file: &Path, role: &str, checked: Result<bool, Box<dyn Error>>) -> Result<(), Failure> {
     if !checked.map_err(|why| Failure::bad_config(file, &*why))? {
         eprintln!("note: run `wmall --config {} {role} init` before the first start", file.display());

@@ -1,4 +1,4 @@
-//! `cluster init` and the roles: `metadata-node`, `data-node`.
+//! `wmall metadata-node` and `wmall data-node`, and the subcommands that they share with `wmall validator`.
 
 use std::path::Path;
 
@@ -16,21 +16,24 @@ use crate::output::line;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum RoleCommand<J: clap::Args> {
-    /// Make the node's folders, once; with --join, its identity and configuration too.
+    /// Initialise the node's data directories before its first start.
+    ///
+    /// For a metadata or data node, --join also creates the node's identity and configuration.
     Init(J),
-    /// Run the node.
+    /// Run the node in the foreground.
     Run {
-        /// Stop when standard input ends, that is with the process that started this one.
+        /// Exit when standard input is closed, which happens when the parent process exits.
         #[arg(long, hide = true)]
         exit_with_parent: bool,
     },
-    /// Read the configuration and say what is wrong with it.
+    /// Validate the node's configuration and report any errors.
     CheckConfig,
     /// Print every setting in effect, and its source: the file, the environment, or the default.
     ShowConfig,
 }
 
-/// A token that signals, and the parent's end if asked, will set.
+/// Returns a shutdown token that is triggered by a termination signal and, with `exit_with_parent`, by the
+/// parent process exiting.
 pub(crate) fn shutdown(exit_with_parent: bool) -> Result<Shutdown, Failure> {
     let shutdown = Shutdown::new();
     shutdown.on_signals().map_err(|e| Failure::local("cannot install signal handlers", &e))?;
@@ -40,7 +43,7 @@ pub(crate) fn shutdown(exit_with_parent: bool) -> Result<Shutdown, Failure> {
     Ok(shutdown)
 }
 
-/// Has a role read its configuration again at SIGHUP, and keeps what it began with for `wmall support`.
+/// Makes the node reload its configuration on SIGHUP, and records its initial settings for `wmall support`.
 pub(crate) fn reloads<T: Serialize + DeserializeOwned + Send + 'static>(
     file: &Path,
     running: T,

@@ -11,15 +11,16 @@ use crate::output::table;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ConfigCommand {
-    /// Print every setting in effect.
+    /// Print every setting in effect for the configuration given by --config.
     Show {
-        /// With the source of each: the file, the environment, or the default.
+        /// Also show where each value comes from: the file, the environment or the default.
         #[arg(long)]
         origin: bool,
     },
 }
 
-/// Prints the configuration of any role. The file's keys tell the role, so that errors come from the right parser.
+/// Prints the configuration of any role. The role is inferred from the file's keys, so that errors come from
+/// the right parser.
 pub(crate) fn show(context: &Context, with_origin: bool) -> Result<(), Failure> {
     let file = context.config_file()?;
     let table: toml::Table = load_file(&file)?;

@@ -1,4 +1,4 @@
-//! `wmall validator`.
+//! `wmall validator`: initialises, runs, snapshots and resumes a validator.
 
 use std::path::Path;
 
@@ -13,11 +13,11 @@ use crate::cmd::context::Context;
 use crate::exit::Failure;
 use crate::output::line;
 
-/// `validator init`.
+/// Arguments of `validator init`.
 #[derive(Debug, Args)]
 pub(crate) struct ValidatorInitArgs {
-    /// Begin anew with the key that is there: the validator stays silent until an epoch in which its old
-    /// votes are void.
+    /// Reinitialise a validator that has lost its data, keeping its key. It does not vote until a new epoch
+    /// starts, so that it cannot contradict its earlier votes.
     #[arg(long)]
     pub(crate) rejoin: bool,
 }
@@ -26,13 +26,15 @@ pub(crate) struct ValidatorInitArgs {
 pub(crate) enum ValidatorCommand {
     #[command(flatten)]
     Role(RoleCommand<ValidatorInitArgs>),
-    /// Take a snapshot of the last state that a quorum has signed. A validator that runs goes on meanwhile.
-    Snapshot,
-    /// Let a stopped validator vote again after too many validators have lost their votes.
+    /// Take a snapshot of the latest state that a quorum has signed.
     ///
-    /// Every member runs this with the same height. See CHAIN_STOPPED in docs/runbook.md.
+    /// Works on a stopped or running validator. A running validator is not interrupted.
+    Snapshot,
+    /// Let a stopped validator vote again after too many validators have lost their vote logs.
+    ///
+    /// Every member must run this with the same height. See CHAIN_STOPPED in docs/runbook.md.
     Resume {
-        /// The last final block, as `wmall chain status` shows it for every validator.
+        /// Height of the last final block, as `wmall chain status` shows it for every validator.
         #[arg(long)]
         height: u64,
         /// Do not ask for confirmation.

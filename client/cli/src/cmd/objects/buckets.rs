@@ -1,4 +1,4 @@
-//! `ls`, `pool`, `bucket`.
+//! `wmall pool` and `wmall bucket`.
 
 use clap::Subcommand;
 use wmall_proto::pool::{Bucket, BucketChange, BucketRules};
@@ -14,76 +14,81 @@ use crate::output::{bytes, table, time};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum PoolCommand {
-    /// Make a pool.
+    /// Create a pool.
     Create {
-        /// Its name.
+        /// Name of the new pool.
         name: PoolName,
-        /// Copies, such as 3x, or Reed-Solomon pieces, such as rs:4+2.
+        /// Redundancy scheme: replicas, such as 3x, or Reed-Solomon data and parity shards, such as rs:4+2.
         #[arg(long)]
         scheme: Scheme,
-        /// Placement groups; a power of two up to 65536.
+        /// Number of placement groups, a power of two up to 65536.
         #[arg(long, value_parser = parse_groups, default_value = "1024", value_name = "N")]
         pgs: u8,
     },
-    /// All pools.
+    /// List the pools.
     Ls,
 }
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum BucketCommand {
-    /// Make a bucket.
+    /// Create a bucket.
     Create {
-        /// Its name.
+        /// Name of the new bucket.
         name: BucketName,
-        /// Its pool. [default: the one that was made first]
+        /// Pool that stores the bucket's objects. [default: the oldest pool]
         #[arg(long)]
         pool: Option<PoolName>,
         #[command(flatten)]
         rules: BucketRuleArgs,
     },
-    /// Change what is asked of a bucket: retention, grace, quotas.
+    /// Change a bucket's retention, undelete period or quotas.
+    ///
+    /// Settings that are not given keep their values.
     Set {
-        /// Its name.
+        /// Name of the bucket.
         name: BucketName,
         #[command(flatten)]
         rules: BucketRuleArgs,
     },
-    /// All buckets.
+    /// List the buckets.
     Ls,
-    /// One bucket.
+    /// Show a bucket's usage and rules.
     Show {
-        /// Its name.
+        /// Name of the bucket.
         name: BucketName,
     },
-    /// How safe a bucket is: its objects by the worst grade of their chunks. Walks through all of them.
+    /// Count a bucket's objects by redundancy grade.
+    ///
+    /// An object has the worst grade of any of its chunks. This scans every object in the bucket.
     Grades {
-        /// Its name.
+        /// Name of the bucket.
         name: BucketName,
     },
     /// Remove an empty bucket.
     Rm {
-        /// Its name.
+        /// Name of the bucket.
         name: BucketName,
-        /// And what was removed from it and could still be had back.
+        /// Also permanently delete the bucket's removed objects that could still be restored.
         #[arg(long)]
         purge: bool,
     },
 }
 
-/// The rules of a bucket, as its owner sets them.
+/// Options that set a bucket's retention, undelete period and quotas.
 #[derive(Debug, clap::Args)]
 pub(crate) struct BucketRuleArgs {
     /// How long an object is protected from removal and replacement after it is written, such as `365days`
     /// or `forever`. Retention can be lengthened but never shortened.
     #[arg(long, value_parser = parse_retention, value_name = "TIME")]
     pub(crate) retain: Option<std::time::Duration>,
-    /// For so long a removed object can be had back. [default: 1day]
+    /// How long a removed or replaced object can still be restored. [default for a new bucket: 1day]
     #[arg(long, value_parser = parse_duration, value_name = "TIME")]
     pub(crate) undelete: Option<std::time::Duration>,
-    /// The most bytes that its objects may add up to, removed ones and parts of uploads included, or none.
+    /// Quota on the total size of the bucket's objects, such as 10T, or `none`. Removed objects and
+    /// unfinished uploads count towards it.
     #[arg(long, value_parser = parse_quota_bytes, value_name = "N")]
     pub(crate) max_bytes: Option<Quota>,
-    /// The most objects it may hold, removed ones included, or none.
+    /// Quota on the number of objects in the bucket, or `none`. Removed objects count towards it.
     #[arg(long, value_parser = parse_quota, value_name = "N")]
     pub(crate) max_objects: Option<Quota>,
 }
@@ -189,7 +194,8 @@ pub(crate) async fn bucket(context: &Context, command: BucketCommand) -> Result<
     })
 }
 
-/// Prints the date that a new retention runs to. `--quiet` does not hide it, because it cannot be undone.
+/// Prints the date until which a new retention period locks objects. Ignores `--quiet`, because retention
+/// cannot be undone.
 fn show_retention(args: &BucketRuleArgs) {
     /// The end of the year 9999, beyond which dates cannot be printed.
     const LAST_DATE_MS: u64 = 253_402_300_799_000;
@@ -201,7 +207,7 @@ fn show_retention(args: &BucketRuleArgs) {
     eprintln!("an object written now is locked {end}; retention cannot be shortened");
 }
 
-/// A span of time for people.
+/// Formats a duration in milliseconds for display.
 fn span(ms: u64) -> String {
     match ms {
         0 => "-".into(),

@@ -16,9 +16,9 @@ use crate::output::{bytes, table};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum FileCommand {
-    /// The chunks of a file.
+    /// Show a file's size, pool, redundancy and chunks.
     Show {
-        /// A CID, or BUCKET/NAME.
+        /// File to show: its content id (CID), or BUCKET/NAME.
         #[arg(value_parser = parse_source)]
         source: Source,
     },
@@ -26,9 +26,9 @@ pub(crate) enum FileCommand {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ChunkCommand {
-    /// Where a chunk's pieces are.
+    /// Show which disks store a chunk's replicas or shards.
     Show {
-        /// The chunk's CID.
+        /// Content id (CID) of the chunk, as shown by `wmall file show`.
         #[arg(value_parser = parse_chunk)]
         cid: ChunkId,
     },

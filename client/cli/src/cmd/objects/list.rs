@@ -1,4 +1,4 @@
-//! `wmall ls`.
+//! `wmall ls`: lists a bucket's objects or its noncurrent versions.
 
 use wmall_proto::file::{ObjectEntry, TrashEntry};
 use wmall_proto::{BucketName, ObjectName};
@@ -7,35 +7,35 @@ use crate::cmd::context::Context;
 use crate::exit::Failure;
 use crate::output::{Listing, bytes, time};
 
-/// Entries that are asked for at once: what the metadata nodes give at most.
+/// Number of entries per request, which is the metadata nodes' limit.
 const PAGE: u64 = 1000;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct LsArgs {
-    /// BUCKET, or BUCKET/PREFIX.
+    /// Bucket to list, as BUCKET, or BUCKET/PREFIX for only the names that start with PREFIX.
     pub(crate) place: String,
-    /// Show at most so many. [default: all]
+    /// Maximum number of entries to show. [default: no limit]
     #[arg(long, value_name = "N")]
     pub(crate) limit: Option<u64>,
-    /// Only names behind this one.
+    /// List only the names that sort after this one. Use it to continue an earlier listing.
     #[arg(long, value_name = "NAME")]
     pub(crate) after: Option<ObjectName>,
-    /// Removed and replaced versions that can still be restored.
+    /// List removed and replaced versions that can still be restored, instead of current objects.
     #[arg(long)]
     pub(crate) removed: bool,
-    /// With --removed: also the versions of the name in --after that are behind this one.
+    /// With --removed, continue after this version of the name given in --after, instead of at the next name.
     #[arg(long, value_name = "VERSION", requires_all = ["after", "removed"])]
     pub(crate) former: Option<u64>,
 }
 
-/// Lists objects, page by page, to the end or a limit.
+/// Lists objects page by page, until the end or `--limit`.
 pub(crate) async fn ls(context: &Context, args: LsArgs) -> Result<(), Failure> {
     let LsArgs { place, limit, after, removed, former } = args;
     let (bucket, prefix) = place.split_once('/').unwrap_or((&place, ""));
     let bucket = BucketName::new(bucket).map_err(Failure::usage)?;
     let mut left = limit.unwrap_or(u64::MAX);
     if removed {
-        // All versions of a name come before the next name, the latest last.
+        // Entries are sorted by name, then by version, oldest first.
         let after = after.map(|name| (name, former.unwrap_or(u64::MAX)));
         return ls_removed(context, bucket, prefix, after, left).await;
     }
@@ -63,7 +63,7 @@ fn object_row(entry: &ObjectEntry) -> Vec<String> {
     vec![bytes(record.size), time(record.modified_ms), entry.name.to_string(), record.file.to_string()]
 }
 
-/// Lists what was removed or replaced.
+/// Lists noncurrent versions: objects that were removed or replaced.
 async fn ls_removed(
     context: &Context,
     bucket: BucketName,

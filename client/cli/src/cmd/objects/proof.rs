@@ -1,4 +1,4 @@
-//! `proof` and `verify-proof`.
+//! `wmall proof` and `wmall verify-proof`: create and verify proofs that a chunk is part of a file.
 
 use std::path::{Path, PathBuf};
 
@@ -12,15 +12,15 @@ use crate::cmd::parse::parse_file;
 use crate::exit::Failure;
 use crate::output::line;
 
-/// A proof is a few kilobytes; more is something else.
+/// Size limit for a proof file. A real proof takes only a few kilobytes.
 const MAX_PROOF_BYTES: u64 = 1 << 20;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct ProofArgs {
-    /// The file.
+    /// Content id (CID) of the file.
     #[arg(value_parser = parse_file)]
     pub(crate) cid: FileId,
-    /// The chunk's number, from 0.
+    /// Index of the chunk within the file, starting at 0.
     #[arg(long, value_name = "I")]
     pub(crate) chunk: usize,
 }
@@ -42,12 +42,12 @@ pub(crate) async fn make(context: &Context, cid: FileId, chunk: usize) -> Result
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct VerifyProofArgs {
-    /// The proof.
+    /// Proof file, as written by `wmall proof`.
     pub(crate) proof: PathBuf,
-    /// The file that it should belong to.
+    /// Content id (CID) of the file that the chunk should be part of.
     #[arg(long, value_parser = parse_file)]
     pub(crate) cid: FileId,
-    /// The chunk's bytes, to be checked as well.
+    /// File that contains the chunk's bytes. They are verified against the proof too.
     #[arg(long, value_name = "CHUNKFILE")]
     pub(crate) data: Option<PathBuf>,
 }

@@ -1,4 +1,4 @@
-//! `put`, `get`, `verify`, `rm`, `undelete`.
+//! `wmall put`, `get`, `verify`, `rm` and `undelete`.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -20,37 +20,39 @@ use crate::progress::Shown;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct PutArgs {
-    /// The file, or - for stdin.
+    /// File to upload, or - for stdin.
     pub(crate) file: PathBuf,
-    /// The object's name, as BUCKET/NAME. After a trailing slash, the file's own name is appended.
+    /// Object name to store the file under, as BUCKET/NAME. If it ends with a slash, the file's name is
+    /// appended. If omitted, the file is accessible only by its CID.
     #[arg(value_parser = parse_object)]
     pub(crate) object: Option<(BucketName, Option<ObjectName>)>,
-    /// Bytes of a chunk, such as 1M: 64K to 16M. [default: 4M]
+    /// Size of the chunks that the file is split into, from 64K to 16M. [default: 4M]
     #[arg(long, value_parser = parse_bytes, value_name = "N")]
     pub(crate) chunk_size: Option<u64>,
-    /// When it counts as done.
+    /// How many replicas or shards of each chunk must be on disk before the upload succeeds.
     #[arg(long, value_enum, default_value_t)]
     pub(crate) ack: AckArg,
-    /// The pool, if not the bucket's or the one that was made first.
+    /// Pool to store the file in. [default: the bucket's pool, or the oldest pool for an unnamed file]
     #[arg(long)]
     pub(crate) pool: Option<PoolName>,
-    /// The pool with this scheme, such as 3x or rs:4+2.
+    /// Store the file in the pool that has this redundancy scheme, such as 3x or rs:4+2.
     #[arg(long)]
     pub(crate) scheme: Option<Scheme>,
-    /// Only if the name points to nothing.
+    /// Upload only if no object with this name exists.
     #[arg(long, requires = "object")]
     pub(crate) if_absent: bool,
-    /// Only if the name points to this file.
+    /// Replace the object only if it currently refers to the file with this CID.
     #[arg(long, value_name = "CID", value_parser = parse_file, requires = "object", conflicts_with = "if_absent")]
     pub(crate) if_match: Option<FileId>,
 }
 
 #[derive(Debug, Clone, Copy, Default, ValueEnum)]
 pub(crate) enum AckArg {
-    /// Two copies on distinct nodes, spanning two zones where there are two.
+    /// Two replicas, or one shard more than a read needs, on distinct nodes and in two zones if there are
+    /// two.
     #[default]
     Quorum,
-    /// Every slot.
+    /// Every replica or shard.
     All,
 }
 
@@ -65,18 +67,19 @@ impl From<AckArg> for Ack {
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct GetArgs {
-    /// A CID, or BUCKET/NAME.
+    /// File to download: its content id (CID), or BUCKET/NAME.
     #[arg(value_parser = parse_source)]
     pub(crate) source: Source,
-    /// The file or directory to write to; - for stdout. [default: the object's name, or the CID]
+    /// File or directory to write to, or - for stdout. [default: the last part of the object's name, or the
+    /// CID]
     #[arg(short = 'O', long = "out", value_name = "FILE")]
     pub(crate) out: Option<PathBuf>,
-    /// Only bytes A to B, both inclusive, from 0; A- goes on to the end.
+    /// Download only bytes A to B inclusive, counted from 0. Write A- to read to the end of the file.
     #[arg(long, value_parser = parse_range, value_name = "A-B")]
     pub(crate) range: Option<(u64, Option<u64>)>,
 }
 
-/// Stores a file and prints its CID, alone on the last line.
+/// Uploads a file, and prints its CID alone on the last line.
 pub(crate) async fn put(context: &Context, args: PutArgs) -> Result<(), Failure> {
     let stdin = args.file.as_os_str() == "-";
     let chunk_size = args.chunk_size.map(|n| u32::try_from(n).unwrap_or(u32::MAX));
@@ -120,7 +123,7 @@ fn condition(absent: bool, file: Option<FileId>) -> Condition {
     }
 }
 
-/// A file to put, and what it was when it was opened.
+/// A file to upload, with its metadata at the time it was opened.
 struct Input {
     path: PathBuf,
     file: File,
@@ -145,10 +148,10 @@ impl Input {
         self.before.len()
     }
 
-    /// Puts it. One that changed meanwhile is some mixture of before and after: the user is told, and nothing
-    /// points to it.
+    /// Uploads the file. Fails without committing if the file changed during the upload, because the result
+    /// could mix old and new content.
     async fn put(mut self, store: &Client, mut options: PutOptions) -> Result<PutSummary, Failure> {
-        // A pipe or a device can't start again, and has no size and no time of change to go by.
+        // A pipe or device cannot be rewound, and has no size or modification time to compare.
         if !self.before.is_file() {
             return Ok(store.put(&mut self.file, &options).await?);
         }
@@ -174,18 +177,18 @@ impl Input {
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct RmArgs {
-    /// BUCKET/NAME, or a CID.
+    /// Object to remove, as BUCKET/NAME, or the CID of a file that was uploaded without a name.
     #[arg(value_parser = parse_source)]
     pub(crate) source: Source,
-    /// For good: it can't be had back.
+    /// Remove it permanently, so that `wmall undelete` cannot restore it.
     #[arg(long)]
     pub(crate) purge: bool,
-    /// Only if the name points to this file.
+    /// Remove the object only if it currently refers to the file with this CID.
     #[arg(long, value_name = "CID", value_parser = parse_file)]
     pub(crate) if_match: Option<FileId>,
 }
 
-/// Removes a name, or lets go of a file.
+/// Removes an object, or unpins a file that was uploaded without a name.
 pub(crate) async fn rm(
     context: &Context,
     source: Source,
@@ -206,15 +209,15 @@ pub(crate) async fn rm(
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct UndeleteArgs {
-    /// BUCKET/NAME, or a CID.
+    /// Object to restore, as BUCKET/NAME, or the CID of a file that was uploaded without a name.
     #[arg(value_parser = parse_source)]
     pub(crate) source: Source,
-    /// The former version, as `ls --removed` shows it. [default: the newest]
+    /// Version of the object to restore, as shown by `wmall ls --removed`. [default: the newest]
     #[arg(long, value_name = "VERSION")]
     pub(crate) former: Option<u64>,
 }
 
-/// Has back what was removed.
+/// Restores a removed object, or pins a removed unnamed file again.
 pub(crate) async fn undelete(context: &Context, source: Source, version: Option<u64>) -> Result<(), Failure> {
     let store = context.connect().await?;
     match source {
@@ -253,7 +256,7 @@ fn destination(out: Option<PathBuf>, source: &Source) -> Result<PathBuf, Failure
     }
 }
 
-/// Gets a file. A file on disk appears under its name only when it is whole.
+/// Downloads a file. The output file appears under its name only once it is complete.
 pub(crate) async fn get(context: &Context, args: GetArgs) -> Result<(), Failure> {
     let store = context.connect().await?;
     let range = args.range.map(|(first, last)| first..last.map_or(u64::MAX, |last| last.saturating_add(1)));
@@ -281,7 +284,7 @@ pub(crate) async fn get(context: &Context, args: GetArgs) -> Result<(), Failure>
 fn default_name(source: &Source) -> PathBuf {
     match source {
         Source::File(id) => PathBuf::from(id.to_string()),
-        // The last part only: an object's name must not choose a folder here.
+        // Use only the last component, so that an object's name cannot select a local directory.
         Source::Object(_, name) => {
             let last = name.as_str().rsplit('/').find(|p| !p.is_empty() && *p != "." && *p != "..");
             PathBuf::from(last.unwrap_or("object"))
@@ -291,10 +294,10 @@ fn default_name(source: &Source) -> PathBuf {
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct VerifyArgs {
-    /// A CID, or BUCKET/NAME.
+    /// File to check: its content id (CID), or BUCKET/NAME.
     #[arg(value_parser = parse_source)]
     pub(crate) source: Source,
-    /// Read every piece, not just one of each chunk.
+    /// Read every replica or shard, instead of reading each chunk once.
     #[arg(long)]
     pub(crate) deep: bool,
 }

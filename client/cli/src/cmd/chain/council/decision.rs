@@ -1,4 +1,4 @@
-//! Shows a council decision to those who are asked to sign it.
+//! Displays a council decision so that members can review it before signing.
 
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -16,19 +16,19 @@ use crate::output::{table, time};
 #[derive(Serialize, JsonSchema)]
 pub(crate) struct Decision {
     id: Hex,
-    /// The last block time at which it can execute, in milliseconds since the Unix epoch.
+    /// Latest block time at which the decision can execute, in milliseconds since the Unix epoch.
     valid_until_ms: u64,
-    /// Its nonce lane. Of two open drafts in one lane, only one can execute.
+    /// Nonce lane of the decision. Of two pending drafts in one lane, only one can execute.
     lane: u8,
-    /// The number of signatures that it needs.
+    /// Number of signatures that the decision needs.
     needed: u8,
-    /// The keys that have signed it.
+    /// Public keys that have signed the decision.
     signed_by: Vec<Hex>,
     /// The council's keys; null if no validator responds.
     council: Option<Vec<Hex>>,
-    /// Validators that it adds.
+    /// Validators that the decision adds.
     added: Vec<Hex>,
-    /// Current validators that it removes; null if no validator responds.
+    /// Current validators that the decision removes; null if no validator responds.
     removed: Option<Vec<Hex>>,
     #[serde(flatten)]
     act: ShownAct,
@@ -37,7 +37,7 @@ pub(crate) struct Decision {
 #[derive(Serialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 enum ShownAct {
-    /// The validators, each with its address if it is new.
+    /// The new validator set: each validator's public key and, if it is joining, its address.
     Validators(Vec<(Hex, Option<String>)>),
     Parameters(ParametersView),
 }

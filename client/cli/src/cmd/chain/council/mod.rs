@@ -1,5 +1,5 @@
-//! `chain council`: decisions as files that pass from hand to hand until enough of the council have signed
-//! them.
+//! `wmall chain council`: drafts, shows and signs council decisions. A decision is a file that members pass
+//! around until it has enough signatures.
 
 mod decision;
 mod parameters;
@@ -26,56 +26,61 @@ use parameters::{change, parameter_rows, show_parameters};
 
 pub(crate) use self::decision::Decision;
 
-/// A decision is a file that passes from hand to hand until enough of the council have signed it; `chain
-/// submit` sends it.
+/// Subcommands of `wmall chain council`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum CouncilCommand {
-    /// Draft other validators: those of now, with some added and some removed.
+    /// Draft a decision that adds or removes validators.
     Seats {
-        /// A file of `chain ready`. Repeatable.
+        /// Add the validator whose readiness statement is in this file, as written by `chain ready`.
+        /// Repeatable.
         #[arg(long, value_name = "FILE")]
         add: Vec<PathBuf>,
-        /// The public key of a validator. Repeatable.
+        /// Remove the validator with this public key. Repeatable.
         #[arg(long, value_name = "KEY", value_parser = parse_key)]
         remove: Vec<Hex>,
         /// Draft the change even if too few of the new validators are running.
         #[arg(long)]
         force: bool,
-        /// The file to write.
+        /// File to write the draft decision to.
         #[arg(long, value_name = "FILE")]
         out: PathBuf,
     },
-    /// Draft other parameters: those of now, with some changed. They are in force from the next epoch on.
+    /// Show the chain's parameters, or draft a decision that changes them.
+    ///
+    /// Parameters that are not set keep their current values. The change takes effect in the next epoch.
     Parameters {
-        /// For example `fees.base=10`. Repeatable; `chain council parameters` alone shows those of now.
+        /// Parameter to change, such as `fees.base=10`. Repeatable. Run the command without --set to list the
+        /// current parameters.
         #[arg(long = "set", value_name = "NAME=NUMBER")]
         set: Vec<String>,
-        /// The file to write.
+        /// File to write the draft decision to. Without it, the new values are only previewed.
         #[arg(long, value_name = "FILE", requires = "set")]
         out: Option<PathBuf>,
-        /// The nonce lane of the draft, 1 to 15. Open drafts need different lanes. [default: the next in turn]
+        /// Nonce lane (independent nonce sequence) of the draft, 1 to 15. Of several pending drafts in one
+        /// lane, only one can execute. [default: the lane after the one last used]
         #[arg(long, value_name = "N", requires = "out", value_parser = clap::value_parser!(u8).range(1..=15))]
         lane: Option<u8>,
     },
     /// Show a decision, and who has signed it.
     Show {
-        /// The decision.
+        /// Decision file to show.
         file: PathBuf,
     },
     /// Add a council member's signature to a decision.
     Sign {
         #[command(flatten)]
         sign: SignArgs,
-        /// Sign offline with a key that joined the council after the genesis.
+        /// If no validator responds, sign even though the key is not a council key in the genesis. Use this
+        /// for a member who joined later.
         #[arg(long)]
         force: bool,
-        /// The decision.
+        /// Decision file to add the signature to.
         file: PathBuf,
     },
 }
 
-/// Lanes for parameter drafts. Membership drafts all use lane 0: each lists the whole next set, so one that
-/// executes must invalidate the others.
+/// Number of nonce lanes for parameter drafts. Membership drafts all use lane 0: each lists the complete next
+/// validator set, so executing one must invalidate the others.
 const PARAMETER_LANES: u8 = MAX_LANES as u8 - 1;
 
 pub(crate) async fn run(
@@ -137,7 +142,8 @@ pub(crate) async fn run(
     }
 }
 
-/// Rejects a key that is not on the council. Offline, the council of the genesis decides, unless `force` is set.
+/// Rejects a key that is not on the council. If no validator responds, checks the genesis council instead, or
+/// skips the check with `force`.
 async fn check_member(chain: &ChainClient, key: &KeyFile, force: bool) -> Result<(), Failure> {
     let (keys, hint) = match chain.council().await {
         Ok((keys, _)) => {
@@ -166,7 +172,8 @@ pub(crate) fn check_signed(transaction: &Transaction) -> Result<(), Failure> {
         .hint("have more council members sign it with `wmall chain council sign`"))
 }
 
-/// Prints what a parameter decision changes as of now. That includes undoing a decision made since it was drafted.
+/// Prints how a parameter decision differs from the current parameters. This reveals if it would undo a
+/// decision made since it was drafted.
 pub(crate) async fn announce_parameters(chain: &ChainClient, body: &Body) -> Result<(), Failure> {
     let Some(Act::Parameters(next)) = Act::of(body) else { return Ok(()) };
     let (before, after) = (parameter_rows(&chain.parameters().await?), parameter_rows(&(&next).into()));
@@ -194,7 +201,7 @@ pub(crate) async fn check_membership(chain: &ChainClient, body: &Body, force: bo
     Ok(())
 }
 
-/// A validator's word that it may be given a seat.
+/// Writes a validator's signed statement that it is ready to join the validator set.
 pub(crate) async fn ready(
     chain: &ChainClient,
     key: &KeyFile,

@@ -1,4 +1,4 @@
-//! The chain's parameters, by their names in `chain.toml`.
+//! Lists and edits the chain's parameters, using their names in `chain.toml`.
 
 use wmall_chain_api::ParametersView;
 

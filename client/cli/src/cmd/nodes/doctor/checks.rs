@@ -1,4 +1,4 @@
-//! The judgement of a machine, as a function of facts about it.
+//! Evaluates the facts that `wmall doctor` gathers about a machine. Performs no I/O.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -8,67 +8,68 @@ use serde::Serialize;
 
 use crate::output::bytes;
 
-/// Files that a data node with a few disks may have open.
+/// Open-file limit that a data node with a few disks needs.
 const OPEN_FILES: u64 = 65_536;
-/// Bytes that the kernel should grant a socket.
+/// Socket buffer size that the kernel should allow, in bytes.
 const SOCKET_BUFFER: u64 = 8 << 20;
-/// A disk that takes longer makes every put slow.
+/// Sync latency above which the disk slows down every upload.
 const SLOW_SYNC: Duration = Duration::from_millis(20);
-/// No disk writes so fast: its cache answers, or memory does.
+/// Sync latency that no real disk achieves. A faster sync only reached a cache or memory.
 const IMPOSSIBLE_SYNC: Duration = Duration::from_micros(5);
 const FREE: u64 = 20 << 30;
 const CLOCK_OFF_MS: u64 = 1_000;
 const CERTIFICATE: Duration = Duration::from_secs(86_400);
-/// File systems that lose what was written, or keep it on another machine (`statfs(2)`).
+/// File systems that are not durable or not local, by their `statfs(2)` type.
 const UNFIT: [(u64, &str); 4] =
     [(0x0102_1994, "tmpfs"), (0x6969, "NFS"), (0x794c_7630, "an overlay file system"), (0xfe53_4d42, "SMB")];
 
 /// Facts about a machine.
 pub(super) struct Facts {
     pub(super) has_avx2: bool,
-    /// The hard limit; none if there is none.
+    /// Hard limit on open files, or `None` if unlimited.
     pub(super) open_files: Option<u64>,
     pub(super) receive_buffer: Option<u64>,
     pub(super) send_buffer: Option<u64>,
     pub(super) is_clock_synchronized: Option<bool>,
     pub(super) disk: Disk,
-    /// Addresses that a node is to listen at, each with whether it is free.
+    /// The node's listen addresses, each with whether it is free.
     pub(super) ports: Vec<(String, bool)>,
-    /// How long the node's certificate is still valid; none without a node that has one.
+    /// Remaining validity of the node's certificate. `None` if no node was given or the node has no
+    /// certificate.
     pub(super) certificate: Option<Result<Duration, String>>,
-    /// None without a client's configuration.
+    /// Facts about the cluster, or `None` without a client configuration.
     pub(super) cluster: Option<Result<ClusterFacts, String>>,
 }
 
-/// Facts about the folder's disk.
+/// Facts about the disk that the data directory is on.
 pub(super) struct Disk {
-    /// The usual time of a write of 4 KiB until it is durable.
+    /// Median time to write and sync 4 KiB.
     pub(super) sync: Duration,
     pub(super) free: u64,
     pub(super) size: u64,
-    /// The number of the file system's kind.
+    /// File system type, as reported by `statfs(2)`.
     pub(super) kind: u64,
 }
 
-/// Facts about the way to the cluster.
+/// Facts gathered by connecting to the cluster.
 pub(super) struct ClusterFacts {
-    /// Milliseconds between this clock and the cluster's.
+    /// Absolute difference between the local clock and the cluster's, in milliseconds.
     pub(super) off_ms: u64,
-    /// How long the user's certificate is still valid.
+    /// Remaining validity of the user's certificate.
     pub(super) certificate: Duration,
-    /// Versions of its processes.
+    /// Distinct versions that the cluster's nodes run.
     pub(super) releases: BTreeSet<String>,
 }
 
-/// The outcome of a check. The order of the variants is the order of concern.
+/// Outcome of a check. The variants are in order of increasing severity.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum Verdict {
-    /// Nothing to do.
+    /// The check passed.
     Fine,
-    /// A node runs, and less well than it could.
+    /// A node would run, but with reduced performance or reliability.
     Poor,
-    /// No node should run so.
+    /// No node should run until this is fixed.
     Wrong,
 }
 
@@ -82,13 +83,13 @@ impl Verdict {
     }
 }
 
-/// A check with its outcome.
+/// One check of the machine, and its outcome.
 #[derive(Debug, PartialEq, Eq, Serialize, JsonSchema)]
 pub(crate) struct Check {
     pub(super) what: &'static str,
     pub(super) verdict: Verdict,
     pub(super) found: String,
-    /// The command that mends it, where something is to be mended.
+    /// How to fix the problem; null if the check passed.
     pub(super) advice: Option<&'static str>,
 }
 
@@ -100,7 +101,7 @@ const fn poor_if(is_poor: bool) -> Verdict {
     if is_poor { Verdict::Poor } else { Verdict::Fine }
 }
 
-/// Judges a machine.
+/// Runs every check against the gathered facts.
 pub(super) fn judge(facts: &Facts) -> Vec<Check> {
     let mut checks = vec![
         check(
@@ -264,7 +265,7 @@ mod tests {
         ClusterFacts { off_ms: 3, certificate: Duration::from_secs(86_400 * 20), releases }
     }
 
-    /// Lists the checks that are not fine, with their verdicts.
+    /// Applies `change` to a healthy machine, and returns the checks that fail with their outcomes.
     fn found(change: impl FnOnce(&mut Facts)) -> Vec<(&'static str, Verdict)> {
         let mut facts = good();
         change(&mut facts);

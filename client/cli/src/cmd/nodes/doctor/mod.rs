@@ -1,5 +1,5 @@
-//! `wmall doctor`: looks at this machine, and at the way to the cluster, before a node runs here or when one
-//! is slow. `doctor/judge.rs` judges the facts that are gathered here.
+//! `wmall doctor`: checks this machine and its connection to the cluster, before a node is installed or when
+//! one is slow. This module gathers the facts, and `checks.rs` evaluates them.
 
 mod checks;
 
@@ -21,20 +21,21 @@ use checks::{ClusterFacts, Disk, Facts, Verdict, judge};
 
 pub(crate) use self::checks::Check;
 
-/// Writes that a disk is measured by, and the bytes of each.
+/// Number of test writes that measure the disk, and the size of each in bytes.
 const WRITES: usize = 32;
 const WRITE: usize = 4096;
-/// How long the machine's own tools may take.
+/// Timeout for external tools such as `timedatectl`.
 const PATIENCE: Duration = Duration::from_secs(5);
-/// The file that the disk is measured with.
+/// Name of the temporary file that the test writes go to.
 const TRIAL: &str = ".wmall-doctor";
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct DoctorArgs {
-    /// The folder that a node keeps its data in, or would.
+    /// Directory in which the node stores, or will store, its data. Its disk is tested.
     #[arg(long, default_value = ".", value_name = "DIR")]
     pub(crate) dir: PathBuf,
-    /// The configuration of a node that is to start here: its ports have to be free.
+    /// Configuration file of a node that will run on this machine. Also checks that the node's ports are free
+    /// and its certificate is valid.
     #[arg(long, value_name = "FILE")]
     pub(crate) node: Option<PathBuf>,
 }
@@ -84,13 +85,13 @@ fn has_avx2() -> bool {
     std::arch::is_x86_feature_detected!("avx2")
 }
 
-/// Other processors have what the hash needs.
+/// Returns true: AVX2 exists only on x86-64, and other processors have the instructions that hashing needs.
 #[cfg(not(target_arch = "x86_64"))]
 fn has_avx2() -> bool {
     true
 }
 
-/// Writes and syncs a few blocks, as a small put does.
+/// Measures the disk by writing and syncing a few blocks, as a small upload does.
 fn measure(folder: &Path) -> std::io::Result<Disk> {
     let path = folder.join(TRIAL);
     let times = File::create(&path).and_then(|file| {
@@ -110,13 +111,13 @@ fn measure(folder: &Path) -> std::io::Result<Disk> {
     Ok(Disk { sync: times?[WRITES / 2], free, size, kind })
 }
 
-/// The addresses that a node's configuration has it listen at, each with whether it is free.
+/// Returns each listen address in a node's configuration, and whether it can be bound.
 fn ports_of(config: &Path) -> Result<Vec<(String, bool)>, Failure> {
     let text = std::fs::read_to_string(config);
     let text = text.map_err(|error| Failure::local(format!("cannot read {}", config.display()), &error))?;
     let config: toml::Table =
         text.parse().map_err(|error| Failure::local("cannot parse the node's configuration", &error))?;
-    // Nodes speak QUIC with each other, and HTTP with everybody else.
+    // Top-level addresses carry QUIC (UDP). Addresses inside sections carry HTTP (TCP).
     let own = [config.get("listen"), config.get("join_listen")].into_iter().flatten();
     let own = own.filter_map(toml::Value::as_str).map(|at| (at.to_string(), UdpSocket::bind(at).is_ok()));
     let sections = config.values().filter_map(|section| section.get("listen")?.as_str());
@@ -124,8 +125,8 @@ fn ports_of(config: &Path) -> Result<Vec<(String, bool)>, Failure> {
     Ok(own.chain(served).collect())
 }
 
-/// How long the certificate of the node of this configuration is still valid. None for one that has none, as
-/// a validator.
+/// Returns the remaining validity of the certificate of the node that `config` describes. Returns `None` if
+/// the node has no certificate, as is the case for a validator.
 fn certificate_of(config: &Path) -> Option<Result<Duration, String>> {
     let table: toml::Table = std::fs::read_to_string(config).ok()?.parse().ok()?;
     let is_named = table.contains_key("identity_dir");
@@ -135,7 +136,7 @@ fn certificate_of(config: &Path) -> Option<Result<Duration, String>> {
     (is_named || folder.exists()).then(|| identity.map(|identity| identity.peer().remaining(now_ms())))
 }
 
-/// None on a machine that does not say.
+/// Returns whether NTP keeps the clock synchronized, or `None` if `timedatectl` cannot tell.
 async fn is_clock_synchronized() -> Option<bool> {
     let mut command = tokio::process::Command::new("timedatectl");
     command.args(["show", "--property=NTPSynchronized", "--value"]).kill_on_drop(true);
@@ -147,7 +148,8 @@ async fn is_clock_synchronized() -> Option<bool> {
     }
 }
 
-/// None without a client's configuration. One that is named has to be there.
+/// Connects to the cluster and gathers facts about it. Returns `None` if no client configuration can be
+/// loaded, unless one was given explicitly, which is an error.
 async fn look_at_cluster(context: &Context) -> Option<Result<ClusterFacts, String>> {
     let config = match context.client_config() {
         Ok(config) => config,

@@ -11,7 +11,7 @@ use super::source::{OldCluster, error_of};
 use crate::exit::Failure;
 
 pub(super) enum Copied {
-    /// This many bytes were transferred.
+    /// The file was transferred. Contains its size in bytes.
     New(u64),
     /// The pool had the file already.
     Present,
@@ -21,7 +21,7 @@ pub(super) enum Copied {
     Unreadable(String),
 }
 
-/// Makes the staging bucket hold the file, under its CID.
+/// Ensures that the staging bucket contains the file, named by its CID, and verifies the copy.
 pub(super) async fn copy(
     old: &OldCluster,
     new: &Client,
@@ -55,7 +55,7 @@ async fn transfer(
     object: (BucketName, ObjectName),
 ) -> Result<Copied, Failure> {
     let expected = file.id;
-    // A download that breaks off looks like the end of the file, so only the right CID may commit.
+    // A truncated download looks like a normal end of file, so commit only if the CID matches.
     let same_cid = move |found, _| {
         let other = || {
             RpcError::new(ErrorCode::Changed, format!("the downloaded bytes have a different CID, {found}"))

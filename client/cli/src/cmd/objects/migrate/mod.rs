@@ -43,10 +43,10 @@ pub(crate) use self::report::Report;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct MigrateArgs {
-    /// The `wmall` binary that the old cluster runs.
+    /// Path of the `wmall` binary that the old cluster runs.
     #[arg(long, value_name = "FILE")]
     pub(crate) old_binary: PathBuf,
-    /// An operator's client.toml for the old cluster. --config names the new cluster.
+    /// An admin's client.toml for the old cluster. The new cluster is the one given by --config.
     #[arg(long, value_name = "FILE")]
     pub(crate) old_config: PathBuf,
     /// How many files to copy concurrently, 1 to 64.
@@ -55,12 +55,13 @@ pub(crate) struct MigrateArgs {
     /// Report what would be migrated, and change nothing.
     #[arg(long)]
     pub(crate) dry_run: bool,
-    /// Give up on this file, and on its names, if the old cluster cannot read it. Repeatable.
+    /// Skip the file with this CID, and the objects that refer to it, if the old cluster cannot read it.
+    /// Repeatable.
     #[arg(long, value_name = "CID")]
     pub(crate) skip_unreadable: Vec<wmall_proto::FileId>,
 }
 
-/// How far the old cluster's clock may be ahead of this machine's.
+/// Maximum amount by which the old cluster's clock may be ahead of this machine's, in milliseconds.
 const CLOCK_SLACK_MS: u64 = 600_000;
 
 struct Migration {
@@ -117,8 +118,8 @@ fn check_unchanged(before: &Snapshot, after: Snapshot, advice: &str) -> Result<(
     .hint(advice))
 }
 
-/// After a metadata rebuild, the first release also served every chunk as a file of its own. Nothing tells which of
-/// them were ever stored as files.
+/// Warns if the old cluster's metadata was rebuilt. After a rebuild, the first release also served every
+/// chunk as a file, and there is no record of which ones were really uploaded as files.
 fn warn_of_derived_files(snapshot: &Snapshot) -> Result<(), Failure> {
     let count = snapshot.derived_files().map_err(unreadable)?;
     if count > 0 {
@@ -151,7 +152,8 @@ impl Migration {
         Ok(self.new.buckets().await?.into_iter().map(|bucket| (bucket.name.clone(), bucket)).collect())
     }
 
-    /// Rejects a new cluster whose own buckets or users would be mixed with the old ones.
+    /// Rejects a new cluster whose feature level is too low, or whose existing buckets or users conflict with
+    /// the old cluster's.
     async fn check_target(&self, report: &mut Report) -> Result<(), Failure> {
         let mut status = self.new.status().await?;
         // A cluster that has just been created is at level 0 until its first leader has set one.
@@ -269,7 +271,8 @@ impl Migration {
             for outcome in outcomes {
                 match outcome {
                     Copied::New(bytes) => report.copied_bytes += bytes,
-                    // If a user removed it, the second snapshot differs.
+                    // A file that a user removed, rather than one that expired, is detected by the second
+                    // snapshot.
                     Copied::Present | Copied::Expired => {}
                     Copied::Unreadable(why) => return report.unreadable_file(file.id, &why),
                 }
@@ -279,7 +282,8 @@ impl Migration {
         for_each(self.snapshot.files().map_err(unreadable)?, jobs, start, finish).await
     }
 
-    /// Every old object is in its bucket by now. A higher count means that the bucket holds others too.
+    /// Compares each bucket's object count with the old cluster's. All old objects have been imported by now,
+    /// so a higher count means that the bucket also contains other objects.
     async fn check_counts(&self, report: &mut Report) -> Result<(), Failure> {
         let found = self.new_buckets().await?;
         for OldBucket { name, objects, .. } in &self.buckets {

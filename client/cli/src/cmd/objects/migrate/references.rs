@@ -13,7 +13,7 @@ use super::source::unreadable;
 use super::tasks::for_each;
 use crate::exit::Failure;
 
-/// Concurrent imports. The leader commits those that arrive together in one log entry.
+/// Number of concurrent imports. The leader commits imports that arrive together in one log entry.
 const CONCURRENCY: usize = 32;
 const PAGE: u32 = 1000;
 
@@ -61,7 +61,8 @@ pub(super) async fn import_pins(new: &Client, snapshot: &Snapshot, now_ms: u64) 
 
 pub(super) async fn import_removed(new: &Client, snapshot: &Snapshot, now_ms: u64) -> Result<(), Failure> {
     let mut records = snapshot.removed().map_err(unreadable)?.peekable();
-    // The versions of one name go in order, so that `undelete` finds the same one.
+    // Import the versions of one name in order, so that `undelete` restores the same version as in the old
+    // cluster.
     let by_name = std::iter::from_fn(|| -> Option<io::Result<Named<Vec<TrashRecord>>>> {
         Some(records.next()?.map(|(bucket, name, first)| {
             let is_same =

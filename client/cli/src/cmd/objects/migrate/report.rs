@@ -24,22 +24,23 @@ pub(crate) struct Report {
     buckets: u64,
     users: u64,
     files: u64,
-    /// The size of the files, counted once per pool that stores them.
+    /// Total size of the files in bytes, counted once per pool that stores them.
     pub(super) bytes: u64,
     objects: u64,
-    /// Removed objects that can still be restored.
+    /// Number of removed objects that can still be restored.
     removed_objects: u64,
     pins: u64,
-    /// Bytes that this run transferred. The new cluster had the others already.
+    /// Bytes that this run transferred. The rest were already in the new cluster.
     pub(super) copied_bytes: u64,
-    /// Files that `--skip-unreadable` left out.
+    /// Number of files that `--skip-unreadable` left out.
     skipped_files: u64,
-    /// The files that the operator has given up on. Each is named, so that an outage cannot omit healthy files.
+    /// Files that the operator allows to be skipped. Each is listed explicitly, so that an outage cannot
+    /// cause healthy files to be omitted.
     #[serde(skip)]
     may_skip: Vec<FileId>,
     #[serde(skip)]
     problems: u64,
-    /// Objects of each bucket that are missing because their file is.
+    /// Number of objects in each bucket that were omitted because their file was not copied.
     #[serde(skip)]
     pub(super) omitted: BTreeMap<BucketName, u64>,
 }
@@ -67,7 +68,8 @@ impl Report {
         Ok(report)
     }
 
-    /// Whether the new cluster may end up with fewer objects than the old one.
+    /// Returns whether files may be skipped, in which case the new cluster may have fewer objects than the
+    /// old one.
     pub(super) fn may_skip(&self) -> bool {
         !self.may_skip.is_empty()
     }
@@ -106,7 +108,7 @@ impl Report {
         Ok(())
     }
 
-    /// Fails if there has been a problem.
+    /// Fails if any problem has been reported.
     pub(super) fn check(&self) -> Result<(), Failure> {
         if self.problems == 0 {
             return Ok(());

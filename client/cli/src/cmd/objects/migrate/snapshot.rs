@@ -16,7 +16,7 @@ use wmall_proto::{BucketName, FileId, NodeName, ObjectName, PoolName, Scheme, co
 
 const MAGIC: &[u8] = b"WMALLSNP";
 const VERSION: u32 = 3;
-/// Stands in place of a key's length after the last pair.
+/// End marker, stored in place of a key length after the last key-value pair.
 const END: u32 = u32::MAX;
 const MAX_FIELD: u32 = 64 << 20;
 
@@ -40,19 +40,19 @@ enum StoredAccess {
     Admin,
 }
 
-/// Number, name, scheme, bits of the number of placement groups.
+/// A pool record: id, name, scheme, and log2 of the number of placement groups.
 type StoredPool = (u16, PoolName, StoredScheme, u8);
-/// Retention, undelete period, quota of objects, quota of bytes.
+/// A bucket's rules: retention, undelete period, object quota and byte quota.
 type StoredRules = (u64, u64, Option<u64>, Option<u64>);
-/// Name, pool, objects, bytes, creation time, rules, removed versions.
+/// A bucket record: name, pool, object count, bytes, creation time, rules and number of removed versions.
 type StoredBucket = (BucketName, u16, u64, u64, u64, StoredRules, u64);
-/// Size, chunk size, Merkle root, pools, references, pin, creation time.
+/// A file record: size, chunk size, Merkle root, pools, reference count, pin and creation time.
 type StoredFile = (u64, u32, [u8; 32], Vec<u16>, u64, StoredPin, u64);
-/// File, size, modification time.
+/// An object record: file id, size and modification time.
 type StoredObject = ([u8; 32], u64, u64);
-/// Object, removal time, deadline.
+/// A removed version: the object, its removal time and the end of its undelete period.
 type StoredTrash = (StoredObject, u64, u64);
-/// Name and scopes.
+/// A user record: name and scopes.
 type StoredUser = (NodeName, Vec<(Option<BucketName>, StoredAccess)>);
 
 pub(super) struct OldPool {
@@ -123,7 +123,7 @@ fn read_pair(reader: &mut impl Read) -> io::Result<Option<Pair>> {
     Ok(Some((key, value)))
 }
 
-/// Splits `BUCKET 0 NAME`.
+/// Splits a key of the form `BUCKET\0NAME`, and attaches both names to `record`.
 fn named<T>(key: &[u8], record: T) -> io::Result<Named<T>> {
     let names = std::str::from_utf8(key).ok().and_then(|key| key.split_once('\0'));
     let (bucket, name) = names.ok_or_else(|| invalid("an object's key is malformed"))?;
@@ -135,7 +135,8 @@ fn object((file, size, modified_ms): StoredObject) -> ObjectRecord {
 }
 
 impl Snapshot {
-    /// Verifies the file. Returns `None` if it is a snapshot of another version.
+    /// Opens a snapshot file and verifies its checksum. Returns `None` if the header is not that of a version
+    /// 3 snapshot.
     pub(super) fn open(path: &Path) -> io::Result<Option<Self>> {
         let mut file = File::open(path)?;
         let (head, cluster) = (read_array::<12>(&mut file)?, read_array(&mut file)?);
@@ -231,7 +232,7 @@ impl Snapshot {
         self.records(b'o', |key, value| named(key, object(decode(value)?)))
     }
 
-    /// The versions of one name come oldest first.
+    /// Iterates over the removed versions. The versions of one name are ordered oldest first.
     pub(super) fn removed(&self) -> io::Result<impl Iterator<Item = io::Result<Named<TrashRecord>>> + use<>> {
         self.records(b'x', |key, value| {
             let (stored, removed_ms, due_ms): StoredTrash = decode(value)?;
@@ -243,7 +244,8 @@ impl Snapshot {
         })
     }
 
-    /// Hashes everything that is migrated, except what expires by `cutoff_ms`: expiry is no change by a user.
+    /// Hashes everything that is migrated, except what expires by `cutoff_ms`, because expiry is not a change
+    /// made by a user.
     pub(super) fn digest(&self, cutoff_ms: u64) -> io::Result<blake3::Hash> {
         let mut hasher = blake3::Hasher::new();
         let mut add = |encoded: Vec<u8>| _ = hasher.update(&encoded);
@@ -271,7 +273,7 @@ impl Snapshot {
     }
 }
 
-/// Whether a pin still keeps its file at this time.
+/// Returns whether `pin` still keeps its file at time `at_ms`.
 pub(super) fn is_pinned(pin: Pin, at_ms: u64) -> bool {
     match pin {
         Pin::None => false,

@@ -10,7 +10,8 @@ use wmall_proto::FileId;
 use super::snapshot::Snapshot;
 use crate::exit::Failure;
 
-/// The old cluster. Its binary bounds every wait with its own timeouts.
+/// The old cluster's binary and client configuration. The binary enforces its own timeouts, so none are added
+/// here.
 pub(super) struct OldCluster {
     pub(super) binary: PathBuf,
     pub(super) config: PathBuf,
