@@ -97,8 +97,8 @@ fn describe_forecast(forecast: Option<&Forecast>, now_ms: u64) -> String {
     let count = |n: Option<u32>| n.map_or_else(|| "no number of nodes is enough".into(), |n| n.to_string());
     let PeerAdvice { peer_bytes, now, in_90_days } = &forecast.peers;
     format!(
-        "growth  {} per day; 10% chance of more than {}\n         from    {} samples over {:.1} days\n         \
-         peers   nodes of {} to add to stay below 0.70: {} now, {} in 90 days\n\n{}",
+        "growth  {} per day; 10% chance of more than {}\nfrom    {} samples over {:.1} days\npeers   nodes \
+         of {} to add to stay below 0.70: {} now, {} in 90 days\n\n{}",
         per_day(forecast.growth_per_day),
         per_day(forecast.growth_per_day_p90),
         forecast.samples,
