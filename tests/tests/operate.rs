@@ -281,7 +281,7 @@ fn a_forecast_is_made_from_what_was_stored() {
     assert!(findings.as_array().unwrap().iter().any(|f| f["code"] == "CAPACITY_SOON"), "{findings}");
     let summary = cluster.json(&["status"])["summary"].as_str().unwrap().to_string();
     assert!(summary.contains("reaches 0.70 in 0 days"), "{summary}");
-    assert!(cluster.run(&["capacity", "forecast"]).to_lowercase().contains("as likely as not"));
+    assert!(cluster.run(&["capacity", "forecast"]).to_lowercase().contains("expected (50%)"));
 }
 
 fn put_another(cluster: &Cluster, seed: &std::cell::Cell<u64>) {

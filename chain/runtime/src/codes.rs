@@ -51,7 +51,7 @@ const MEANINGS: [(u16, &str); 15] = [
     (Code::NotReady as u16, "a joining validator's readiness statement is missing, invalid or too old"),
     (Code::ChangeDue as u16, "another change of the validators is pending until the next epoch"),
     (Code::BadEvidence as u16, "the evidence is invalid or too old"),
-    (Code::TooSoon as u16, "another validator rejoined less than ten minutes ago"),
+    (Code::TooSoon as u16, "a validator rejoined less than ten minutes ago"),
 ];
 
 /// Describes a receipt's nonzero code in words.

@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn what_would_be_left_half_changed_is_not_ended_by_a_closed_stdout() {
+    fn closed_stdout_does_not_interrupt_commands_that_modify_directories() {
         for line in ["wmall events -f", "wmall ls b", "wmall put f", "wmall meta snapshot save f"] {
             assert_eq!(of(line), Watched { signals: true, stdout: true }, "{line}");
         }

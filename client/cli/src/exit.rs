@@ -36,7 +36,7 @@ const USAGE: u8 = 2;
 const WARNINGS: u8 = 3;
 const ERRORS: u8 = 4;
 const UNSAFE: u8 = 5;
-const GOES_ON: u8 = 6;
+const STILL_RUNNING: u8 = 6;
 const UNREACHABLE: u8 = 69;
 const DENIED: u8 = 77;
 const BAD_CONFIG: u8 = 78;
@@ -111,7 +111,7 @@ impl Failure {
 
     /// Creates a timeout error for a job or transaction that is still in progress.
     pub(crate) fn goes_on(why: impl Into<String>) -> Self {
-        Self::new("timeout", why, GOES_ON)
+        Self::new("timeout", why, STILL_RUNNING)
     }
 
     /// If a transaction's outcome is unknown, adds its expiry time to the reason and warns against paying

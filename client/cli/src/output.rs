@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn pages_make_the_text_of_the_whole() {
+    fn paged_output_equals_unpaged_output() {
         let all = [["a]", "b"], ["longer", "[c"], ["d", "e"]];
         let columns = table(&["one", "two"], all.iter().map(row)) + "\n";
         let json = serde_json::to_string_pretty(&all).unwrap() + "\n";

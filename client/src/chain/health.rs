@@ -86,7 +86,7 @@ pub const CHAIN_CHECKS: &[ChainPromise] = &[
         severity: Severity::Error,
         promise: "All validators compute the same state",
         advice: "stop the validator, keep its data directory for investigation, and start it with a new one: \
-             see docs/guides/validator.md",
+             see docs/guides/recover.md",
         broken: |answers| named("state differs from the quorum's", answers, |s| s.state == "diverged"),
     },
     ChainPromise {

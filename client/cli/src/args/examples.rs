@@ -201,7 +201,7 @@ mod tests {
 
     /// Asserts that a command line parses, after replacing its placeholders with valid values. Shell
     /// redirections and comments are ignored.
-    fn assert_is_taken(line: &str) {
+    fn assert_parses(line: &str) {
         let (ids, token) = ("0".repeat(64), token());
         let value = |word: &str| match word {
             "$CID" | "$ACCOUNT" | "$TX" | "$KEY" | "ACCOUNT" | "KEY" => ids.clone(),
@@ -261,7 +261,7 @@ mod tests {
     }
 
     #[test]
-    fn commands_in_the_documents_are_those_that_there_are() {
+    fn documented_commands_parse() {
         let root = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
         let mut count = 0;
         for folder in ["", "docs", "docs/guides", "deploy/helm"] {
@@ -275,7 +275,7 @@ mod tests {
                 // formats.md is skipped: its file headers and hash contexts also start with "wmall ".
                 in_sentences.filter(|_| !path.ends_with("formats.md")).for_each(assert_words_are_known);
                 let commands = commands_in(&text);
-                commands.iter().for_each(|line| assert_is_taken(line));
+                commands.iter().for_each(|line| assert_parses(line));
                 count += commands.len();
             }
         }
@@ -283,8 +283,8 @@ mod tests {
     }
 
     #[test]
-    fn each_command_has_an_example_that_it_takes() {
-        EXAMPLES.iter().for_each(|example| assert_is_taken(example));
+    fn each_command_has_an_example_that_parses() {
+        EXAMPLES.iter().for_each(|example| assert_parses(example));
         for leaf in leaves(&command_line(), "") {
             let words = || leaf.split(' ');
             let has_one = |example: &&str| command_words(example).take(words().count()).eq(words());

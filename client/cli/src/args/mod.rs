@@ -77,18 +77,18 @@ fn wanted_format(words: impl Iterator<Item = String>) -> Format {
 
 /// Builds the complete command definition, including examples and grouped help.
 pub(crate) fn command() -> clap::Command {
-    groups::with_grouped_help(examples::with_examples(with_any_values(Args::command()), &[]))
+    groups::with_grouped_help(examples::with_examples(with_hyphen_values(Args::command()), &[]))
 }
 
 /// Lets every option that requires a value accept one that starts with a hyphen, as object and file names
 /// may.
-fn with_any_values(command: clap::Command) -> clap::Command {
+fn with_hyphen_values(command: clap::Command) -> clap::Command {
     let any_value = |arg: clap::Arg| {
         let has_value =
             arg.get_action().takes_values() && arg.get_num_args().is_none_or(|n| n.min_values() > 0);
         if has_value && !arg.is_positional() { arg.allow_hyphen_values(true) } else { arg }
     };
-    command.mut_args(any_value).mut_subcommands(with_any_values)
+    command.mut_args(any_value).mut_subcommands(with_hyphen_values)
 }
 
 /// A replicated, content-addressed storage cluster and a BFT ledger that archives its blocks in it.
@@ -270,7 +270,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_that_makes_no_sense_still_says_its_format() {
+    fn output_format_is_read_from_an_invalid_command_line() {
         for (line, format) in [
             ("status --nonsense", Format::Table),
             ("status --nonsense -o json", Format::Json),
@@ -282,7 +282,7 @@ mod tests {
     }
 
     #[test]
-    fn behind_an_option_comes_its_value_whatever_it_looks_like() {
+    fn option_values_may_start_with_a_hyphen() {
         for name in ["--help", "-q", "--", "-", "--after"] {
             let Ok(Command::Ls(ls)) = parsed(&["wmall", "ls", "b", "--after", name, "--limit", "5"]) else {
                 panic!("{name}");

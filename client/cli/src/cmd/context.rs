@@ -33,8 +33,8 @@ impl Context {
 
     /// Returns how long to wait for a transaction to become final: `--timeout`, or 30 seconds.
     pub(crate) fn chain_timeout(&self) -> std::time::Duration {
-        const USUAL: std::time::Duration = std::time::Duration::from_secs(30);
-        self.timeout.unwrap_or(USUAL)
+        const DEFAULT_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(30);
+        self.timeout.unwrap_or(DEFAULT_TIMEOUT)
     }
 
     /// Loads the client configuration.

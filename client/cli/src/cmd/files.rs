@@ -8,7 +8,7 @@ pub(crate) fn read(file: &Path) -> Result<Vec<u8>, Failure> {
     std::fs::read(file).map_err(|e| Failure::local(format!("cannot read {}", file.display()), &e))
 }
 
-pub(crate) fn make_folder(folder: &Path) -> Result<(), Failure> {
+pub(crate) fn create_directory(folder: &Path) -> Result<(), Failure> {
     let made = std::fs::create_dir_all(folder);
     made.map_err(|e| Failure::local(format!("cannot create {}", folder.display()), &e))
 }

@@ -181,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn the_file_is_as_the_commands_are() {
+    fn schema_file_is_up_to_date() {
         let text = text() + "\n";
         assert_eq!(serde_json::from_str::<Value>(&text).unwrap(), document());
         let known = include_str!("../../../../docs/schemas.json");

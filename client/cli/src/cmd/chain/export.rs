@@ -16,7 +16,7 @@ use wmall_ledger::{CertifiedCheckpoint, LightClient, decode, encode};
 use wmall_rbft::{ChainId, Digest, Epoch, Zip215};
 
 use crate::cmd::context::Context;
-use crate::cmd::files::{make_folder, read};
+use crate::cmd::files::{create_directory, read};
 use crate::exit::Failure;
 use crate::output::line;
 use crate::progress::Shown;
@@ -53,7 +53,7 @@ fn bad(why: impl ToString) -> Failure {
 
 pub(crate) async fn export(chain: &ChainClient, height: u64, dir: &Path) -> Result<(), Failure> {
     let (block, epochs) = chain.export(height).await?;
-    make_folder(dir)?;
+    create_directory(dir)?;
     write(&dir.join(name(height)), &encode(&block))?;
     write(&dir.join(EPOCHS), &encode(&epochs))?;
     line(&format!(

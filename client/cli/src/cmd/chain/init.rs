@@ -21,7 +21,7 @@ use wmall_transport::Identity;
 
 use super::account::{load, parse_key};
 use crate::cmd::context::Context;
-use crate::cmd::files::make_folder;
+use crate::cmd::files::create_directory;
 use crate::cmd::nodes::cluster_init::second_port;
 use crate::cmd::nodes::join;
 use crate::exit::Failure;
@@ -44,7 +44,7 @@ pub(crate) struct ChainInitArgs {
 }
 
 /// Smallest number of validators that tolerates one faulty validator.
-const FEWEST: usize = 4;
+const MIN_VALIDATORS: usize = 4;
 /// Validity of the validators' join tokens. It is short because they are used immediately.
 const TOKEN_TTL: Duration = Duration::from_secs(600);
 
@@ -54,9 +54,9 @@ fn failed(error: impl Error + 'static) -> Failure {
 
 pub(crate) async fn init(context: &Context, args: ChainInitArgs) -> Result<(), Failure> {
     let ChainInitArgs { dir, validators, council } = args;
-    if validators.len() < FEWEST {
+    if validators.len() < MIN_VALIDATORS {
         return Err(Failure::usage(format!(
-            "{} validators were given, but a chain needs at least {FEWEST}",
+            "{} validators were given, but a chain needs at least {MIN_VALIDATORS}",
             validators.len()
         )));
     }
@@ -74,7 +74,8 @@ pub(crate) async fn init(context: &Context, args: ChainInitArgs) -> Result<(), F
     let genesis = files.load().map_err(failed)?;
     let is_named = |v: &MetadataAddress| {
         let address = v.address.to_string();
-        folder_of(&dir, &v.name).exists() && genesis.validators.iter().any(|known| known.address == address)
+        validator_dir(&dir, &v.name).exists()
+            && genesis.validators.iter().any(|known| known.address == address)
     };
     if genesis.validators.len() != validators.len() || !validators.iter().all(is_named) {
         let reason =
@@ -85,13 +86,13 @@ pub(crate) async fn init(context: &Context, args: ChainInitArgs) -> Result<(), F
     }
     let scopes = make_buckets(&store, &genesis.id()).await?;
     for MetadataAddress { name, address } in validators {
-        let folder = folder_of(&dir, &name);
+        let folder = validator_dir(&dir, &name);
         let copy = folder.join("genesis");
         if !GenesisFiles::new(&copy).exists() {
             files.copy_to(&copy).map_err(failed)?;
         }
         enrol(&store, &folder, (&name, &scopes)).await?;
-        let validators = vec![answers_at(&address).into()];
+        let validators = vec![rpc_address(&address).into()];
         let chain = Some(ChainConfig { validators, genesis: "genesis".into(), access: None });
         let config = ClientConfig { chain, ..ClientConfig::new("identity".into(), config.metadata.clone()) };
         join::write_config(&folder.join("client.toml"), config.to_text())?;
@@ -109,17 +110,18 @@ pub(crate) async fn init(context: &Context, args: ChainInitArgs) -> Result<(), F
 }
 
 /// Returns the loopback address on which a validator serves RPC to local clients.
-fn answers_at(address: &Address) -> SocketAddr {
+fn rpc_address(address: &Address) -> SocketAddr {
     (Ipv4Addr::LOCALHOST, second_port(address.port())).into()
 }
 
-fn folder_of(dir: &Path, validator: &NodeName) -> PathBuf {
+fn validator_dir(dir: &Path, validator: &NodeName) -> PathBuf {
     dir.join("nodes").join(validator.as_str())
 }
 
 /// Creates the keys, then the validators' directories, and finally the genesis.
 fn found(dir: &Path, validators: &[MetadataAddress], council: Vec<Hex>) -> Result<(), Failure> {
-    if let Some(there) = validators.iter().map(|v| folder_of(dir, &v.name)).find(|folder| folder.exists()) {
+    if let Some(there) = validators.iter().map(|v| validator_dir(dir, &v.name)).find(|folder| folder.exists())
+    {
         return Err(Failure::usage(format!("{} already exists", there.display())).hint(
             "remove it if it is left over from an interrupted `chain init`; otherwise choose another \
                  validator name",
@@ -145,7 +147,7 @@ fn council_keys(dir: &Path, named: Vec<Hex>) -> Result<Vec<Hex>, Failure> {
     if !named.is_empty() {
         return Ok(named);
     }
-    make_folder(dir)?;
+    create_directory(dir)?;
     let path = dir.join("council.key");
     if path.exists() {
         return Ok(vec![Hex(load(&path)?.public())]);
@@ -157,11 +159,11 @@ fn council_keys(dir: &Path, named: Vec<Hex>) -> Result<Vec<Hex>, Failure> {
 
 fn write(dir: &Path, genesis: &GenesisFiles, validator: &MetadataAddress) -> Result<(), Failure> {
     let MetadataAddress { name, address } = validator;
-    let folder = folder_of(dir, name);
-    make_folder(&folder)?;
+    let folder = validator_dir(dir, name);
+    create_directory(&folder)?;
     let config = RawConfig {
         archive: Some("client.toml".into()),
-        rpc: Some(RpcConfig { listen: answers_at(address), access: None, index_blocks: 0 }),
+        rpc: Some(RpcConfig { listen: rpc_address(address), access: None, index_blocks: 0 }),
         ..RawConfig::new(name.clone(), address.to_bind())
     };
     Ok(write_validator(&folder.join("validator.toml"), &config, (genesis, address))?)

@@ -35,7 +35,7 @@ struct ValidatorStatus {
 }
 
 /// Describes a validator's state, including its progress if it is catching up.
-fn doing(status: &StatusView) -> String {
+fn describe_state(status: &StatusView) -> String {
     let Some(step) = &status.progress else {
         let why = status.archive_error.as_ref().filter(|_| status.state == "waiting");
         return why.map_or_else(|| status.state.clone(), |why| format!("waiting for the archive: {why}"));
@@ -86,7 +86,7 @@ pub(crate) async fn status(context: &Context, chain: &ChainClient) -> Result<(),
             Some(s) => vec![
                 s.name.clone(),
                 s.seat.map_or("-".into(), |seat| seat.to_string()),
-                doing(s),
+                describe_state(s),
                 s.height.to_string(),
                 s.final_height.to_string(),
                 s.first_block.to_string(),
@@ -99,7 +99,7 @@ pub(crate) async fn status(context: &Context, chain: &ChainClient) -> Result<(),
             "block {}, final up to {}, archived up to {}; epoch {}, view {}\n\n",
             status.height, status.final_height, status.persisted_height, status.epoch, status.view
         );
-        let columns = &["validator", "seat", "state", "height", "final", "keeps from", "connected"];
+        let columns = &["validator", "seat", "state", "height", "final", "first block", "connected"];
         let problems = status.problems.iter().fold(String::new(), |all, problem| all + "\n" + problem);
         let gap = if problems.is_empty() { "" } else { "\n" };
         head + &table(columns, status.validators.iter().map(row)) + gap + &problems

@@ -13,7 +13,7 @@ use crate::format::Format;
 use crate::output::{table, time};
 
 /// Interval between polls for new audit log entries.
-const LOOK: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct AuditArgs {
@@ -91,7 +91,7 @@ async fn follow(context: &Context, store: &Client, first: u64) -> Result<(), Fai
         last = lines.into_iter().next_back();
         shown = last.as_ref().map_or(shown, |line| shown.max(line.number));
         if !more {
-            tokio::time::sleep(LOOK).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 }

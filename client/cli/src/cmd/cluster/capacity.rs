@@ -106,7 +106,7 @@ fn describe_forecast(forecast: Option<&Forecast>, now_ms: u64) -> String {
         bytes(*peer_bytes),
         count(*now),
         count(*in_90_days),
-        table(&["ratio", "as likely as not", "one case in ten"], forecast.crossings.iter().map(row))
+        table(&["ratio", "expected (50%)", "early (10%)"], forecast.crossings.iter().map(row))
     )
 }
 

@@ -76,7 +76,7 @@ async fn empty(
         }
     };
     if let (Some(limit), Some(number)) = (args.wait, number) {
-        job::until_ended(context, store, number, limit).await?;
+        job::wait_for_job(context, store, number, limit).await?;
     }
     let view = store.drain_view(place).await?;
     context.format.print(&view, |view| text(view, false))

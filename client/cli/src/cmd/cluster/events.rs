@@ -26,7 +26,7 @@ pub(crate) struct EventsArgs {
 /// Number of events per request, which is the metadata nodes' limit.
 const PAGE: u32 = 1000;
 /// Interval between polls for new events.
-const LOOK: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Prints the most recent events, or those from `--first` onwards. With `--follow`, then polls for new ones.
 pub(crate) async fn events(context: &Context, args: &EventsArgs) -> Result<(), Failure> {
@@ -97,7 +97,7 @@ async fn follow(context: &Context, store: &Client, mut next: u64) -> Result<(), 
         show(context, &lines)?;
         next = lines.last().map_or(next, |e| e.number + 1);
         if !more {
-            tokio::time::sleep(LOOK).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 }

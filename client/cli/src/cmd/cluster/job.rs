@@ -46,9 +46,9 @@ pub(crate) enum JobCommand {
 }
 
 /// Interval between polls of a job's state.
-const LOOK: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Interval between progress lines on stderr.
-const TELL: Duration = Duration::from_secs(30);
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(30);
 
 pub(crate) async fn run(context: &Context, command: JobCommand) -> Result<(), Failure> {
     let store = context.connect().await?;
@@ -64,7 +64,7 @@ pub(crate) async fn run(context: &Context, command: JobCommand) -> Result<(), Fa
             return context.format.print(&job, describe);
         }
         JobCommand::Watch { number, wait } => {
-            let job = until_ended(context, &store, number, wait).await?;
+            let job = wait_for_job(context, &store, number, wait).await?;
             store.close().await;
             return context.format.print(&job, describe);
         }
@@ -80,7 +80,7 @@ pub(crate) async fn run(context: &Context, command: JobCommand) -> Result<(), Fa
 
 /// Waits up to `limit` for a job to finish. Fails on timeout, and if the job was cancelled, because its work
 /// was not completed.
-pub(crate) async fn until_ended(
+pub(crate) async fn wait_for_job(
     context: &Context,
     store: &Client,
     number: u64,
@@ -103,11 +103,11 @@ pub(crate) async fn until_ended(
                 Failure::goes_on(reason).hint(format!("keep waiting with `wmall job watch {number}`"))
             );
         }
-        if told.elapsed() >= TELL && !context.quiet {
+        if told.elapsed() >= PROGRESS_INTERVAL && !context.quiet {
             told = Instant::now();
             eprintln!("job {number}: {}", progress(&view));
         }
-        tokio::time::sleep(LOOK).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 

@@ -86,12 +86,12 @@ fn describe(view: &LayoutView) -> String {
             d.why_nothing.clone().unwrap_or_default(),
         ]
     };
-    let columns = ["disk", "zone", "weight", "slots", "comes", "goes", "why nothing"];
+    let columns = ["disk", "zone", "weight", "slots", "incoming", "outgoing", "why unused"];
     let disks = table(&columns, view.disks.iter().map(disk));
     let zone = |(zone, comes, goes): &(wmall_proto::ZoneName, u64, u64)| {
         vec![zone.to_string(), bytes(*comes), bytes(*goes)]
     };
-    let zones = table(&["zone", "comes", "goes"], view.zones.iter().map(zone));
+    let zones = table(&["zone", "incoming", "outgoing"], view.zones.iter().map(zone));
     let head = match view.version {
         None if view.slots == 0 => "nothing is staged, and nothing would move".to_string(),
         None => {

@@ -262,8 +262,8 @@ async fn rebuild(
         let rows = [
             ("map", format!("version {}, from {}", r.map_version, names(&r.map_of))),
             ("other maps", if others.is_empty() { "-".into() } else { others.join(", ") }),
-            ("told", names(&r.nodes)),
-            ("silent", names(&r.silent)),
+            ("responded", names(&r.nodes)),
+            ("unresponsive", names(&r.silent)),
             ("pieces", format!("{} ({} chunks in unknown pools were ignored)", r.pieces, r.unknown_pool)),
             ("files", format!("{} with a manifest, {} single-chunk", r.files_by_manifest, r.files_by_chunk)),
             ("uncertain", format!("{} of the single-chunk files may never have been committed", r.uncertain)),

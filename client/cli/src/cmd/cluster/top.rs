@@ -21,8 +21,8 @@ use crate::exit::Failure;
 use crate::output::bytes;
 
 /// Intervals between status requests and between keyboard polls.
-const ASK: Duration = Duration::from_secs(1);
-const LOOK: Duration = Duration::from_millis(100);
+const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The last status received, and the error if a refresh has failed since.
 struct Shown {
@@ -45,17 +45,17 @@ pub(crate) async fn run(context: &Context) -> Result<(), Failure> {
     let outcome = async {
         loop {
             terminal.draw(|frame| draw(frame, &shown)).map_err(failed)?;
-            if tokio::task::block_in_place(is_over).map_err(failed)? {
+            if tokio::task::block_in_place(quit_requested).map_err(failed)? {
                 return Ok(());
             }
-            if shown.at.elapsed() >= ASK {
+            if shown.at.elapsed() >= REFRESH_INTERVAL {
                 // Keep handling keys while waiting, since the leader may not respond.
                 let mut asking = pin!(store.status());
                 let answer = loop {
                     tokio::select! {
                         answer = &mut asking => break answer,
-                        () = tokio::time::sleep(LOOK) => {
-                            if tokio::task::block_in_place(is_over).map_err(failed)? {
+                        () = tokio::time::sleep(POLL_INTERVAL) => {
+                            if tokio::task::block_in_place(quit_requested).map_err(failed)? {
                                 return Ok(());
                             }
                         }
@@ -75,8 +75,8 @@ pub(crate) async fn run(context: &Context) -> Result<(), Failure> {
 }
 
 /// Polls the keyboard briefly, and returns whether a quit key was pressed.
-fn is_over() -> std::io::Result<bool> {
-    if !event::poll(LOOK)? {
+fn quit_requested() -> std::io::Result<bool> {
+    if !event::poll(POLL_INTERVAL)? {
         return Ok(false);
     }
     let Event::Key(key) = event::read()? else { return Ok(false) };

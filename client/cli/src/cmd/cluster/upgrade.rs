@@ -157,7 +157,7 @@ pub(crate) struct Check {
 
 async fn preflight(context: &Context, store: &Client) -> Result<(), Failure> {
     let status = store.status().await?;
-    let mut checks = judge(&status, validators(context).await?);
+    let mut checks = evaluate(&status, validators(context).await?);
     let mut needed = Vec::new();
     for node in status.nodes.iter().filter(|node| node.state == NodeState::Up) {
         let harm = store.stop_view(vec![NodeName::clone(&node.name)]).await?.harm();
@@ -187,7 +187,7 @@ async fn preflight(context: &Context, store: &Client) -> Result<(), Failure> {
 }
 
 /// Evaluates the preconditions that can be decided from the cluster status and the validators' releases.
-fn judge(status: &ClusterStatus, validators: Vec<Process>) -> Vec<Check> {
+fn evaluate(status: &ClusterStatus, validators: Vec<Process>) -> Vec<Check> {
     let named = |names: Vec<String>| (!names.is_empty()).then(|| names.join(", "));
     let away = status.members.iter().filter(|m| m.silent_ms > MEMBER_SILENT_MS);
     let behind = status.members.iter().filter(|m| m.behind.is_none_or(|entries| entries > MEMBER_BEHIND));

@@ -15,7 +15,7 @@ use wmall_runtime::{ConfigError, OutFile};
 use wmall_transport::{Endpoint, Identity, Issuer, JoinError, Members};
 
 use super::node_config;
-use crate::cmd::files::make_folder;
+use crate::cmd::files::create_directory;
 use crate::cmd::parse::parse_bytes;
 use crate::exit::Failure;
 use crate::output::line;
@@ -102,7 +102,7 @@ impl Joining {
         }
         let name = name.or_else(|| token.name.clone()).ok_or_else(|| missing("--name"))?;
         let dir = dir.ok_or_else(|| missing("--dir"))?;
-        make_folder(&dir)?;
+        create_directory(&dir)?;
         let dir =
             dir.canonicalize().map_err(|e| Failure::local(format!("cannot use {}", dir.display()), &e))?;
         let ops = ops.map(OpsConfig::at);
@@ -249,7 +249,7 @@ pub(crate) async fn user(token: &JoinToken, dir: &Path) -> Result<(), Failure> {
         return Err(JoinError::OtherRole { token: token.role, wanted: Role::Client }.into());
     }
     let name = token.name.clone().ok_or_else(|| Failure::usage("the token does not specify a user name"))?;
-    make_folder(dir)?;
+    create_directory(dir)?;
     let dir = dir.canonicalize().map_err(|e| Failure::local(format!("cannot use {}", dir.display()), &e))?;
     let outcome = enrol_user(&dir.join("identity"), token, &name).await?;
     let config = ClientConfig::new("identity".into(), token.addresses());

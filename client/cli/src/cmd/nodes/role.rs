@@ -44,7 +44,7 @@ pub(crate) fn shutdown(exit_with_parent: bool) -> Result<Shutdown, Failure> {
 }
 
 /// Makes the node reload its configuration on SIGHUP, and records its initial settings for `wmall support`.
-pub(crate) fn reloads<T: Serialize + DeserializeOwned + Send + 'static>(
+pub(crate) fn reload_on_hangup<T: Serialize + DeserializeOwned + Send + 'static>(
     file: &Path,
     running: T,
     load: fn(&Path) -> Result<T, ConfigError>,
@@ -86,7 +86,7 @@ pub(crate) async fn metadata_node(
                 "metadata-node",
                 config.raw.name.as_str(),
             );
-            reloads(file, config.raw.clone(), |file| Config::load(file).map(|config| config.raw))?;
+            reload_on_hangup(file, config.raw.clone(), |file| Config::load(file).map(|config| config.raw))?;
             run(config, shutdown(exit_with_parent)?).await.map_err(|e| Failure::metadata_node(&e))
         }
     }
@@ -121,7 +121,7 @@ pub(crate) async fn data_node(context: &Context, command: RoleCommand<DataJoinAr
                 "data-node",
                 config.raw.name.as_str(),
             );
-            reloads(file, config.raw.clone(), |file| Config::load(file).map(|config| config.raw))?;
+            reload_on_hangup(file, config.raw.clone(), |file| Config::load(file).map(|config| config.raw))?;
             run(config, shutdown(exit_with_parent)?).await.map_err(|e| Failure::data_node(&e))
         }
     }

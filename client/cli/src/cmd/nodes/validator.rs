@@ -83,7 +83,7 @@ pub(crate) async fn validator(context: &Context, command: ValidatorCommand) -> R
                 config.raw.name.as_str(),
             );
             let load = |file: &Path| Config::load(file).map(|config| config.raw);
-            role::reloads(context.role_config()?, config.raw.clone(), load)?;
+            role::reload_on_hangup(context.role_config()?, config.raw.clone(), load)?;
             let ran = wmall_chain::run(config, role::shutdown(exit_with_parent)?).await;
             ran.map_err(|why| Failure::validator(&why))
         }

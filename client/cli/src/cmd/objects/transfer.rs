@@ -11,7 +11,7 @@ use wmall_proto::{BucketName, ErrorCode, FileId, ObjectName, PoolName, RpcError,
 use wmall_runtime::OutFile;
 
 use crate::cmd::context::Context;
-use crate::cmd::files::make_folder;
+use crate::cmd::files::create_directory;
 use crate::cmd::parse::{parse_bytes, parse_file, parse_object, parse_range, parse_source};
 use crate::exit::Failure;
 use crate::format::Format;
@@ -249,7 +249,7 @@ fn destination(out: Option<PathBuf>, source: &Source) -> Result<PathBuf, Failure
     match out {
         Some(out) if out.as_os_str() == "-" => Ok(out),
         Some(out) if out.as_os_str().as_encoded_bytes().ends_with(b"/") || out.is_dir() => {
-            make_folder(&out)?;
+            create_directory(&out)?;
             Ok(out.join(default_name(source)))
         }
         out => Ok(out.unwrap_or_else(|| default_name(source))),

@@ -193,7 +193,7 @@ pub(crate) async fn check_membership(chain: &ChainClient, body: &Body, force: bo
         Some(harm) if force => eprintln!("warning: {harm}"),
         Some(harm) => {
             let hint =
-                "start the new validators as followers first (docs/guides/validator.md), or use --force";
+                "start the new validators as followers first (docs/guides/consortium.md), or use --force";
             return Err(Failure::refused(format!("this change would halt the chain: {harm}")).hint(hint));
         }
         None => {}

@@ -16,11 +16,11 @@ const SOCKET_BUFFER: u64 = 8 << 20;
 const SLOW_SYNC: Duration = Duration::from_millis(20);
 /// Sync latency that no real disk achieves. A faster sync only reached a cache or memory.
 const IMPOSSIBLE_SYNC: Duration = Duration::from_micros(5);
-const FREE: u64 = 20 << 30;
+const MIN_FREE_BYTES: u64 = 20 << 30;
 const CLOCK_OFF_MS: u64 = 1_000;
-const CERTIFICATE: Duration = Duration::from_secs(86_400);
+const MIN_CERTIFICATE_VALIDITY: Duration = Duration::from_secs(86_400);
 /// File systems that are not durable or not local, by their `statfs(2)` type.
-const UNFIT: [(u64, &str); 4] =
+const UNSUITABLE_FILE_SYSTEMS: [(u64, &str); 4] =
     [(0x0102_1994, "tmpfs"), (0x6969, "NFS"), (0x794c_7630, "an overlay file system"), (0xfe53_4d42, "SMB")];
 
 /// Facts about a machine.
@@ -102,7 +102,7 @@ const fn poor_if(is_poor: bool) -> Verdict {
 }
 
 /// Runs every check against the gathered facts.
-pub(super) fn judge(facts: &Facts) -> Vec<Check> {
+pub(super) fn evaluate(facts: &Facts) -> Vec<Check> {
     let mut checks = vec![
         check(
             "processor",
@@ -136,7 +136,7 @@ pub(super) fn judge(facts: &Facts) -> Vec<Check> {
     };
     let advice = "timedatectl set-ntp true";
     checks.push(check("clock", poor_if(facts.is_clock_synchronized == Some(false)), clock.into(), advice));
-    checks.extend(judge_disk(&facts.disk));
+    checks.extend(evaluate_disk(&facts.disk));
     checks.extend(facts.ports.iter().map(|(address, is_free)| {
         let found =
             format!("{address} is {}", if *is_free { "free" } else { "in use, or not a local address" });
@@ -148,7 +148,7 @@ pub(super) fn judge(facts: &Facts) -> Vec<Check> {
         )
     }));
     let of_node = |certificate: &Result<Duration, String>| match certificate {
-        Ok(left) => judge_certificate(
+        Ok(left) => evaluate_certificate(
             "node's certificate",
             *left,
             "check the node's log: it should renew the certificate automatically",
@@ -162,7 +162,7 @@ pub(super) fn judge(facts: &Facts) -> Vec<Check> {
     };
     checks.extend(facts.certificate.as_ref().map(of_node));
     match &facts.cluster {
-        Some(cluster) => checks.extend(judge_cluster(cluster)),
+        Some(cluster) => checks.extend(evaluate_cluster(cluster)),
         None => {
             let found = "not checked: pass a client configuration with `--config`";
             checks.push(check("cluster", Verdict::Fine, found.into(), ""));
@@ -171,13 +171,13 @@ pub(super) fn judge(facts: &Facts) -> Vec<Check> {
     checks
 }
 
-fn judge_certificate(what: &'static str, left: Duration, advice: &'static str) -> Check {
+fn evaluate_certificate(what: &'static str, left: Duration, advice: &'static str) -> Check {
     let found = format!("valid for {} days", left.as_secs() / 86_400);
-    check(what, poor_if(left < CERTIFICATE), found, advice)
+    check(what, poor_if(left < MIN_CERTIFICATE_VALIDITY), found, advice)
 }
 
-fn judge_disk(disk: &Disk) -> [Check; 3] {
-    let unfit = UNFIT.iter().find(|(kind, _)| *kind == disk.kind).map(|(_, name)| *name);
+fn evaluate_disk(disk: &Disk) -> [Check; 3] {
+    let unfit = UNSUITABLE_FILE_SYSTEMS.iter().find(|(kind, _)| *kind == disk.kind).map(|(_, name)| *name);
     let file_system = unfit.map_or_else(|| "is suitable".into(), |name| format!("is {name}"));
     let sync = match disk.sync {
         took if took < IMPOSSIBLE_SYNC => Verdict::Wrong,
@@ -199,14 +199,14 @@ fn judge_disk(disk: &Disk) -> [Check; 3] {
         ),
         check(
             "room",
-            poor_if(disk.free < FREE),
+            poor_if(disk.free < MIN_FREE_BYTES),
             format!("{} of {} free", bytes(disk.free), bytes(disk.size)),
             "free up space, or use another volume",
         ),
     ]
 }
 
-fn judge_cluster(cluster: &Result<ClusterFacts, String>) -> Vec<Check> {
+fn evaluate_cluster(cluster: &Result<ClusterFacts, String>) -> Vec<Check> {
     let ClusterFacts { off_ms, certificate, releases } = match cluster {
         Ok(facts) => facts,
         Err(why) => {
@@ -234,7 +234,7 @@ fn judge_cluster(cluster: &Result<ClusterFacts, String>) -> Vec<Check> {
             format!("{off_ms} ms off the cluster's clock"),
             "timedatectl set-ntp true",
         ),
-        judge_certificate(
+        evaluate_certificate(
             "certificate",
             *certificate,
             "renew it with a join token: `wmall user init --join TOKEN`",
@@ -269,7 +269,7 @@ mod tests {
     fn found(change: impl FnOnce(&mut Facts)) -> Vec<(&'static str, Verdict)> {
         let mut facts = good();
         change(&mut facts);
-        let checks = judge(&facts).into_iter().filter(|check| check.verdict > Verdict::Fine);
+        let checks = evaluate(&facts).into_iter().filter(|check| check.verdict > Verdict::Fine);
         checks.map(|check| (check.what, check.verdict)).collect()
     }
 

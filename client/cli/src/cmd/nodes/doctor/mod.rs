@@ -17,7 +17,7 @@ use wmall_transport::Identity;
 use crate::cmd::context::Context;
 use crate::exit::Failure;
 use crate::output::table;
-use checks::{ClusterFacts, Disk, Facts, Verdict, judge};
+use checks::{ClusterFacts, Disk, Facts, Verdict, evaluate};
 
 pub(crate) use self::checks::Check;
 
@@ -25,9 +25,9 @@ pub(crate) use self::checks::Check;
 const WRITES: usize = 32;
 const WRITE: usize = 4096;
 /// Timeout for external tools such as `timedatectl`.
-const PATIENCE: Duration = Duration::from_secs(5);
+const TOOL_TIMEOUT: Duration = Duration::from_secs(5);
 /// Name of the temporary file that the test writes go to.
-const TRIAL: &str = ".wmall-doctor";
+const PROBE_FILE: &str = ".wmall-doctor";
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct DoctorArgs {
@@ -57,9 +57,9 @@ pub(crate) async fn run(context: &Context, folder: &Path, node: Option<&Path>) -
         disk,
         ports: node.map(ports_of).transpose()?.unwrap_or_default(),
         certificate: node.and_then(certificate_of),
-        cluster: look_at_cluster(context).await,
+        cluster: probe_cluster(context).await,
     };
-    let checks = judge(&facts);
+    let checks = evaluate(&facts);
     context.format.print(&checks, |checks| describe(checks))?;
     let wrong = checks.iter().filter(|check| check.verdict > Verdict::Fine).count();
     match checks.iter().map(|check| check.verdict).max() {
@@ -93,7 +93,7 @@ fn has_avx2() -> bool {
 
 /// Measures the disk by writing and syncing a few blocks, as a small upload does.
 fn measure(folder: &Path) -> std::io::Result<Disk> {
-    let path = folder.join(TRIAL);
+    let path = folder.join(PROBE_FILE);
     let times = File::create(&path).and_then(|file| {
         let mut times = Vec::with_capacity(WRITES);
         for number in 0..WRITES {
@@ -105,10 +105,12 @@ fn measure(folder: &Path) -> std::io::Result<Disk> {
         times.sort_unstable();
         Ok(times)
     });
-    std::fs::remove_file(&path)?;
+    let removed = std::fs::remove_file(&path);
+    let times = times?;
+    removed?;
     let (free, size) = (volume::free_bytes(folder)?, volume::size(folder)?);
     let kind = rustix::fs::statfs(folder)?.f_type as u64;
-    Ok(Disk { sync: times?[WRITES / 2], free, size, kind })
+    Ok(Disk { sync: times[WRITES / 2], free, size, kind })
 }
 
 /// Returns each listen address in a node's configuration, and whether it can be bound.
@@ -140,7 +142,7 @@ fn certificate_of(config: &Path) -> Option<Result<Duration, String>> {
 async fn is_clock_synchronized() -> Option<bool> {
     let mut command = tokio::process::Command::new("timedatectl");
     command.args(["show", "--property=NTPSynchronized", "--value"]).kill_on_drop(true);
-    let output = tokio::time::timeout(PATIENCE, command.output()).await.ok()?.ok()?;
+    let output = tokio::time::timeout(TOOL_TIMEOUT, command.output()).await.ok()?.ok()?;
     match String::from_utf8_lossy(&output.stdout).trim() {
         "yes" => Some(true),
         "no" => Some(false),
@@ -150,7 +152,7 @@ async fn is_clock_synchronized() -> Option<bool> {
 
 /// Connects to the cluster and gathers facts about it. Returns `None` if no client configuration can be
 /// loaded, unless one was given explicitly, which is an error.
-async fn look_at_cluster(context: &Context) -> Option<Result<ClusterFacts, String>> {
+async fn probe_cluster(context: &Context) -> Option<Result<ClusterFacts, String>> {
     let config = match context.client_config() {
         Ok(config) => config,
         Err(why) => return context.config.is_some().then(|| Err(why.reason().to_string())),
