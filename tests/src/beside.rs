@@ -1,4 +1,4 @@
-//! Validators beside those of a devnet.
+//! Validator processes that a test runs itself, in addition to those of a devnet.
 
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -6,22 +6,22 @@ use std::time::{Duration, Instant};
 
 use crate::{binary, wmall};
 
-/// How long one may take to end.
+/// Time limit for a validator to exit.
 const LIMIT: Duration = Duration::from_secs(180);
 
-/// A validator that runs until this is dropped, or until it ends itself.
+/// A validator process that is killed on drop, unless it has already exited.
 pub struct Beside {
     child: Child,
     log: PathBuf,
 }
 
 impl Beside {
-    /// Makes and starts a validator like another one, on a port of its own and without those for users and
-    /// operators. `change` has its configuration before that is written.
+    /// Initializes and starts a validator from a copy of the configuration `other`, with its own port and no
+    /// RPC or operations endpoint. `change` may edit the copy before it is written to `config`.
     pub fn like(other: &Path, config: &Path, change: impl FnOnce(&mut toml::Table)) -> Self {
         let mut raw: toml::Table = std::fs::read_to_string(other).unwrap().parse().unwrap();
         ["rpc", "ops"].iter().for_each(|section| drop(raw.remove(*section)));
-        // Of the same kind as the others.
+        // Use the same address family as the other validators.
         let listen: std::net::SocketAddr = raw["listen"].as_str().unwrap().parse().unwrap();
         raw.insert("listen".into(), std::net::SocketAddr::new(listen.ip(), 0).to_string().into());
         change(&mut raw);
@@ -30,12 +30,12 @@ impl Beside {
         Self::run(config)
     }
 
-    /// Starts the validator of this configuration. Its log is beside that.
+    /// Starts a validator from this configuration. Its log is written next to the configuration.
     pub fn run(config: &Path) -> Self {
         Self::spawn(Command::new(binary()).args(["validator", "run", "--config"]).arg(config), config)
     }
 
-    /// Starts it with a fault. `program` is the test's `CARGO_BIN_EXE_byzantine_node`.
+    /// Starts a validator with an injected fault. `program` is the test's `CARGO_BIN_EXE_byzantine_node`.
     pub fn faulty(program: &str, config: &Path, fault: &[&str]) -> Self {
         Self::spawn(Command::new(program).arg(config).args(fault), config)
     }
@@ -48,17 +48,17 @@ impl Beside {
         Self { child, log }
     }
 
-    /// All that it has said.
+    /// Returns the validator's log so far.
     pub fn log(&self) -> String {
         std::fs::read_to_string(&self.log).unwrap()
     }
 
-    /// Whether it has ended by itself.
+    /// Returns whether the validator has exited.
     pub fn has_ended(&mut self) -> bool {
         self.child.try_wait().unwrap().is_some()
     }
 
-    /// Its exit code, once it has ended.
+    /// Waits for the validator to exit and returns its exit code.
     pub fn code(&mut self) -> i32 {
         let deadline = Instant::now() + LIMIT;
         loop {

@@ -1,13 +1,14 @@
-//! Machines on one switch: a bridge in this network namespace, and a virtual cable from it to the namespace
-//! of each machine. All have IPv4 and IPv6. Takes root and `ip` (iproute2); a process has one at a time.
+//! Simulates machines on one switch: a bridge in this network namespace, with a veth pair to each machine's
+//! namespace. All machines have IPv4 and IPv6. Requires root and `ip` (iproute2). A process can have only one
+//! such network at a time.
 
 use std::ffi::OsStr;
 use std::process::{Command, Stdio};
 
-/// The network, until this is dropped. Machines are numbered from 1, and machine `n` begins as host `10 + n`.
-/// This namespace is host 1.
+/// The simulated network, removed on drop. Machines are numbered from 1, and machine `n` initially has host
+/// number `10 + n`. This namespace is host 1.
 pub struct Bridge {
-    /// Tells this run's bridge, namespaces and subnets from those of another.
+    /// Process ID, which keeps this run's bridge, namespaces and subnets distinct from those of other runs.
     id: u32,
     machines: usize,
 }
@@ -30,11 +31,11 @@ fn must(command: &str) {
 }
 
 impl Bridge {
-    /// Makes it.
+    /// Creates a network with this many machines.
     pub fn up(machines: usize) -> Self {
         let this = Self { id: std::process::id(), machines };
         let bridge = this.name();
-        // Left to itself, a bridge changes its hardware address with its cables.
+        // Fix the MAC address, which a bridge would otherwise change as ports are added and removed.
         must(&format!("ip link add {bridge} address 02:00:00:00:00:01 type bridge mcast_snooping 0"));
         this.add_addresses("ip", &bridge, 1);
         must(&format!("ip link set {bridge} up"));
@@ -62,12 +63,12 @@ impl Bridge {
         format!("{}v{machine}", self.name())
     }
 
-    /// The IPv4 address of a host.
+    /// Returns the IPv4 address for a host number.
     pub fn v4(&self, host: usize) -> String {
         format!("10.{}.{}.{host}", 64 + self.id % 64, self.id / 64 % 250)
     }
 
-    /// The IPv6 address of a host.
+    /// Returns the IPv6 address for a host number.
     pub fn v6(&self, host: usize) -> String {
         format!("fd77:{:x}::{host}", self.id % 65_536)
     }
@@ -77,31 +78,32 @@ impl Bridge {
         must(&format!("{ip} addr add {}/64 dev {device} nodad", self.v6(host)));
     }
 
-    /// Gives a machine the addresses of this host in the place of its own.
+    /// Replaces a machine's addresses with those of host number `host`.
     pub fn renumber(&self, machine: usize, host: usize) {
         let ip = format!("ip -n {}", self.space(machine));
         must(&format!("{ip} addr flush dev eth0 scope global"));
         self.add_addresses(&ip, "eth0", host);
     }
 
-    /// A program on a machine. `ip netns exec` becomes the program, so signals go to it.
+    /// Builds a command that runs on a machine. `ip netns exec` execs the program, so signals reach it
+    /// directly.
     pub fn command(&self, machine: usize, program: impl AsRef<OsStr>) -> Command {
         let mut command = Command::new("ip");
         command.args(["netns", "exec", &self.space(machine)]).arg(program);
         command
     }
 
-    /// Pulls the cable of a machine.
+    /// Disconnects a machine by taking its link down.
     pub fn unplug(&self, machine: usize) {
         must(&format!("ip link set {} down", self.cable(machine)));
     }
 
-    /// Drops all that one machine sends to the first IPv4 address of another.
+    /// Drops all packets from machine `from` to the initial IPv4 address of machine `to`.
     pub fn block(&self, from: usize, to: usize) {
         must(&format!("ip -n {} route add blackhole {}/32", self.space(from), self.v4(10 + to)));
     }
 
-    /// Mends every cut.
+    /// Undoes every `unplug` and `block`.
     pub fn heal(&self) {
         for machine in 1..=self.machines {
             must(&format!("ip link set {} up", self.cable(machine)));

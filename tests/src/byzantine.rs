@@ -1,16 +1,16 @@
-//! A data node that lies, in the place of an honest one.
+//! Replaces an honest data node with a Byzantine one.
 
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 use crate::{Cluster, status};
 
-/// The liar, until it is dropped.
+/// A Byzantine data node process, killed on drop.
 pub struct ByzantineNode(Child);
 
 impl ByzantineNode {
-    /// Starts it with the folder and the certificate of a node. `program` is the test's
-    /// `CARGO_BIN_EXE_byzantine_node`.
+    /// Stops node `name` and starts a Byzantine node with its directory and certificate. `program` is the
+    /// test's `CARGO_BIN_EXE_byzantine_node`.
     pub fn instead_of(cluster: &Cluster, name: &str, program: &str, lies: &[&str]) -> Self {
         cluster.devnet("stop", name, &[]);
         let mut command = Command::new(program);

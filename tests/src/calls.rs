@@ -1,4 +1,4 @@
-//! A call and an answer of every kind, for tests of the table of roles and of the bytes on the wire.
+//! Sample requests and responses of every kind, for tests of role permissions and of the wire format.
 
 use wmall_proto::attestation::{Attestation, SignedAttestation};
 use wmall_proto::capacity::CapacityLevel;
@@ -23,7 +23,7 @@ fn release() -> Release {
     Release { version: "0.1.0".into(), oldest_level: 1, newest_level: 2 }
 }
 
-/// A request of every kind, as small as it can be, made at this time.
+/// Returns one minimal request of every kind, with IDs stamped `now_ms`.
 pub fn one_of_each(now_ms: u64) -> Vec<Request> {
     let (pool, chunk, disk) = (PoolId(1), ChunkId([0; 32]), DiskId(1));
     let (request, name) = (RequestId::new(now_ms, [9; 10]), NodeName::new("nobody").unwrap());
@@ -120,7 +120,7 @@ pub fn one_of_each(now_ms: u64) -> Vec<Request> {
     all
 }
 
-/// An answer of every kind, as small as it can be.
+/// Returns one minimal response of every kind.
 pub fn an_answer_of_each() -> Vec<Response> {
     let (pool, chunk, disk, incarnation) = (PoolId(1), ChunkId([1; 32]), DiskId(1), Incarnation([9; 16]));
     let topology = || TopologyReply { topology: None, suspects: None, now_ms: 1 };

@@ -1,4 +1,4 @@
-//! Users of a cluster's chain.
+//! Submits transactions to a test cluster's chain.
 
 use std::path::Path;
 use std::time::Duration;
@@ -12,10 +12,10 @@ use wmall_ledger::{Body, Unsigned, encode};
 
 use crate::{Cluster, wait_until};
 
-/// How long a transaction may take, and the chain to wait or to go on.
+/// Time limit for a transaction, and for the chain to stall or resume.
 const LIMIT: Duration = Duration::from_secs(120);
 
-/// Users without end: each transaction is of an account of its own.
+/// A source of transactions, each from a new account.
 pub struct ChainUsers<'a> {
     cluster: &'a Cluster,
     client: ChainClient,
@@ -27,14 +27,14 @@ fn body() -> Body {
 }
 
 impl<'a> ChainUsers<'a> {
-    /// Of the cluster's chain.
+    /// Creates a client for the cluster's chain.
     pub fn of(cluster: &'a Cluster) -> Self {
         let config = ClientConfig::load(Path::new(&cluster.config())).unwrap().chain.unwrap();
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         Self { cluster, client: ChainClient::new(&config, LIMIT).unwrap(), runtime }
     }
 
-    /// Sends a transaction, and does not wait for it.
+    /// Submits a transaction without waiting for it to be ordered.
     pub fn submit(&self) {
         let (key, until) = (KeyFile::generate().unwrap(), wmall_runtime::clock::now_ms() + 600_000);
         let unsigned = Unsigned::new(&self.client.genesis().id(), key.account(), 0, until, body());
@@ -42,13 +42,14 @@ impl<'a> ChainUsers<'a> {
         self.runtime.block_on(async { self.client.any().await.unwrap().submit(vec![bytes]).await.unwrap() });
     }
 
-    /// Sends a transaction and waits until it is final. Returns its block.
+    /// Submits a transaction and waits until it is final. Returns the height of its block.
     pub fn act(&self) -> u64 {
         let done = self.runtime.block_on(self.client.act(&KeyFile::generate().unwrap(), body())).unwrap();
         done.header.sequence.0
     }
 
-    /// Sends transactions until all validators wait for the archive, and say why. Returns the chain's status.
+    /// Submits transactions until all validators stall on the archive and report an archive error. Returns
+    /// the chain's status.
     pub fn fill_until_the_chain_waits(&self) -> Value {
         let mut last = Value::Null;
         wait_until("the chain waits", LIMIT, || {

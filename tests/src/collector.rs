@@ -1,4 +1,4 @@
-//! A collector of traces: it takes what processes send it by OTLP, as JSON over HTTP.
+//! A trace collector for tests, which accepts OTLP as JSON over HTTP.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
@@ -6,33 +6,33 @@ use std::sync::{Arc, Mutex};
 
 use serde_json::Value;
 
-/// A part of a trace.
+/// One span of a trace.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Span {
-    /// The trace's id.
+    /// ID of the trace.
     pub trace: String,
-    /// Its own id.
+    /// ID of this span.
     pub id: String,
-    /// That of the span around it; empty for the first one.
+    /// ID of the parent span; empty for the root span.
     pub parent: String,
-    /// Its name.
+    /// Name of the span.
     pub name: String,
-    /// The process.
+    /// Process that emitted the span (`service.instance.id`).
     pub process: String,
-    /// The name of its service.
+    /// Service that emitted the span (`service.name`).
     pub service: String,
-    /// How long it took, in nanoseconds.
+    /// Duration in nanoseconds.
     pub nanos: u64,
 }
 
-/// Runs until the test ends.
+/// A collector that runs until the test process exits.
 pub struct Collector {
     address: String,
     spans: Arc<Mutex<Vec<Span>>>,
 }
 
 impl Collector {
-    /// Starts it on a free port of this machine.
+    /// Starts a collector on a free loopback port.
     pub fn start() -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = format!("http://{}", listener.local_addr().unwrap());
@@ -41,25 +41,25 @@ impl Collector {
         std::thread::spawn(move || {
             for stream in listener.incoming() {
                 let (stream, kept) = (stream.unwrap(), kept.clone());
-                // One that breaks off in the middle has its process killed, at the end of the test.
+                // A truncated request is ignored: it means that its sender was killed at the end of the test.
                 std::thread::spawn(move || while answer(&stream, &kept).is_some() {});
             }
         });
         Self { address, spans }
     }
 
-    /// Where it listens.
+    /// Returns the collector's URL.
     pub fn address(&self) -> &str {
         &self.address
     }
 
-    /// All that has come so far.
+    /// Returns all spans received so far.
     pub fn spans(&self) -> Vec<Span> {
         self.spans.lock().unwrap().clone()
     }
 }
 
-/// Takes one request on a connection. None if no more will come.
+/// Handles one request on a connection. Returns `None` once the connection is closed.
 fn answer(mut stream: &TcpStream, kept: &Mutex<Vec<Span>>) -> Option<()> {
     let (mut reader, mut length) = (BufReader::new(stream), 0);
     loop {
@@ -83,7 +83,7 @@ fn answer(mut stream: &TcpStream, kept: &Mutex<Vec<Span>>) -> Option<()> {
 fn read(body: &Value) -> Vec<Span> {
     let each = |value: &Value, name: &str| value[name].as_array().cloned().unwrap_or_default();
     let text = |value: &Value| value.as_str().unwrap_or_default().to_string();
-    // JSON has no integers of 64 bits, so these are strings.
+    // OTLP encodes 64-bit integers as JSON strings.
     let number = |value: &Value| text(value).parse::<u64>().unwrap_or_default();
     let mut all = Vec::new();
     for resource in each(body, "resourceSpans") {

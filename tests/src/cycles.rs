@@ -1,5 +1,5 @@
-//! Kill and restart, again and again, under a load of puts, gets and removals; and what must hold after
-//! each round.
+//! Repeatedly kills and restarts all nodes under a load of puts, gets and removals, and checks invariants
+//! after each round.
 
 use std::collections::BTreeMap;
 use std::process::{Child, Output};
@@ -7,15 +7,16 @@ use std::time::Duration;
 
 use crate::{Cluster, bytes, wmall};
 
-/// Names that are used: few, so that they are written over and over.
+/// Number of object names. Small, so that each is overwritten many times.
 const NAMES: u64 = 12;
-/// Commands that run at the same time.
+/// Number of concurrent commands.
 const PARALLEL: u64 = 6;
 
-/// The possible targets of a name: several after a command was cut off.
+/// The values that an object may have: a content seed, or `None` if absent. Several after an interrupted
+/// command.
 type Possible = Vec<Option<u64>>;
 
-/// A small generator, so that a run can be told apart and repeated as far as processes allow.
+/// A small seeded generator, so that runs are reproducible apart from process timing.
 struct Rng(u64);
 
 impl Rng {
@@ -25,19 +26,19 @@ impl Rng {
     }
 }
 
-/// The result of a run.
+/// Counts of the puts and removals in a run.
 #[derive(Debug, Default)]
 pub struct Tally {
     /// Commands that were acknowledged.
     pub acknowledged: u64,
-    /// Commands that were cut off.
+    /// Commands that were interrupted, with an unknown outcome.
     pub cut: u64,
 }
 
 enum Deed {
     Put(u64),
     Remove,
-    /// Where to.
+    /// A get, with the path of its output file.
     Get(String),
 }
 
@@ -51,21 +52,21 @@ fn content(seed: u64) -> Vec<u8> {
     bytes(seed + 1, 50_000 + (seed as usize * 131_071) % 4_000_000)
 }
 
-/// Runs so many rounds and checks everything.
+/// Runs at least `rounds` kill cycles and checks all invariants.
 pub fn run(rounds: u64, seed: u64) -> Tally {
     let options = ["--disk-bytes", "512M", "--condemned-grace", "1s", "--upload-grace", "20s"];
     let cluster = Cluster::up_with(&options);
     cluster.run(&["bucket", "create", "b", "--undelete", "1s"]);
     let mut world: BTreeMap<u64, Possible> = (0..NAMES).map(|n| (n, vec![None])).collect();
     let (mut rng, mut tally) = (Rng(seed), Tally::default());
-    // A busy machine writes less in a round, so it may need more rounds before there is something to compact.
+    // A busy machine writes less per round, so it may need extra rounds before a segment is compacted.
     let is_compacted = || cluster.nodes().iter().any(|node| has_compacted(&cluster, node));
     for round in (0..3 * rounds).take_while(|round| *round < rounds || !is_compacted()) {
         let running = start_some(&cluster, &mut rng, round, &world);
         std::thread::sleep(Duration::from_millis(rng.roll(900)));
         cluster.nodes().iter().for_each(|node| cluster.devnet("kill", node, &[]));
         cluster.nodes().iter().for_each(|node| cluster.devnet("start", node, &[]));
-        // Some of them go on where they were cut off, and succeed; that counts like any other success.
+        // Some commands retry across the restart and succeed, which counts like any other success.
         for Running { name, deed, child } in running {
             let output = child.wait_with_output().unwrap();
             let possible = world.get_mut(&name).unwrap();
@@ -89,7 +90,7 @@ fn start_some(cluster: &Cluster, rng: &mut Rng, round: u64, world: &BTreeMap<u64
     let first = rng.roll(NAMES);
     let mut running = Vec::new();
     for i in 0..PARALLEL {
-        // Distinct names, so that each command's effect can be told.
+        // Use distinct names, so that each command's effect can be identified.
         let name = (first + i) % NAMES;
         let place = format!("b/{name}");
         let there = world[&name] != [None];
@@ -111,7 +112,7 @@ fn start_some(cluster: &Cluster, rng: &mut Rng, round: u64, world: &BTreeMap<u64
     running
 }
 
-/// The possible targets of a name, by the end of a command.
+/// Updates an object's possible values from the outcome of a command.
 fn note(possible: &mut Possible, deed: &Deed, output: &Output, tally: &mut Tally) {
     let after = match deed {
         Deed::Put(seed) => Some(*seed),
@@ -127,8 +128,8 @@ fn note(possible: &mut Possible, deed: &Deed, output: &Output, tally: &mut Tally
     }
 }
 
-/// A get that was cut off says so by a code that means that; one that succeeds has what the name holds:
-/// nobody else touches it meanwhile.
+/// Checks a get. A failure must have an error code that indicates an interruption. A success must return the
+/// object's content, since no other command touches it in that round.
 fn check_get(output: &Output, out: &str, possible: &Possible) {
     const CUT_OFF: [&str; 6] =
         ["unreachable", "no_quorum", "timeout", "unavailable", "shutting_down", "not_leader"];
@@ -145,7 +146,7 @@ fn check_get(output: &Output, out: &str, possible: &Possible) {
     std::fs::remove_file(out).unwrap();
 }
 
-/// The present target of a name, which must be one of the possible ones.
+/// Reads an object's current value, and asserts that it is one of the possible ones.
 fn observe(cluster: &Cluster, name: u64, possible: &Possible) -> Option<u64> {
     let (config, out) = (cluster.config(), cluster.path("observed"));
     let output = wmall(&["--config", &config, "-q", "get", &format!("b/{name}"), "-O", &out]);
@@ -160,8 +161,8 @@ fn observe(cluster: &Cluster, name: u64, possible: &Possible) -> Option<u64> {
     *possible.iter().find(is).unwrap_or_else(|| panic!("b/{name} is none of {possible:?}"))
 }
 
-/// Once the graces are over: the books agree with a recount, every piece is where it should be, and nothing
-/// is left of what was removed.
+/// Checks the final state after all grace periods: counters match a recount, every piece is in place, and
+/// nothing remains of removed objects.
 fn check_the_end(cluster: &Cluster, world: &BTreeMap<u64, Possible>) {
     cluster.wait_status("all is stable and nothing is left over", Duration::from_secs(120), |s| {
         let chunks = s["chunks"]["stable"].as_u64().unwrap();
@@ -171,8 +172,8 @@ fn check_the_end(cluster: &Cluster, world: &BTreeMap<u64, Possible>) {
             && s["chunks"]["warning"] == 0
             && chunks > 0
     });
-    // The pieces of uploads that were cut off are gone once they are fenced: the data nodes have what the
-    // metadata say, piece by piece and byte by byte.
+    // Pieces of interrupted uploads are deleted once the upload fence passes them. The data nodes then match
+    // the metadata exactly, in piece count and in bytes.
     cluster.wait_status(
         "the data nodes hold what they should and nothing else",
         Duration::from_secs(180),
@@ -197,7 +198,7 @@ fn check_the_end(cluster: &Cluster, world: &BTreeMap<u64, Possible>) {
     assert_eq!(audit["troubles"], serde_json::json!([]), "references and counters equal a recount");
 }
 
-/// Whether a segment of a data node's disk is gone.
+/// Returns whether compaction has removed a segment from a data node's disk.
 fn has_compacted(cluster: &Cluster, node: &str) -> bool {
     let folder = cluster.folder().join("nodes").join(node).join("disk-1/segments");
     let Ok(entries) = std::fs::read_dir(folder) else { return false };

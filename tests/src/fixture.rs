@@ -1,4 +1,4 @@
-//! Data that earlier releases wrote. `tests/releases/README.md` describes it.
+//! Fixtures written by earlier releases. See `tests/releases/README.md`.
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -9,7 +9,7 @@ use wmall_transport::{Identity, Issuer, create_authority};
 
 use crate::{Cluster, ClusterPermit, repository};
 
-/// A file in `tests/releases/`.
+/// Returns the path of a file in `tests/releases/`.
 pub fn release_file(name: &str) -> PathBuf {
     repository().join("tests/releases").join(name)
 }
@@ -20,7 +20,7 @@ pub fn unpack(release: &str, into: &Path) {
     assert!(Command::new("tar").arg("-C").arg(into).arg("-xzf").arg(archive).status().unwrap().success());
 }
 
-/// All files below a directory, sorted.
+/// Returns all files below a directory, sorted.
 pub fn files_below(directory: &Path) -> Vec<PathBuf> {
     let entries = fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path());
     let mut files: Vec<_> =
@@ -29,8 +29,8 @@ pub fn files_below(directory: &Path) -> Vec<PathBuf> {
     files
 }
 
-/// Replaces the authority and every certificate below `root`, so that their age does not matter. The old identities
-/// are parsed for their roles and names.
+/// Replaces the cluster CA and every certificate below `root`, so that the fixture never expires. Roles and
+/// names are taken from the old identities.
 fn reissue(root: &Path) {
     let cluster = Identity::load(&root.join("net/identities/admin")).unwrap().cluster();
     let authority = root.join("net/ca");
@@ -50,9 +50,9 @@ fn reissue(root: &Path) {
 
 /// A running copy of a release's cluster.
 pub struct Restored {
-    /// The cluster.
+    /// The running cluster.
     pub cluster: Cluster,
-    /// Its ports are fixed, so one copy runs at a time on a machine.
+    /// File lock that allows one copy per machine at a time, because the cluster's ports are fixed.
     _ports: File,
 }
 

@@ -1,5 +1,5 @@
-//! Hostile bytes on every port of a cluster, at a steady rate: noise, what looks like the beginning of QUIC,
-//! real handshakes that lead nowhere, and open TCP connections that say nothing.
+//! Floods every port of a test cluster at a steady rate with random bytes, malformed QUIC packets, real
+//! handshakes that fail authentication, and idle TCP connections.
 
 use std::io::Write;
 use std::net::{SocketAddr, TcpStream, UdpSocket};
@@ -15,14 +15,14 @@ use wmall_transport::{Endpoint, Identity, Target};
 
 use crate::bytes;
 
-/// Datagrams a second, over all ports.
+/// Datagrams per second, across all ports.
 pub const RATE: u64 = 10_000;
-/// Datagrams between pauses.
+/// Datagrams sent between pauses.
 const BURST: u64 = 100;
-/// TCP connections that are held open.
+/// Number of TCP connections held open.
 const HELD: usize = 200;
 
-/// A flood; it ends with this value.
+/// A running flood. Stops on drop.
 pub struct Flood {
     stop: Arc<AtomicBool>,
     sent: Arc<AtomicU64>,
@@ -30,7 +30,7 @@ pub struct Flood {
 }
 
 impl Flood {
-    /// Floods these UDP ports, and these TCP ports.
+    /// Starts flooding the given UDP and TCP addresses.
     pub fn start(udp: Vec<SocketAddr>, tcp: Vec<SocketAddr>) -> Self {
         let (stop, sent) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
         let (flag, ports) = (stop.clone(), udp.clone());
@@ -42,7 +42,7 @@ impl Flood {
         Self { stop, sent, threads: vec![datagrams, handshakes, connections] }
     }
 
-    /// Datagrams so far.
+    /// Returns the number of datagrams sent so far.
     pub fn sent(&self) -> u64 {
         self.sent.load(Ordering::Relaxed)
     }
@@ -65,7 +65,7 @@ fn send_datagrams(ports: &[SocketAddr], stop: &AtomicBool, sent: &AtomicU64) {
             n += 1;
             let datagram = hostile(n);
             let to = ports[n as usize % ports.len()];
-            // A full buffer drops it, as a network would.
+            // If the buffer is full, the datagram is dropped, as on a real network.
             let went = sockets[n as usize % sockets.len()].send_to(&datagram, to);
             sent.fetch_add(u64::from(went.is_ok()), Ordering::Relaxed);
         }
@@ -73,20 +73,20 @@ fn send_datagrams(ports: &[SocketAddr], stop: &AtomicBool, sent: &AtomicU64) {
     }
 }
 
-/// The n-th datagram.
+/// Builds the `n`th datagram.
 fn hostile(n: u64) -> Vec<u8> {
     let mut datagram = bytes(n, [1200, 40, 1400, 1][n as usize % 4]);
     match n % 3 {
         0 => {}
-        // The long header of an Initial packet (RFC 9000 section 17.2.2) with connection ids that nobody
-        // knows, and noise where the CRYPTO frame should be.
+        // The long header of an Initial packet (RFC 9000 section 17.2.2) with unknown connection IDs, and
+        // random bytes in place of the CRYPTO frame.
         1 => {
             let head =
                 [0xc3, 0, 0, 0, 1, 8, 1, 2, 3, 4, 5, 6, 7, n as u8, 8, 8, 7, 6, 5, 4, 3, 2, 1, 0, 0x44, 0x80];
             let length = head.len().min(datagram.len());
             datagram[..length].copy_from_slice(&head[..length]);
         }
-        // A version that does not exist, which is to be answered with those that do.
+        // An unknown QUIC version, which should trigger version negotiation.
         _ => {
             let head = [0xc0, 0xfa, 0xce, 0xb0, 0x0c, 20];
             let length = head.len().min(datagram.len());
@@ -96,7 +96,7 @@ fn hostile(n: u64) -> Vec<u8> {
     datagram
 }
 
-/// Real QUIC handshakes by somebody whose certificate is of another CA: they go as far as that is seen.
+/// Repeats real QUIC handshakes with a certificate from another CA. Each fails at certificate verification.
 fn shake_hands(ports: &[SocketAddr], stop: &AtomicBool) {
     let Ok(folder) = tempfile::tempdir() else { return };
     let (Ok(cluster), Ok(name)) =
@@ -115,7 +115,7 @@ fn shake_hands(ports: &[SocketAddr], stop: &AtomicBool) {
         let mut n = 0;
         while !stop.load(Ordering::Relaxed) {
             n += 1;
-            // A new endpoint each time, so that no failed dial is remembered.
+            // Use a new endpoint each time, so that no connection failure is cached.
             let Ok(endpoint) = Endpoint::client(&identity) else { continue };
             let target = Target::metadata(&name, &ports[n % ports.len()].into());
             let _ = endpoint.call(&target, &MetadataRequest::Status.into(), Duration::from_millis(200)).await;
@@ -131,7 +131,7 @@ fn hold_connections(ports: &[SocketAddr], stop: &AtomicBool) {
         let Some(to) = ports.get(n as usize % ports.len().max(1)) else { return };
         if let Ok(mut stream) = TcpStream::connect_timeout(to, Duration::from_millis(200)) {
             let _ = stream.set_write_timeout(Some(Duration::from_millis(50)));
-            // Half a request, noise, or nothing at all.
+            // Send a partial request, random bytes, or nothing.
             let _ = match n % 3 {
                 0 => stream.write_all(b"GET /metrics HTTP/1.1\r\nX: "),
                 1 => stream.write_all(&bytes(n, 3000)),

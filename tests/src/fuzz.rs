@@ -1,5 +1,5 @@
-//! The bodies of the fuzz targets. The targets (`tests/fuzz/`) and the regressions in `make test` call the
-//! same functions; each panics when something is found.
+//! Bodies of the fuzz targets, shared by the fuzzers (`tests/fuzz/`) and the regression tests in `make test`.
+//! Each panics when it finds a bug.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
@@ -21,10 +21,10 @@ use wmall_rbft::{
     Sequence, Signature, Signer, Time, ValidatorSet, verify,
 };
 
-/// A target: its name, and what it does.
+/// A fuzz target: its name and its body.
 pub type Target = (&'static str, fn(&[u8]));
 
-/// All of them.
+/// All fuzz targets.
 pub const TARGETS: [Target; 10] = [
     ("codec", frames_and_answers),
     ("request", every_request),
@@ -38,7 +38,7 @@ pub const TARGETS: [Target; 10] = [
     ("rpc", calls),
 ];
 
-/// Any bytes as a frame, a request or an answer: decoded or refused, and what decodes encodes to the same.
+/// Decodes arbitrary bytes as a frame, a request and a response. Whatever decodes must round-trip.
 pub fn frames_and_answers(bytes: &[u8]) {
     if let Some((prefix, body)) = bytes.split_first_chunk::<4>()
         && let Ok(length) = codec::check_frame_length(*prefix)
@@ -55,7 +55,7 @@ pub fn frames_and_answers(bytes: &[u8]) {
     }
 }
 
-/// Any bytes behind the number of every request in turn: each decoder sees them.
+/// Prefixes arbitrary bytes with each request tag in turn, so that every request decoder sees them.
 pub fn every_request(bytes: &[u8]) {
     for number in 0..=CallKind::ALL.len() as u32 {
         let message = [&number.to_le_bytes(), bytes].concat();
@@ -66,7 +66,8 @@ pub fn every_request(bytes: &[u8]) {
     }
 }
 
-/// Any bytes over a segment of a journal: it opens with what was written before them, or is refused.
+/// Overwrites part of a journal segment with arbitrary bytes. Opening must fail or recover all earlier
+/// records.
 pub fn journal(bytes: &[u8]) {
     let Some((at, junk)) = place(bytes) else { return };
     let options = || Options {
@@ -101,15 +102,15 @@ pub fn journal(bytes: &[u8]) {
         Ok(())
     });
     if opened.is_ok() {
-        // Records that end before the junk were acknowledged and are whole: they are seen, in order, or the
-        // journal is refused.
+        // Records that end before the corruption were acknowledged and are intact, so a journal that opens
+        // must replay them in order.
         let whole = ends.iter().filter(|end| **end <= at as u64).count();
         let expected: Vec<Vec<u8>> = (0..whole as u8).map(|n| vec![n]).collect();
         assert_eq!(seen.get(..whole), Some(&expected[..]), "records before offset {at}");
     }
 }
 
-/// Any bytes over a segment of a data disk.
+/// Overwrites part of a data disk's segment with arbitrary bytes, and scans it.
 pub fn segment(bytes: &[u8]) {
     if let Some((at, junk)) = place(bytes) {
         wmall_data_node::scan_any_segment(at, junk);
@@ -121,7 +122,8 @@ fn place(bytes: &[u8]) -> Option<(u16, &[u8])> {
     Some((u16::from_le_bytes(*at), junk))
 }
 
-/// Any text as a proof: none that verifies for a file that nobody has. Any bytes as a block of a manifest.
+/// Parses arbitrary bytes as an inclusion proof, which must not verify for a nonexistent file, and as a
+/// manifest block, which must round-trip.
 pub fn proofs_and_blocks(bytes: &[u8]) {
     if let Ok(proof) = serde_json::from_slice::<InclusionProof>(bytes) {
         assert!(proof.verify(FileId([0; 32])).is_err());
@@ -131,7 +133,7 @@ pub fn proofs_and_blocks(bytes: &[u8]) {
     }
 }
 
-/// Any bytes at the join port, and any text as a token.
+/// Parses arbitrary bytes as a join request, a certificate signing request and a join token.
 pub fn join(bytes: &[u8]) {
     if let Ok(request) = JoinRequest::decode(bytes) {
         assert_eq!(codec::encode(&request), bytes);
@@ -145,8 +147,7 @@ pub fn join(bytes: &[u8]) {
     }
 }
 
-/// The chain that [`ledger`] has its bytes executed on: four validators, a council, and an asset that
-/// accounts have.
+/// Returns the genesis that [`ledger`] executes on: four validators, a council, and one asset with balances.
 pub fn small_genesis() -> Genesis {
     let key = |n: u8| [n; 32];
     let balances = (1..5).map(|n| (AccountId::of(&key(n)), 1000)).collect();
@@ -167,8 +168,8 @@ pub fn small_genesis() -> Genesis {
     }
 }
 
-/// Any bytes as a transaction, a genesis and a proof. Every valid transaction is executed, whoever has signed
-/// it, and makes no units.
+/// Decodes arbitrary bytes as a transaction, a genesis and a proof. Every valid transaction is executed twice
+/// in one block, ignoring signatures, and must not take effect both times.
 pub fn ledger(bytes: &[u8]) {
     static CHAIN: OnceLock<(ChainId, BTreeMap<Key, Vec<u8>>)> = OnceLock::new();
     let (id, state) = CHAIN.get_or_init(|| {
@@ -198,7 +199,7 @@ pub fn ledger(bytes: &[u8]) {
     }
 }
 
-/// Any text as a call of a user: each has an answer.
+/// Sends arbitrary bytes to a validator's RPC interface, which must always respond.
 pub fn calls(bytes: &[u8]) {
     static VALIDATOR: OnceLock<(tempfile::TempDir, Interface)> = OnceLock::new();
     let (_, interface) = VALIDATOR.get_or_init(|| {
@@ -209,7 +210,7 @@ pub fn calls(bytes: &[u8]) {
     interface.answer(bytes);
 }
 
-/// Takes every signature, so that what is behind them is reached, and signs nothing worth checking.
+/// Accepts every signature, so that the fuzzer reaches the code after verification, and signs with zeros.
 struct Anybody;
 
 impl Checker for Anybody {
@@ -224,8 +225,8 @@ impl Signer for Anybody {
     }
 }
 
-/// Any bytes as messages of consensus, one behind the other, to one validator of four: each is decoded or
-/// refused, is the same bytes again, and the core has an answer to it.
+/// Feeds arbitrary bytes, as a sequence of consensus messages, to one validator of four. Every message that
+/// decodes must round-trip, and the consensus core must handle it without panicking.
 pub fn consensus(bytes: &[u8]) {
     let (chain, config) = (ChainId(Digest([3; 32])), Config { checkpoint_interval: 1, ..Config::default() });
     let keys: Vec<PublicKey> = (1..=4).map(|n| [n; 32]).collect();
@@ -234,9 +235,11 @@ pub fn consensus(bytes: &[u8]) {
     let Ok(mut replica) = Rbft::new(chain, config, (own, Box::new(Anybody)), memory.clone()) else { return };
     let mut inputs = vec![Input::Start { secret: Nonce(1), change: None, batches: Vec::new() }];
     let (mut rest, mut now) = (bytes, 0);
-    // The shell's answer to a batch that comes, and whether it finds a state that is wanted.
+    // Simulated host behaviour: whether a stored batch is reported as already executed, and whether a state
+    // sync succeeds.
     let (mut done, mut finds) = (false, false);
-    // No input knows the numbers that the replica asks with; some answers are to what it has asked.
+    // The fuzzer cannot guess the replica's request nonces, so some responses are patched with the latest
+    // one.
     let mut asked = Nonce(0);
     loop {
         while let Some(input) = inputs.pop() {

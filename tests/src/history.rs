@@ -1,52 +1,53 @@
-//! Is a history of a name linearizable? The search of Wing and Gong (1993) with the memory of Lowe (2017):
-//! operations are put in some order that keeps to real time, and each must have answered as a register would.
+//! Checks whether the history of one object name is linearizable, using the search of Wing and Gong (1993)
+//! with the memoization of Lowe (2017). It looks for an order that respects real time, in which every
+//! operation returns what a register would.
 //!
-//! An operation without an answer may have taken effect at any time after it began, or never.
+//! An operation without a response may have taken effect at any time after it began, or never.
 
 use std::collections::HashSet;
 
-/// A question about a name. Values are never used twice.
+/// A request on an object name. Values are never reused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Ask {
-    /// Point it to this value, whatever it points to.
+    /// Sets the value unconditionally.
     Put(u64),
-    /// Only if it points to nothing.
+    /// Sets the value only if the name does not exist.
     PutIfAbsent(u64),
-    /// Only if it points to the first value; the second is the new one.
+    /// Sets the second value only if the current value equals the first.
     PutIfMatch(u64, u64),
-    /// Remove it.
+    /// Removes the name.
     Remove,
-    /// Which file does it point to?
+    /// Reads the current value.
     Get,
 }
 
-/// The answer.
+/// The response to a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Answer {
-    /// Done.
+    /// The write succeeded.
     Done,
     /// The condition did not hold, or there was nothing to remove.
     Refused,
-    /// It points to this.
+    /// The value read, or `None` if the name does not exist.
     Value(Option<u64>),
-    /// None came.
+    /// No response was received.
     Unknown,
 }
 
-/// An operation on one name, with the times of its begin and its end.
+/// An operation on one name, with its start and end times.
 #[derive(Debug, Clone, Copy)]
 pub struct Operation {
-    /// The question.
+    /// The request.
     pub ask: Ask,
-    /// The answer.
+    /// The response.
     pub answer: Answer,
-    /// When it was asked, by a clock that all share.
+    /// Time of the request, on a clock that all clients share.
     pub from: u64,
-    /// When it was answered.
+    /// Time of the response.
     pub to: u64,
 }
 
-/// The answer of a register, and its value then.
+/// Applies a request to a model register. Returns the response and the new value.
 fn step(state: Option<u64>, ask: Ask) -> (Answer, Option<u64>) {
     match ask {
         Ask::Put(value) => (Answer::Done, Some(value)),
@@ -58,9 +59,9 @@ fn step(state: Option<u64>, ask: Ask) -> (Answer, Option<u64>) {
     }
 }
 
-/// Whether some order of the operations explains every answer. The name points to nothing at first.
+/// Returns whether some order of the operations explains every response. The name initially does not exist.
 pub fn is_linearizable(operations: &[Operation]) -> bool {
-    // An unanswered read says nothing.
+    // A read without a response constrains nothing.
     let known = |o: &&Operation| !(o.ask == Ask::Get && o.answer == Answer::Unknown);
     let mut all: Vec<Operation> = operations.iter().filter(known).copied().collect();
     all.sort_by_key(|o| o.from);
@@ -70,7 +71,7 @@ pub fn is_linearizable(operations: &[Operation]) -> bool {
     while let Some((done, state)) = stack.pop() {
         let open = |i: &usize| done[i / 64] >> (i % 64) & 1 == 0;
         let unanswered = |i: &usize| all[*i].answer == Answer::Unknown;
-        // The next operation in order began before the first of the others ended.
+        // The next operation must have begun before the earliest remaining one ended.
         let Some(limit) = (0..all.len()).filter(open).filter(|i| !unanswered(i)).map(|i| all[i].to).min()
         else {
             return true;
@@ -102,24 +103,24 @@ mod tests {
         use Answer::{Done, Refused, Unknown, Value};
         use Ask::{Get, Put, PutIfAbsent, PutIfMatch, Remove};
         let put = op(Put(1), Done, 0, 10);
-        // A read beside a write may see either; one behind it must see it.
+        // A read concurrent with a write may see either value; a later read must see the write.
         assert!(is_linearizable(&[put, op(Get, Value(None), 5, 6), op(Get, Value(Some(1)), 7, 8)]));
         assert!(!is_linearizable(&[put, op(Get, Value(Some(1)), 5, 6), op(Get, Value(None), 7, 8)]));
         assert!(!is_linearizable(&[put, op(Get, Value(None), 11, 12)]), "a stale read");
-        // Two that each found nothing there.
+        // Two conditional creates cannot both succeed.
         let absent = |v, from| op(PutIfAbsent(v), Done, from, from + 10);
         assert!(!is_linearizable(&[absent(1, 0), absent(2, 5)]));
         assert!(is_linearizable(&[absent(1, 0), op(PutIfAbsent(2), Refused, 5, 9)]));
-        // An update that was lost.
+        // A lost update.
         let swap = |new, from| op(PutIfMatch(1, new), Done, from, from + 10);
         assert!(!is_linearizable(&[put, swap(2, 20), swap(3, 25)]));
-        // Unanswered writes may show late, or never, but not come and go.
+        // An unacknowledged write may appear late or never, but cannot appear and then disappear.
         let lost = op(Put(2), Unknown, 12, 13);
         let read = |v, from| op(Get, Value(Some(v)), from, from + 1);
         assert!(is_linearizable(&[put, lost, read(1, 50), read(2, 90)]));
         assert!(is_linearizable(&[put, lost, read(1, 50), read(1, 90)]));
         assert!(!is_linearizable(&[put, lost, read(1, 50), read(2, 90), read(1, 95)]));
-        // A removal that was acknowledged stays; a second one finds nothing to remove.
+        // An acknowledged removal is permanent, and a second removal finds nothing.
         assert!(!is_linearizable(&[put, op(Remove, Done, 20, 21), read(1, 30)]));
         assert!(!is_linearizable(&[put, op(Remove, Done, 20, 21), op(Remove, Done, 30, 31)]));
         assert!(is_linearizable(&[put, op(Remove, Done, 20, 21), op(Remove, Refused, 30, 31)]));
@@ -127,7 +128,7 @@ mod tests {
 
     #[test]
     fn long_histories_are_decided() {
-        // A register asked one thing after another, by eight clients in turn, with overlaps.
+        // Sequential operations on a register, with overlapping time intervals.
         let (mut state, mut operations) = (None, Vec::new());
         for i in 0..400u64 {
             let ask = match i % 5 {

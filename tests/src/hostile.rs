@@ -1,5 +1,5 @@
-//! A user without any scope who takes what a server gives: connections, places for headers, room for chunks,
-//! memory for answers, checks and calls. Each act holds what it got until it is dropped.
+//! A user without any scope who tries to exhaust a server's resources: connections, header buffers, chunk
+//! buffers, response memory, piece checks and calls. Each attack holds its resources until it is dropped.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -11,9 +11,9 @@ use wmall_proto::rpc::{Ack, CheckRequest, DataRequest, MetadataRequest, PutReque
 use wmall_proto::{ChunkId, DiskId, ErrorCode, PoolId, Topology, UploadId};
 use wmall_transport::{Endpoint, Identity, Target};
 
-/// How long a call of the hostile user may take. Most of its calls end with what they hold.
+/// Timeout of the hostile user's calls. Most of them end earlier, when their `Held` is dropped.
 const PATIENCE: Duration = Duration::from_secs(30);
-/// Dials at once.
+/// Number of concurrent connection attempts.
 const DIALS: usize = 32;
 
 /// The hostile user.
@@ -21,13 +21,13 @@ pub struct Hostile {
     identity: Arc<Identity>,
 }
 
-/// Everything that an act holds.
+/// The resources that one attack holds. Released on drop.
 pub struct Held {
-    /// Ends the tasks with it.
+    /// Aborts the attack's tasks on drop.
     _tasks: JoinSet<()>,
     _endpoints: Vec<Endpoint>,
     _connections: Vec<Box<dyn std::any::Any + Send>>,
-    /// Calls that were answered, and those of them that were told `busy`.
+    /// Number of calls that got a response, and how many of those responses were `busy`.
     answered: Arc<[AtomicU64; 2]>,
 }
 
@@ -38,7 +38,7 @@ impl Held {
         Self { _tasks: tasks, _endpoints: endpoints, _connections: connections, answered }
     }
 
-    /// Calls that were answered, and those of them that were told `busy`.
+    /// Returns the number of calls that got a response, and how many of those responses were `busy`.
     pub fn answered(&self) -> (u64, u64) {
         let [all, busy] = &*self.answered;
         (all.load(Ordering::Relaxed), busy.load(Ordering::Relaxed))
@@ -46,7 +46,7 @@ impl Held {
 }
 
 impl Hostile {
-    /// With this identity.
+    /// Creates a hostile user with this identity.
     pub fn new(identity: Identity) -> Self {
         Self { identity: Arc::new(identity) }
     }
@@ -55,8 +55,8 @@ impl Hostile {
         Endpoint::client(&self.identity).expect("a socket")
     }
 
-    /// Dials a node that often, each time as another process, and keeps every connection that it is left.
-    /// Returns how many that are.
+    /// Connects to a node `dials` times, each from a new endpoint, and keeps every connection that works.
+    /// Also returns their number.
     pub async fn connect(&self, target: &Target, dials: usize) -> (Held, usize) {
         let mut dialling = JoinSet::new();
         let mut endpoints = Vec::new();
@@ -79,7 +79,7 @@ impl Hostile {
         (Held::of(endpoints), left)
     }
 
-    /// Claims headers of 8 MiB on each stream that it may open, and sends a few bytes of them.
+    /// Opens up to `streams` streams, announces an 8 MiB header on each, and sends only its first bytes.
     pub async fn claim_headers(&self, target: &Target, streams: usize) -> Held {
         let endpoint = self.endpoint();
         let mut held = Held::of(Vec::new());
@@ -96,7 +96,7 @@ impl Hostile {
         held
     }
 
-    /// Announces chunks of the greatest length in every group of a pool, and sends nothing of them.
+    /// Starts puts of maximum-size chunks across a pool's placement groups, and sends none of their data.
     pub async fn announce_chunks(&self, topology: &Topology, pool: PoolId, chunks: u64) -> Held {
         let endpoint = self.endpoint();
         let mut held = Held::of(vec![endpoint.clone()]);
@@ -123,7 +123,7 @@ impl Hostile {
         held
     }
 
-    /// Asks for the whole map again and again over several connections, and reads none of the answers.
+    /// Requests the full cluster map repeatedly over several connections, and reads none of the responses.
     pub async fn leave_answers(&self, target: &Target, connections: usize, calls: usize) -> Held {
         let mut held = Held::of(Vec::new());
         for _ in 0..connections {
@@ -138,7 +138,7 @@ impl Hostile {
         held
     }
 
-    /// Has a piece checked against a wrong digest, that often. Returns how often that was answered.
+    /// Requests `times` checks of a piece against a wrong digest. Returns how many calls were served.
     pub async fn lie_about(
         &self,
         target: &Target,
@@ -162,7 +162,7 @@ impl Hostile {
         calls.join_all().await.into_iter().filter(|ok| *ok).count()
     }
 
-    /// Makes calls as fast as they are answered, until it is dropped.
+    /// Sends calls as fast as they are served, until the result is dropped.
     pub fn flood(&self, targets: &[Target], tasks: usize) -> Held {
         let mut held = Held::of(vec![self.endpoint()]);
         for n in 0..tasks {

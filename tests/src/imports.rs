@@ -1,19 +1,19 @@
-//! Which module of a crate imports which, read from its sources: `use` trees, and paths that begin with
-//! `crate` or `super`. A name that a module passes on (`pub use`) counts as an import of where it is defined.
+//! Builds a crate's module import graph from its sources: `use` trees, and paths that begin with `crate` or
+//! `super`. Importing a re-exported name (`pub use`) counts as importing the module that defines it.
 //!
-//! Deliberately simple: no macros, no globs across modules, and nothing behind the first test module of a
-//! file.
+//! The analysis is deliberately simple. It ignores macros, globs across modules, and everything from a file's
+//! first test module on.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-/// Imports by module. The crate's root has the empty name.
+/// The imports of each module. The crate root has the empty name.
 pub type Graph = BTreeMap<String, BTreeSet<String>>;
 
-/// Paths that a module names, each with whether it passes the name on.
+/// The paths that a module refers to, each with whether it is a re-export.
 type Named = Vec<(bool, Vec<String>)>;
 
-/// The imports of the crate whose sources are in this folder.
+/// Returns the import graph of the crate whose sources are in `folder`.
 pub fn graph(folder: &Path) -> Graph {
     let mut sources = BTreeMap::new();
     read(folder, &mut Vec::new(), &mut sources);
@@ -30,7 +30,7 @@ pub fn graph(folder: &Path) -> Graph {
     let imports = |(module, paths): (&String, &Named)| {
         let to = paths.iter().filter_map(|(on, path)| {
             let to = home(path, &modules, &passed)?;
-            // A module may pass on the names of those inside it.
+            // A module may re-export names from its own submodules.
             (to != *module && !(*on && to.starts_with(module.as_str()))).then_some(to)
         });
         (module.clone(), to.collect())
@@ -57,13 +57,13 @@ fn read(folder: &Path, at: &mut Vec<String>, sources: &mut BTreeMap<String, Stri
     }
 }
 
-/// The text without comments, and without the tests at its end.
+/// Strips comments and the trailing test module.
 fn code(text: &str) -> String {
     let text = text.split("#[cfg(test)]\nmod tests {").next().unwrap_or_default();
     text.lines().map(|line| line.split("//").next().unwrap_or_default()).collect::<Vec<_>>().join("\n")
 }
 
-/// All paths of a `use` tree.
+/// Expands a `use` tree into its paths.
 fn spread(tree: &str) -> Vec<String> {
     let Some((before, inside)) = tree.trim().split_once('{') else {
         return vec![tree.split(" as ").next().unwrap_or_default().trim().to_string()];
@@ -109,7 +109,7 @@ fn named(module: &str, text: &str, modules: &BTreeSet<String>) -> Named {
     all
 }
 
-/// A path from the root of the crate; none if it leads out of it.
+/// Resolves a path relative to the crate root. Returns `None` for a path outside the crate.
 fn absolute(module: &str, path: &str, modules: &BTreeSet<String>) -> Option<Vec<String>> {
     let mut at: Vec<String> = module.split("::").filter(|m| !m.is_empty()).map(String::from).collect();
     let mut parts = path.split("::").map(str::trim).filter(|p| !p.is_empty()).peekable();
@@ -132,14 +132,14 @@ fn absolute(module: &str, path: &str, modules: &BTreeSet<String>) -> Option<Vec<
     Some(at.into_iter().chain(parts.map(String::from)).collect())
 }
 
-/// The module that defines what a path names.
+/// Returns the module that defines the item at `path`, following re-exports.
 fn home(
     path: &[String],
     modules: &BTreeSet<String>,
     passed: &BTreeMap<(String, String), Vec<String>>,
 ) -> Option<String> {
     let mut path = path.to_vec();
-    // More often no name is passed on.
+    // No chain of re-exports is longer than this.
     for _ in 0..8 {
         let depth = (0..=path.len()).rev().find(|&n| modules.contains(&path[..n].join("::")))?;
         let module = path[..depth].join("::");
@@ -152,7 +152,7 @@ fn home(
     None
 }
 
-/// Modules that import each other, directly or by way of others: each group once.
+/// Returns each group of modules that import each other, directly or indirectly.
 pub fn circles(graph: &Graph) -> Vec<BTreeSet<String>> {
     let reached = |from: &String| {
         let (mut seen, mut todo) = (BTreeSet::new(), vec![from.clone()]);

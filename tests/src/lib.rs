@@ -1,5 +1,5 @@
-//! The common part of the cluster tests: a devnet of real processes, driven through the command line as a
-//! user would. The binary is the one that `WMALL_BIN` names, which `make` sets.
+//! Shared harness for the cluster tests: a devnet of real processes, driven through the CLI as a user would.
+//! `WMALL_BIN`, which `make` sets, names the binary under test.
 
 pub mod beside;
 pub mod bridge;
@@ -35,12 +35,12 @@ use std::time::{Duration, Instant};
 use serde_json::Value;
 use tempfile::TempDir;
 
-/// Clusters that may run at once. Most of a test's time is graces and elections, in which a second one has
-/// the cores; a third would make every deadline longer.
+/// Maximum number of clusters running concurrently. Tests mostly wait for grace periods and elections, which
+/// leaves the cores to a second cluster; a third would require longer timeouts everywhere.
 const CLUSTERS: usize = 2;
 static RUNNING: (Mutex<usize>, Condvar) = (Mutex::new(0), Condvar::new());
 
-/// The role of a node of a devnet, by its name.
+/// Returns the role of a devnet node, derived from its name.
 pub fn role_of(node: &str) -> &'static str {
     match node.split('-').next() {
         Some("metadata") => "metadata-node",
@@ -49,7 +49,7 @@ pub fn role_of(node: &str) -> &'static str {
     }
 }
 
-/// The right to run a cluster.
+/// A permit to run a cluster. At most `CLUSTERS` exist at a time.
 struct ClusterPermit;
 
 impl ClusterPermit {
@@ -69,30 +69,30 @@ impl Drop for ClusterPermit {
     }
 }
 
-/// The binary under test.
+/// Returns the path of the binary under test.
 pub fn binary() -> PathBuf {
     let path = std::env::var_os("WMALL_BIN").expect("WMALL_BIN is not set; run `make test`");
     PathBuf::from(path)
 }
 
-/// Runs `wmall` and waits for it.
+/// Runs `wmall` to completion.
 pub fn wmall(args: &[&str]) -> Output {
     Command::new(binary()).args(args).stdin(Stdio::null()).output().expect("wmall does not start")
 }
 
-/// The body of an answer over HTTP.
+/// Sends an HTTP GET and returns the response body.
 pub fn http_get(address: &str, path: &str) -> std::io::Result<String> {
     let text = http_ask(address, path, "", Duration::from_secs(10))?;
     let body = text.split_once("\r\n\r\n").map(|(_, body)| body.to_string());
     body.ok_or_else(|| std::io::Error::other(format!("no answer in HTTP: {text}")))
 }
 
-/// The whole answer over HTTP to a request with these header lines.
+/// Sends an HTTP GET with the extra header `lines`, and returns the raw response.
 pub fn http_ask(address: &str, path: &str, lines: &str, limit: Duration) -> std::io::Result<String> {
     use std::io::{Read, Write};
     let mut stream = std::net::TcpStream::connect(address)?;
     stream.set_read_timeout(Some(limit))?;
-    // Version 1.0 has the body in one piece.
+    // HTTP/1.0 avoids chunked encoding.
     write!(stream, "GET {path} HTTP/1.0\r\nHost: {address}\r\n{lines}\r\n")?;
     let mut text = String::new();
     stream.read_to_string(&mut text)?;
@@ -104,7 +104,7 @@ fn pause(start: Instant) {
     std::thread::sleep((start.elapsed() / 20).clamp(Duration::from_millis(50), Duration::from_millis(250)));
 }
 
-/// Waits for a condition, with a deadline.
+/// Polls `condition` until it holds. Panics after `limit`.
 pub fn wait_until(what: &str, limit: Duration, mut condition: impl FnMut() -> bool) {
     let start = Instant::now();
     while !condition() {
@@ -113,17 +113,17 @@ pub fn wait_until(what: &str, limit: Duration, mut condition: impl FnMut() -> bo
     }
 }
 
-/// Files as they were stored: the CID of each, and its bytes.
+/// Stored files, each as its CID and its content.
 pub type Files = Vec<(String, Vec<u8>)>;
 
 /// The output of a failed command.
 #[derive(Debug)]
 pub struct Failed {
-    /// Its exit code.
+    /// Exit code, or -1 if a signal killed the command.
     pub exit: i32,
-    /// Its stdout.
+    /// Captured standard output.
     pub stdout: String,
-    /// Its stderr.
+    /// Captured standard error.
     pub stderr: String,
 }
 
@@ -148,12 +148,12 @@ pub fn wmall_fails(args: &[&str]) -> Failed {
     Failed::of(wmall(args), args)
 }
 
-/// A section of a configuration, which has a line only for what is no default.
+/// Returns a section of a configuration, creating it if needed: generated files omit default settings.
 pub fn section<'a>(config: &'a mut toml::Table, name: &str) -> &'a mut toml::Table {
     config.entry(name).or_insert_with(|| toml::Table::new().into()).as_table_mut().unwrap()
 }
 
-/// A devnet of child processes, removed at the end of the test, however it ends.
+/// A devnet of child processes. It is torn down when the test ends, even on failure.
 pub struct Cluster {
     dir: TempDir,
     // Dropped last.
@@ -161,7 +161,8 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    /// Has somebody join with a token for this role. Returns their configuration.
+    /// Creates a user with this role and these scopes, using a join token. Returns the path of its
+    /// configuration.
     pub fn user(&self, role: &str, name: &str, scopes: &[&str]) -> String {
         let mut create = vec!["node", "token", "create", "--role", role, "--name", name];
         scopes.iter().for_each(|scope| create.extend(["--scope", scope]));
@@ -171,18 +172,18 @@ impl Cluster {
         format!("{dir}/client.toml")
     }
 
-    /// Three metadata nodes, five data nodes.
+    /// Starts a cluster of three metadata nodes and five data nodes.
     pub fn up() -> Self {
         Self::up_with(&[])
     }
 
-    /// With more options of `wmall devnet up`. Unless these name schemes, there is a pool of three copies,
-    /// where there are nodes for it.
+    /// Starts a cluster with extra options for `wmall devnet up`. Unless they include `--scheme`, a `3x` pool
+    /// is created if there are at least three data nodes.
     pub fn up_with(options: &[&str]) -> Self {
         Self::up_in(&[], options)
     }
 
-    /// Likewise, with these variables in the environment of all its processes.
+    /// Like `up_with`, and sets these environment variables for all of the cluster's processes.
     pub fn up_in(environment: &[(&str, &str)], options: &[&str]) -> Self {
         let data =
             options.iter().position(|o| *o == "--data").and_then(|at| options[at + 1].parse::<u32>().ok());
@@ -193,7 +194,7 @@ impl Cluster {
         Self::up_exactly(environment, &options)
     }
 
-    /// With these variables and these options, and no others.
+    /// Like `up_in`, but adds no default options.
     pub fn up_exactly(environment: &[(&str, &str)], options: &[&str]) -> Self {
         let place = ClusterPermit::take();
         let cluster = Self { dir: tempfile::tempdir().unwrap(), _place: place };
@@ -212,24 +213,25 @@ impl Cluster {
         self.dir.path().join("net").display().to_string()
     }
 
-    /// The devnet's folder.
+    /// Returns the devnet's directory.
     pub fn folder(&self) -> PathBuf {
         self.dir.path().join("net")
     }
 
-    /// A place for the test's own files.
+    /// Returns a path in the test's temporary directory.
     pub fn path(&self, name: &str) -> String {
         self.dir.path().join(name).display().to_string()
     }
 
-    /// Writes a file for the test.
+    /// Writes a file in the test's temporary directory and returns its path.
     pub fn write(&self, name: &str, content: &[u8]) -> String {
         let path = self.path(name);
         std::fs::write(&path, content).unwrap();
         path
     }
 
-    /// A client's configuration for the identity in this folder, relative to the devnet's.
+    /// Writes a client configuration for another identity directory, relative to the devnet's. Returns its
+    /// path.
     pub fn config_for(&self, identity: &str) -> String {
         let config = std::fs::read_to_string(self.config()).unwrap();
         let folder = self.folder().join(identity).display().to_string();
@@ -237,7 +239,7 @@ impl Cluster {
         self.write(&name, config.replace("identities/admin", &folder).as_bytes())
     }
 
-    /// The client's configuration.
+    /// Returns the path of the admin's client configuration.
     pub fn config(&self) -> String {
         self.folder().join("client.toml").display().to_string()
     }
@@ -255,7 +257,8 @@ impl Cluster {
         stdout.into_owned()
     }
 
-    /// Waits until a file can't be had by its id. Any member answers that, also one that is a moment behind.
+    /// Waits until a get by CID returns `not_found`. Any metadata node may serve that read, even a lagging
+    /// one.
     pub fn wait_gone(&self, cid: &str) {
         wait_until("the file is gone", Duration::from_secs(60), || {
             let got = wmall(&self.args(&self.config(), &["get", cid, "-O", "-"]));
@@ -271,7 +274,7 @@ impl Cluster {
         answer
     }
 
-    /// The JSON on the stdout of a command that may say by its exit code that it found something.
+    /// Like `json`, but ignores the exit code, which may signal a finding. Returns null if there is no JSON.
     pub fn json_any(&self, args: &[&str]) -> Value {
         let config = self.config();
         let output = wmall(&self.args(&config, &[&["-o", "json"], args].concat()));
@@ -288,7 +291,8 @@ impl Cluster {
         wmall_fails(&self.args(&config, args))
     }
 
-    /// Runs a command at a terminal, where somebody answers what it asks.
+    /// Runs a command in a pseudo-terminal and types `answer` at its prompt. Returns its exit code and
+    /// output.
     pub fn at_a_terminal(&self, args: &[&str], answer: &str) -> (i32, String) {
         let config = self.config();
         let line: Vec<String> = self.args(&config, args).iter().map(|arg| format!("'{arg}'")).collect();
@@ -304,7 +308,7 @@ impl Cluster {
         (output.status.code().unwrap_or(-1), String::from_utf8_lossy(&output.stdout).into_owned())
     }
 
-    /// Starts a command and lets it run.
+    /// Starts a command without waiting for it.
     pub fn spawn(&self, args: &[&str]) -> std::process::Child {
         let config = self.config();
         let mut command = Command::new(binary());
@@ -318,7 +322,7 @@ impl Cluster {
         stdout.lines().last().expect("a CID").to_string()
     }
 
-    /// Stores a file of about so many bytes for each of these numbers, with all its pieces.
+    /// Stores one file per seed with `--ack all`. Each has `length` bytes plus 1000 times its seed.
     pub fn put_files(&self, seeds: Range<u64>, length: usize, options: &[&str]) -> Files {
         let put = |seed: u64| {
             let content = bytes(seed, length + 1000 * seed as usize);
@@ -330,7 +334,7 @@ impl Cluster {
         seeds.map(put).collect()
     }
 
-    /// Gets a file whole and holds it against what it should be.
+    /// Downloads a file and asserts that its content equals `expected`.
     pub fn assert_content(&self, source: &str, expected: &[u8]) {
         static GETS: AtomicU64 = AtomicU64::new(0);
         let out = self.path(&format!("out-{}", GETS.fetch_add(1, Ordering::Relaxed)));
@@ -339,7 +343,7 @@ impl Cluster {
         std::fs::remove_file(out).unwrap();
     }
 
-    /// Runs a command that must be refused, and sees that nothing is different afterwards.
+    /// Asserts that a command fails with these codes and leaves the operator-controlled state unchanged.
     pub fn assert_refused(&self, args: &[&str], exit: i32, code: &str) -> Failed {
         let before = self.standing();
         let failed = self.fails(args);
@@ -348,7 +352,7 @@ impl Cluster {
         failed
     }
 
-    /// All that operators decide. Not where slots are: they may be on their way for other reasons.
+    /// Returns the state that operators control. Excludes slot placement, which may change for other reasons.
     fn standing(&self) -> Vec<Value> {
         let fields = |of: &Value, told: &[&str]| told.iter().map(|t| of[t].clone()).collect::<Value>();
         let each = |list: &Value, told: &[&str]| {
@@ -368,8 +372,8 @@ impl Cluster {
         ]
     }
 
-    /// Every piece of these files is where the rows say, signed for and good, and they come back as they
-    /// were.
+    /// Asserts that each file reads back unchanged, and that `verify --deep` finds every piece intact on the
+    /// disk that its replica set specifies.
     pub fn assert_deep(&self, files: &Files) {
         for (cid, content) in files {
             self.assert_content(cid, content);
@@ -382,7 +386,7 @@ impl Cluster {
         }
     }
 
-    /// `wmall devnet VERB NODE`.
+    /// Runs `wmall devnet VERB NODE`.
     pub fn devnet(&self, verb: &str, node: &str, options: &[&str]) {
         let net = self.net();
         let args = [&["devnet", verb, node, "--dir", &net], options].concat();
@@ -391,7 +395,7 @@ impl Cluster {
         assert!(output.status.success(), "wmall {args:?} failed: {stderr}");
     }
 
-    /// The configuration of a node.
+    /// Returns the path of a node's configuration.
     pub fn node_config(&self, node: &str) -> PathBuf {
         self.folder().join("nodes").join(node).join(format!("{}.toml", role_of(node)))
     }
@@ -406,14 +410,14 @@ impl Cluster {
         self.devnet("start", node, &[]);
     }
 
-    /// Lets a metadata node, if it leads, have only so many slots on their way to a disk at once.
+    /// Limits the slots that `member`, when it is the leader, moves to one disk concurrently.
     pub fn limit_moves(&self, member: &str, slots: i64) {
         self.reconfigure(member, |config| {
             section(config, "repair").insert("slots_to_disk".into(), slots.into());
         });
     }
 
-    /// Gives a data node another disk.
+    /// Adds a disk to a data node, restarts the node, and waits until the disk is writable.
     pub fn add_disk(&self, node: &str, name: &str, folder: &Path, max_bytes: u64) {
         let path = self.node_config(node);
         let mut config: toml::Table = std::fs::read_to_string(&path).unwrap().parse().unwrap();
@@ -435,19 +439,19 @@ impl Cluster {
         });
     }
 
-    /// The folder of a data node's first disk.
+    /// Returns the directory of a data node's first disk.
     pub fn disk(&self, node: &str) -> PathBuf {
         self.folder().join("nodes").join(node).join("disk-1")
     }
 
-    /// A metric of a node, as its operations endpoint says; with its labels in braces, if it has any.
+    /// Reads a metric from a node's operations endpoint. `name` includes any labels, in braces.
     pub fn metric(&self, node: &str, name: &str) -> u64 {
         let text = http_get(&self.ops(node), "/metrics").unwrap();
         let line = text.lines().find_map(|l| l.strip_prefix(name)?.strip_prefix(' '));
         line.unwrap_or_else(|| panic!("{node} has no {name}")).trim().parse::<f64>().unwrap() as u64
     }
 
-    /// The metadata node that leads.
+    /// Returns the name of the metadata leader.
     pub fn leader(&self) -> String {
         let status = self.json(&["status"]);
         let members = status["members"].as_array().unwrap();
@@ -455,8 +459,8 @@ impl Cluster {
         leader["name"].as_str().unwrap().to_string()
     }
 
-    /// Kills a data node, empties its disk, and starts it again. Returns when the cluster knows that the disk
-    /// is another one: until the node has registered, the status tells of the disk that was.
+    /// Kills a data node, wipes its disk and restarts it. Waits until the status shows the disk's new
+    /// incarnation, since it describes the old disk until the node has registered.
     pub fn wipe(&self, node: &str) {
         let disk = |status: &Value| {
             let nodes = status["nodes"].as_array().unwrap();
@@ -469,12 +473,12 @@ impl Cluster {
         self.wait_status("the wiped disk is known", Duration::from_secs(30), |s| disk(s) != before);
     }
 
-    /// Waits until the status fulfils a condition.
+    /// Waits until the cluster status satisfies `condition`.
     pub fn wait_status(&self, what: &str, limit: Duration, condition: impl Fn(&Value) -> bool) {
         self.wait_answer(&["status"], what, limit, condition);
     }
 
-    /// Waits until the answer to a command fulfils a condition. A failure shows the last one.
+    /// Waits until a command's JSON output satisfies `condition`. On timeout, panics with the last output.
     pub fn wait_answer(
         &self,
         args: &[&str],
@@ -493,7 +497,7 @@ impl Cluster {
         }
     }
 
-    /// The ends of the nodes' logs. Never panics, since it is called while a test fails.
+    /// Returns the last lines of each node's log. Never panics, since it runs while a test is failing.
     fn logs(&self) -> String {
         let entries = std::fs::read_dir(self.folder().join("logs")).into_iter().flatten().flatten();
         let mut paths: Vec<PathBuf> = entries.map(|entry| entry.path()).collect();
@@ -513,7 +517,7 @@ impl Drop for Cluster {
     fn drop(&mut self) {
         let net = self.net();
         if std::thread::panicking() {
-            // The folder goes with the test.
+            // Print the logs now, because the directory is about to be deleted.
             eprintln!("{}", self.logs());
         }
         let output = wmall(&["devnet", "down", "--dir", &net]);
@@ -523,8 +527,8 @@ impl Drop for Cluster {
     }
 }
 
-/// Has a metadata node, whose configuration this is, begin with a snapshot; in the life that another one
-/// has drawn, if it is not the first. Returns the life, if there are others.
+/// Restores the metadata node with configuration `config` from a snapshot. The first node generates the new
+/// incarnation; pass it as `life` for the others. Returns the incarnation if other nodes need it.
 pub fn restore_member(config: &str, snapshot: &str, life: Option<&str>) -> Option<String> {
     let mut args = vec!["--config", config, "meta", "snapshot", "restore", snapshot];
     args.extend(life.iter().flat_map(|life| ["--life", life]));
@@ -534,7 +538,7 @@ pub fn restore_member(config: &str, snapshot: &str, life: Option<&str>) -> Optio
     told.lines().find_map(|line| line.split_once("--life ")).map(|(_, life)| life.trim().to_string())
 }
 
-/// Bytes that are the same on every machine and that no compression helps with.
+/// Returns deterministic, incompressible pseudo-random bytes.
 pub fn bytes(seed: u64, length: usize) -> Vec<u8> {
     let mut state = seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1;
     let mut out = Vec::with_capacity(length + 8);
@@ -548,12 +552,12 @@ pub fn bytes(seed: u64, length: usize) -> Vec<u8> {
     out
 }
 
-/// The output of `seq LAST`.
+/// Returns the output of `seq LAST`.
 pub fn numbers(last: u32) -> Vec<u8> {
     (1..=last).flat_map(|number| format!("{number}\n").into_bytes()).collect()
 }
 
-/// The root of the repository.
+/// Returns the root directory of the repository.
 pub fn repository() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap()
 }

@@ -1,5 +1,5 @@
-//! A cluster whose metadata nodes live in network namespaces of their own, so that they can be cut off from
-//! each other as switches and cables do it. Takes root and `ip` (iproute2).
+//! A cluster whose metadata nodes each run in their own network namespace, so that tests can partition them
+//! at the network level. Requires root and `ip` (iproute2).
 //!
 //! Data nodes and clients stay in this namespace.
 
@@ -14,31 +14,31 @@ use tempfile::TempDir;
 use crate::bridge::Bridge;
 use crate::{binary, role_of, wait_until, wmall};
 
-/// Metadata nodes.
+/// Number of metadata nodes.
 pub const MEMBERS: usize = 3;
 const DATA: usize = 3;
 
-/// The cluster; what it made of the network goes with it.
+/// The cluster. Its processes and network are removed on drop.
 pub struct Namespaces {
     folder: TempDir,
     bridge: Bridge,
     nodes: Vec<(String, Option<Child>)>,
-    /// The highest Raft id that was ever used.
+    /// The highest Raft ID used so far.
     last_id: u64,
 }
 
-/// The fault of a leader.
+/// How a metadata node, usually the leader, is partitioned.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Cut {
-    /// It is cut off from all others.
+    /// Cut off from all other nodes and clients.
     Alone,
-    /// The other metadata nodes don't, while clients and data nodes do: it may not know yet that it leads
-    /// nobody.
+    /// Cut off from the other metadata nodes only. Clients and data nodes still reach it, and it may still
+    /// believe that it is the leader.
     FromMembers,
 }
 
 impl Namespaces {
-    /// Makes network and cluster, starts all nodes, and a pool of three copies.
+    /// Creates the network and the cluster, starts all nodes, and creates a `3x` pool.
     pub fn up() -> Self {
         let (folder, bridge) = (tempfile::tempdir().unwrap(), Bridge::up(MEMBERS));
         let mut cluster = Self { folder, bridge, nodes: Vec::new(), last_id: MEMBERS as u64 };
@@ -86,7 +86,7 @@ impl Namespaces {
         self.root().join("nodes").join(name).join(format!("{}.toml", role_of(name))).display().to_string()
     }
 
-    /// The client's configuration.
+    /// Returns the path of the client configuration.
     pub fn config(&self) -> PathBuf {
         self.root().join("client.toml")
     }
@@ -104,7 +104,7 @@ impl Namespaces {
         serde_json::from_slice(&output.stdout).ok()
     }
 
-    /// The metadata node that leads.
+    /// Waits for a metadata leader and returns its name.
     pub fn leader(&self) -> String {
         let mut leader = None;
         wait_until("somebody leads", Duration::from_secs(30), || {
@@ -139,7 +139,7 @@ impl Namespaces {
         kill_process(pid, signal).unwrap();
     }
 
-    /// Ends a node at once.
+    /// Kills a node with SIGKILL.
     pub fn kill(&mut self, name: &str) {
         let (_, child) = self.nodes.iter_mut().find(|(n, _)| n == name).unwrap();
         let mut child = child.take().unwrap();
@@ -147,19 +147,19 @@ impl Namespaces {
         child.wait().unwrap();
     }
 
-    /// Whether a node's process runs.
+    /// Returns whether a node's process is running.
     pub fn runs(&mut self, name: &str) -> bool {
         let (_, child) = self.nodes.iter_mut().find(|(n, _)| n == name).unwrap();
         child.as_mut().is_some_and(|child| child.try_wait().unwrap().is_none())
     }
 
-    /// Where a node's log is.
+    /// Returns the path of a node's log.
     pub fn log(&self, name: &str) -> PathBuf {
         self.folder.path().join(format!("{name}.log"))
     }
 
-    /// Takes a metadata node in that does not run: the others let go of what it was, and it comes with an
-    /// empty folder, under an id that no member ever had.
+    /// Replaces a stopped metadata node: removes its old membership, then adds it again with an empty data
+    /// directory and a new Raft ID.
     pub fn take_in(&mut self, name: &str) {
         let path = self.config_of(name);
         let mut config: toml::Table = std::fs::read_to_string(&path).unwrap().parse().unwrap();
@@ -171,7 +171,7 @@ impl Namespaces {
         let id = self.last_id.to_string();
         own.insert("id".into(), (self.last_id as i64).into());
         config.insert("join".into(), true.into());
-        // It may have led.
+        // Wait for an election, in case this node was the leader.
         self.leader();
         self.command(&["meta", "member", "rm", &old.to_string()]);
         std::fs::remove_dir_all(std::path::Path::new(&path).with_file_name("data")).unwrap();
@@ -182,7 +182,7 @@ impl Namespaces {
         self.command(&["meta", "member", "add", &format!("{name}={address}"), "--id", &id]);
     }
 
-    /// Cuts a metadata node off.
+    /// Partitions a metadata node.
     pub fn cut(&self, name: &str, cut: Cut) {
         let own = member(name).unwrap();
         match cut {
@@ -196,12 +196,12 @@ impl Namespaces {
         }
     }
 
-    /// Mends every cut.
+    /// Heals all partitions.
     pub fn heal(&self) {
         self.bridge.heal();
     }
 
-    /// Where the logs are.
+    /// Returns the directory that contains the logs.
     pub fn folder(&self) -> &Path {
         self.folder.path()
     }
@@ -218,7 +218,7 @@ impl Drop for Namespaces {
     }
 }
 
-/// The number of a metadata node.
+/// Returns N for a node named `metadata-N`.
 fn member(name: &str) -> Option<usize> {
     name.strip_prefix("metadata-")?.parse().ok()
 }

@@ -1,4 +1,4 @@
-//! File systems that lose power, and that run out of room beneath: ext4 on a loop device. Needs root.
+//! Simulates power loss and exhausted backing storage, using ext4 on a loop device. Requires root.
 
 use std::fs::File;
 use std::path::{Path, PathBuf};
@@ -9,7 +9,7 @@ use tempfile::TempDir;
 
 use crate::wait_until;
 
-/// Whether this process may mount. Where it may not, the tests that need it say so and do nothing.
+/// Returns whether this process runs as root. If not, prints a notice and the calling test skips itself.
 pub fn is_root() -> bool {
     let root = rustix::process::geteuid().is_root();
     if !root {
@@ -25,20 +25,21 @@ fn run(program: &str, args: &[&str]) {
     assert!(output.status.success(), "{program} {args:?}: {}", String::from_utf8_lossy(&output.stderr));
 }
 
-/// An ext4 of its own, unmounted when dropped.
+/// A private ext4 file system, unmounted on drop.
 pub struct LoopDisk {
     folder: TempDir,
-    /// The file system under its image, if that is not the disk of this machine.
+    /// Whether the image is on a size-limited tmpfs instead of this machine's disk.
     small: bool,
 }
 
 impl LoopDisk {
-    /// With so many MiB of room.
+    /// Creates a file system of `mib` MiB.
     pub fn new(mib: u64) -> Self {
         Self::make(mib, None, "extent")
     }
 
-    /// With so many MiB of room, of which only a part is really there: writing back more than that fails.
+    /// Creates a thin-provisioned file system of `mib` MiB, backed by only `really` MiB. Writeback beyond
+    /// that fails.
     pub fn on_thin_ice(mib: u64, really: u64) -> Self {
         Self::make(mib, Some(really), "extent")
     }
@@ -58,7 +59,7 @@ impl LoopDisk {
             run("mount", &["-t", "tmpfs", "-o", &size, "tmpfs", &disk.below()]);
         }
         File::create(disk.image()).unwrap().set_len(mib << 20).unwrap();
-        // Without lazy initialisation nothing is written behind our back.
+        // Disable lazy initialisation, so that the kernel writes nothing in the background.
         run(
             "mkfs.ext4",
             &["-q", "-O", features, "-E", "lazy_itable_init=0,lazy_journal_init=0,nodiscard", &disk.image()],
@@ -75,7 +76,7 @@ impl LoopDisk {
         format!("{}/image", self.below())
     }
 
-    /// Where it is mounted.
+    /// Returns the mount point.
     pub fn path(&self) -> PathBuf {
         self.folder.path().join("mnt")
     }
@@ -84,25 +85,26 @@ impl LoopDisk {
         run("mount", &["-o", "loop", &self.image(), &self.path().display().to_string()]);
     }
 
-    /// From now on nothing reaches the image, and every write fails.
+    /// Cuts the power: nothing more reaches the image, and every write fails.
     pub fn cut(&self) {
         go_down(&self.path());
     }
 
-    /// The power is back: what the image has is what there is. Panics if a file of it stays open.
+    /// Restores the power by remounting, so that only data that reached the image survives. Panics if a file
+    /// on the file system stays open.
     ///
-    /// No process may have copied the mount. One that `ip netns exec` starts meanwhile (`netns.rs`) keeps the
-    /// file system that went down alive, and that one would be mounted again.
+    /// No process may hold a copy of the mount. A process started meanwhile by `ip netns exec` (`netns.rs`)
+    /// keeps the shut-down file system alive, and that instance would be mounted again.
     pub fn restore(&self) {
-        // A file that this process has closed can still be open: the child of a test on another thread has
-        // copies of all descriptors until its `exec`.
+        // Retry, because a closed file can still be open in a child forked by a test on another thread, which
+        // holds copies of all descriptors until its `exec`.
         wait_until("the file system is unmounted", Duration::from_secs(20), || {
             Command::new("umount").arg(self.path()).status().unwrap().success()
         });
         self.mount();
     }
 
-    /// Gives the thin ice so many MiB.
+    /// Resizes the backing storage of a thin-provisioned file system to `mib` MiB.
     pub fn thicken(&self, mib: u64) {
         run("mount", &["-o", &format!("remount,size={mib}m"), &self.below()]);
     }
@@ -118,8 +120,8 @@ impl Drop for LoopDisk {
     }
 }
 
-/// `FS_IOC_SHUTDOWN` without a flush of the file system's own log: what a power cut leaves.
-#[allow(unsafe_code)] // One ioctl that reads one number and touches no memory of ours.
+/// Issues `FS_IOC_SHUTDOWN` without flushing the file system's journal, which mimics a power cut.
+#[allow(unsafe_code)] // A single ioctl that reads one number and writes none of our memory.
 fn go_down(path: &Path) {
     const OPCODE: rustix::ioctl::Opcode = rustix::ioctl::opcode::read::<u32>(b'X', 125);
     const NO_LOG_FLUSH: u32 = 2;

@@ -1,11 +1,11 @@
-//! The processes of a devnet, as `wmall devnet status` has them.
+//! Access to a devnet's processes, as listed by `wmall devnet status`.
 
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
 use crate::{Cluster, wmall};
 
-/// Memory of a process that `devnet status` has, in KiB.
+/// Returns the resident memory, in KiB, of a node listed by `devnet status`.
 pub fn resident_kib(node: &Value) -> u64 {
     let status = std::fs::read_to_string(format!("/proc/{}/status", node["pid"])).unwrap();
     let line = status.lines().find(|l| l.starts_with("VmRSS:")).unwrap();
@@ -13,28 +13,28 @@ pub fn resident_kib(node: &Value) -> u64 {
 }
 
 impl Cluster {
-    /// All nodes with their roles, addresses and processes, metadata nodes first.
+    /// Returns all nodes with their roles, addresses and PIDs, metadata nodes first.
     pub fn processes(&self) -> Vec<Value> {
         let output = wmall(&["-o", "json", "devnet", "status", "--dir", &self.net()]);
         serde_json::from_slice(&output.stdout).unwrap()
     }
 
-    /// One of them.
+    /// Returns one node's entry from `processes`.
     pub fn process(&self, node: &str) -> Value {
         self.processes().into_iter().find(|n| n["name"] == node).unwrap()
     }
 
-    /// Names of the nodes, metadata nodes first.
+    /// Returns the names of all nodes, metadata nodes first.
     pub fn nodes(&self) -> Vec<String> {
         self.processes().iter().map(|n| n["name"].as_str().unwrap().to_string()).collect()
     }
 
-    /// Where a node listens.
+    /// Returns a node's listen address.
     pub fn address(&self, node: &str) -> String {
         self.process(node)["address"].as_str().unwrap().to_string()
     }
 
-    /// The operations endpoint of a node.
+    /// Returns the address of a node's operations endpoint.
     pub fn ops(&self, node: &str) -> String {
         self.process(node)["ops"].as_str().unwrap().to_string()
     }

@@ -1,4 +1,4 @@
-//! Prometheus and Alertmanager from Debian's packages, as operators have them watch a cluster.
+//! Runs Prometheus and Alertmanager from Debian's packages to monitor a test cluster, as an operator would.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -11,12 +11,12 @@ use crate::{Cluster, http_get, wait_until};
 
 const LONG: Duration = Duration::from_secs(90);
 
-/// The folder of the rules.
+/// Returns the directory of the alerting rules.
 pub fn rules() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../deploy/prometheus")
 }
 
-/// A Prometheus that watches a cluster, and an Alertmanager that hears of it, until the end of the test.
+/// A Prometheus that scrapes a cluster, and the Alertmanager that it notifies. Both are killed on drop.
 pub struct Prometheus {
     processes: [Child; 2],
     address: String,
@@ -33,7 +33,8 @@ impl Drop for Prometheus {
 }
 
 impl Prometheus {
-    /// Alerts fire at once: how long each waits is tested with made-up series.
+    /// Starts both with the `for:` delays removed, so that alerts fire immediately. The delays are tested
+    /// separately, with synthetic series.
     pub fn run(cluster: &Cluster) -> Self {
         let folder = cluster.folder().join("scraped");
         std::fs::create_dir(&folder).unwrap();
@@ -74,13 +75,13 @@ impl Prometheus {
         prometheus
     }
 
-    /// An answer of its interface; null if there is none.
+    /// Calls the Prometheus HTTP API and returns the response's `data`, or null on failure.
     pub fn get(&self, path: &str) -> Value {
         let body = http_get(&self.address, path).unwrap_or_default();
         serde_json::from_str::<Value>(&body).unwrap_or_default()["data"].clone()
     }
 
-    /// The only value of an expression; none if it has no series.
+    /// Evaluates an expression that yields at most one series, and returns its value.
     pub fn value(&self, expression: &str) -> Option<f64> {
         let encoded: String = expression.bytes().map(|byte| format!("%{byte:02x}")).collect();
         let found = self.get(&format!("/api/v1/query?query={encoded}"))["result"].clone();
@@ -89,7 +90,7 @@ impl Prometheus {
         found.first()?["value"][1].as_str()?.parse().ok()
     }
 
-    /// The series of an expression over the last so many seconds, or now if that is 0.
+    /// Returns the series of an expression over the last `seconds` seconds, or at this instant if that is 0.
     pub fn series(&self, expression: &str, seconds: u64) -> Vec<Value> {
         let encoded: String = expression.bytes().map(|byte| format!("%{byte:02x}")).collect();
         let now = wmall_runtime::clock::now_ms() as f64 / 1e3;
@@ -98,13 +99,14 @@ impl Prometheus {
         found["result"].as_array().unwrap_or_else(|| panic!("Prometheus rejects {expression}")).clone()
     }
 
-    /// The alerts that fire, and the codes of those that go by the findings of health.
+    /// Returns the names of the firing alerts, and the `code` labels of those based on health findings.
     pub fn firing(&self) -> BTreeSet<String> {
         let alerts = self.get("/api/v1/alerts")["alerts"].clone();
         names_of(alerts.as_array().into_iter().flatten().filter(|alert| alert["state"] == "firing"))
     }
 
-    /// The alerts that the Alertmanager would tell people, by name or code.
+    /// Returns the names and codes of the alerts that Alertmanager would send: active, not inhibited or
+    /// silenced.
     pub fn told(&self) -> BTreeSet<String> {
         let path = "/api/v2/alerts?active=true&inhibited=false&silenced=false";
         let body = http_get(&self.alerts, path).unwrap_or_default();
@@ -112,7 +114,7 @@ impl Prometheus {
         names_of(alerts.as_array().into_iter().flatten())
     }
 
-    /// Waits until people are told of this, or of nothing such any more.
+    /// Waits until Alertmanager would send the alert `name` or, if `is_told` is false, no longer would.
     pub fn wait_told(&self, name: &str, is_told: bool) {
         wait_until(&format!("{name} is told: {is_told}"), LONG, || self.told().contains(name) == is_told);
     }

@@ -1,22 +1,22 @@
-//! One who looks at the dashboard, as a browser does.
+//! A dashboard client that behaves like a browser.
 
 use std::time::Duration;
 
 use crate::http_ask;
 
-/// How long a page may take.
+/// Time limit for loading a page.
 const LIMIT: Duration = Duration::from_secs(60);
 
-/// A reader with a cookie, or none.
+/// A dashboard visitor, signed in or anonymous.
 pub struct Reader {
-    /// Where the dashboard is.
+    /// Address of the dashboard.
     pub address: String,
-    /// The cookie of one who has signed in, as `name=value`.
+    /// Session cookie as `name=value`; empty if not signed in.
     pub cookie: String,
 }
 
 impl Reader {
-    /// One who has signed in with a link.
+    /// Signs in with a link from `wmall dashboard`.
     pub fn sign_in(link: &str) -> Self {
         let (address, path) = link.strip_prefix("http://").unwrap().split_once('/').unwrap();
         let stranger = Self { address: address.into(), cookie: String::new() };
@@ -28,14 +28,14 @@ impl Reader {
         Self { cookie, ..stranger }
     }
 
-    /// The status, and all of the answer.
+    /// Requests `path` and returns the HTTP status and the raw response.
     pub fn get(&self, path: &str) -> (u16, String) {
         let cookie = format!("Cookie: {}\r\n", self.cookie);
         let text = http_ask(&self.address, path, &cookie, LIMIT).unwrap();
         (text.split(' ').nth(1).unwrap().parse().unwrap(), text)
     }
 
-    /// A page that is there.
+    /// Requests `path`, asserts status 200, and returns the raw response.
     pub fn page(&self, path: &str) -> String {
         let (status, text) = self.get(path);
         assert_eq!(status, 200, "{path}: {text}");

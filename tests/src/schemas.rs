@@ -1,11 +1,11 @@
-//! Answers of commands are held against docs/schemas.json, in every test that reads them.
+//! Validates the JSON output of commands against docs/schemas.json, in every test that reads it.
 
 use std::sync::LazyLock;
 
 use boon::{Compiler, SchemaIndex, Schemas};
 use serde_json::{Value, json};
 
-/// Where the compiler finds the document; nothing is read from there.
+/// Resource name of the document in the schema compiler. No file is read under this name.
 const NAME: &str = "schemas.json";
 
 struct Document {
@@ -24,7 +24,7 @@ static DOCUMENT: LazyLock<Document> = LazyLock::new(|| {
     Document { commands, schemas, index }
 });
 
-/// Refuses an answer that is not as the document says.
+/// Panics if a command's JSON output does not match its schema.
 pub fn check(args: &[&str], answer: &Value) {
     let line = args.join(" ");
     let is_in = |command: &&String| format!(" {line} ").contains(&format!(" {command} "));

@@ -1,35 +1,35 @@
-//! Reads the disk of a data node by the letter of `docs/formats.md`, and by none of the product's code: what
-//! is really there, to hold words about it against, and to let rot.
+//! Reads a data node's disk as `docs/formats.md` specifies, without using the product's code. Tests use it to
+//! check reported figures against what is really on disk, and to corrupt pieces.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-/// The record kinds that matter here.
+/// The record kinds that this reader handles.
 const PIECE: u8 = 1;
 const COPY: u8 = 4;
 const TOMBSTONE: u8 = 3;
-/// Bytes of a segment's header, and of a record's in front of its meta.
+/// Size in bytes of a segment header, and of the record header that precedes a record's metadata.
 const SEGMENT_HEADER: usize = 64;
 const RECORD_HEADER: usize = 32;
 
-/// A pool and a chunk.
+/// A pool ID and a chunk ID.
 pub type Key = (u16, [u8; 32]);
 
-/// A piece that a disk holds.
+/// A piece stored on a disk.
 #[derive(Debug, Clone)]
 pub struct Piece {
-    /// Its slot.
+    /// Slot of the piece in its replica set.
     pub slot: u8,
-    /// Bytes of it.
+    /// Length of the piece in bytes.
     pub length: u64,
-    /// The file that it is in.
+    /// Segment file that contains the piece.
     pub file: PathBuf,
-    /// Where its bytes begin there.
+    /// Offset of the piece's data in that file.
     pub at: usize,
 }
 
 impl Piece {
-    /// A byte in its middle rots.
+    /// Corrupts the piece by flipping a bit in its middle byte.
     pub fn rot(&self) {
         let mut content = std::fs::read(&self.file).unwrap();
         content[self.at + self.length as usize / 2] ^= 0x10;
@@ -37,7 +37,8 @@ impl Piece {
     }
 }
 
-/// The pieces on a disk, by pool and chunk: of several records the last one that no tombstone ends.
+/// Returns the live pieces on a disk: for each pool and chunk, the latest record, unless a tombstone covers
+/// it.
 pub fn pieces(disk: &Path) -> BTreeMap<Key, Piece> {
     let mut files: Vec<PathBuf> = std::fs::read_dir(disk.join("segments"))
         .unwrap()
@@ -85,7 +86,7 @@ pub fn pieces(disk: &Path) -> BTreeMap<Key, Piece> {
     held.map(|(key, (_, piece))| (key, piece)).collect()
 }
 
-/// Kind and lengths of the record that begins here, if one does.
+/// Returns the kind, metadata length and payload length of the record at offset `at`, if one starts there.
 fn record(content: &[u8], at: usize, segment: u64) -> Option<(u8, usize, usize)> {
     let head = content.get(at..at + RECORD_HEADER)?;
     let word = |i: usize| u32::from_le_bytes(head[i..i + 4].try_into().unwrap());

@@ -1,5 +1,5 @@
-//! Lists what a binary offers to programs, one line per command, flag, variable, JSON field, setting, RPC method
-//! and metric.
+//! Lists a binary's machine-facing interface, one line per command, flag, variable, JSON field, setting, RPC
+//! method and metric.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -96,7 +96,7 @@ fn add_rpc(cluster: &Cluster, lines: &mut Lines) {
     }
 }
 
-/// Lists what the binary under test offers. The cluster must run that binary.
+/// Lists the interface of the binary under test. The cluster must run that binary.
 pub fn surface(cluster: &Cluster) -> Lines {
     let mut lines = Lines::new();
     add_command(&[], &Lines::new(), &mut lines);

@@ -1,6 +1,9 @@
-//! A data node that lies: `byzantine_node CONFIG FAULT…`, where a fault is `wrong-bytes`, `false-receipts`,
-//! `withhold`, `full` or `slow`. Or a validator: `byzantine_node CONFIG lies`, which forges its first answer
-//! of each kind, and `byzantine_node CONFIG abort-at POINT`, which ends at a fault point.
+//! Runs a node with injected faults.
+//!
+//! - Data node: `byzantine_node CONFIG FAULT…`, where a fault is `wrong-bytes`, `false-receipts`, `withhold`,
+//!   `full` or `slow`.
+//! - Validator: `byzantine_node CONFIG lies` forges its first response of each kind, and
+//!   `byzantine_node CONFIG abort-at POINT` aborts at a fault injection point.
 
 use std::path::Path;
 

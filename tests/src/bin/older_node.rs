@@ -1,5 +1,5 @@
-//! A node that passes for one of an earlier release: `older_node ROLE CONFIG`, with `metadata-node`,
-//! `data-node` or `validator`. It knows the first feature level alone, and ends with the reason on stderr.
+//! Runs a node that poses as an earlier release: `older_node ROLE CONFIG`, where the role is `metadata-node`,
+//! `data-node` or `validator`. It supports only feature level 1, and prints any fatal error to stderr.
 
 use std::path::Path;
 
