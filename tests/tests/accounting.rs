@@ -1,4 +1,4 @@
-//! Status, metrics and events, held against a count of what is on the disks.
+//! Checks status, metrics and events against an independent count of the pieces on disk.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -10,13 +10,13 @@ use wmall_tests::{Cluster, wait_until};
 
 const LONG: Duration = Duration::from_secs(90);
 const DATA: [&str; 7] = ["data-1", "data-2", "data-3", "data-4", "data-5", "data-6", "data-7"];
-/// Its pool is the second one; the first is that of three copies.
+/// Put options for the erasure-coded pool (ID 2) and for the replicated pool (ID 1).
 const SHARDS: &[&str] = &["--chunk-size", "64K", "--scheme", "rs:4+2"];
 const COPIES: &[&str] = &["--chunk-size", "64K", "--pool", "3x"];
 
 type Counted = BTreeMap<&'static str, (BTreeSet<Key>, u64)>;
 
-/// Keys of the pieces on each node, and their bytes.
+/// Returns, for each node, the keys of its pieces and their total bytes.
 fn count(cluster: &Cluster, nodes: &[&'static str]) -> Counted {
     let of = |node: &&'static str| {
         let pieces = segments::pieces(&cluster.disk(node));
@@ -26,7 +26,7 @@ fn count(cluster: &Cluster, nodes: &[&'static str]) -> Counted {
     nodes.iter().map(of).collect()
 }
 
-/// Chunks by grade, as that follows from how many nodes have a piece.
+/// Counts chunks by redundancy grade, derived from how many nodes hold a piece of each.
 fn grades(counted: &Counted) -> BTreeMap<&'static str, u64> {
     let mut pieces: BTreeMap<&Key, usize> = BTreeMap::new();
     counted.values().flat_map(|(keys, _)| keys).for_each(|key| *pieces.entry(key).or_default() += 1);
@@ -44,7 +44,7 @@ fn grades(counted: &Counted) -> BTreeMap<&'static str, u64> {
     grades
 }
 
-/// Waits until status and metrics say of these nodes what is on their disks, whatever that is by then.
+/// Waits until status and metrics match what is on these nodes' disks, recounting on each poll.
 fn agree(cluster: &Cluster, nodes: &[&'static str]) {
     wait_until("status and metrics agree with the disks", LONG, || {
         let (counted, status) = (count(cluster, nodes), cluster.json(&["status"]));
@@ -63,7 +63,7 @@ fn agree(cluster: &Cluster, nodes: &[&'static str]) {
     });
 }
 
-/// Lines of the event log of one kind.
+/// Returns the events of one kind from the event log.
 fn events(cluster: &Cluster, kind: &str) -> Vec<Value> {
     let all = cluster.json(&["events", "--limit", "10000"]);
     all.as_array().unwrap().iter().map(|e| e["what"].clone()).filter(|what| what["kind"] == kind).collect()
@@ -95,7 +95,7 @@ fn status_metrics_and_events_agree_with_a_count_of_what_is_on_the_disks() {
     let cluster = Cluster::up_with(&[&options[..], &["--upload-grace", "15s"]].concat());
     let mut files = cluster.put_files(1..7, 1 << 20, COPIES);
     files.extend(cluster.put_files(11..15, 1 << 20, SHARDS));
-    // Some of it goes again.
+    // Remove some of the files.
     for removed in [0, 1, 6] {
         cluster.run(&["rm", &files[removed].0, "--purge"]);
     }
@@ -103,7 +103,7 @@ fn status_metrics_and_events_agree_with_a_count_of_what_is_on_the_disks() {
     cluster.wait_status("everything is at rest", LONG, rest);
     agree(&cluster, &DATA);
     let others: Vec<&str> = DATA.into_iter().filter(|node| *node != "data-3").collect();
-    // One node is off, and nobody does anything about it yet: what it has is what is missed.
+    // Stop one node under maintenance, so that no repair starts: exactly its pieces are reported missing.
     cluster.run(&["node", "maintenance", "data-3", "--for", "10min"]);
     cluster.devnet("stop", "data-3", &[]);
     cluster.wait_status("it is missed", LONG, |s| chunks(s, &["warning"]) > 0);
@@ -112,7 +112,7 @@ fn status_metrics_and_events_agree_with_a_count_of_what_is_on_the_disks() {
     cluster.run(&["node", "maintenance", "data-3", "--end"]);
     cluster.wait_status("it is replaced", LONG, |s| slots(s, "data-3") == 0 && rest(s));
     agree(&cluster, &others);
-    // Its slots went, each once; and all that moved has arrived.
+    // Each of its slots moved exactly once, and every move completed.
     wait_until("the events tell of it", LONG, || {
         let moved = events(&cluster, "slots_move");
         let lost: Vec<Value> = moved.iter().filter(|e| e["reason"] == "lost").cloned().collect();
@@ -122,7 +122,7 @@ fn status_metrics_and_events_agree_with_a_count_of_what_is_on_the_disks() {
     let status = cluster.json(&["status"]);
     let told: Vec<&Value> = down.iter().map(|e| &e["disk"]).collect();
     assert_eq!(told, [&disk(&status, "data-3", "disk-1")["id"]]);
-    // It comes back, gets its share of some 330, and drops what is others' now.
+    // The node returns, receives its share of about 330 slots, and drops pieces that now belong elsewhere.
     cluster.devnet("start", "data-3", &[]);
     cluster.wait_status("it is used again", LONG, |s| slots(s, "data-3") > 200 && rest(s));
     agree(&cluster, &DATA);

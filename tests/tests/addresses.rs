@@ -1,5 +1,5 @@
-//! Addresses as operators have them: names that lead elsewhere by now, a whole network renumbered while it
-//! was off, a leader at an address that no client's file has.
+//! Tests address changes: host names that resolve to new addresses, a network renumbered while the cluster
+//! was down, and a leader at an address that no client configuration lists.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -14,19 +14,19 @@ use wmall_tests::{Cluster, binary, bytes, role_of, wait_until, wmall};
 const LONG: Duration = Duration::from_secs(60);
 const MEMBERS: [&str; 3] = ["metadata-1", "metadata-2", "metadata-3"];
 const DATA: [&str; 3] = ["data-1", "data-2", "data-3"];
-/// Runs a program that finds this file in the place of `/etc/hosts`.
+/// Shell script that runs a program with the file `$0` mounted over `/etc/hosts`.
 const WITH_HOSTS: &str = "mount --bind \"$0\" /etc/hosts && exec \"$@\"";
 const PORT: u16 = 7400;
 
-/// A node on a machine of its own.
+/// A node on its own simulated machine.
 struct Node {
     machine: usize,
-    /// Its place in the network. Its name leads to IPv6 if that is even, else to IPv4.
+    /// Host number. The node's name resolves to IPv6 if this is even, and to IPv4 otherwise.
     host: usize,
     process: Option<Child>,
 }
 
-/// A cluster of which every file names hosts, and none an IP address.
+/// A cluster whose configuration files use only host names, never IP addresses.
 struct Named {
     folder: TempDir,
     bridge: Bridge,
@@ -57,7 +57,7 @@ impl Named {
         this
     }
 
-    /// Has a data node join by a token, which names hosts as well.
+    /// Adds a data node with a join token, which also contains host names.
     fn join(&mut self, name: &'static str) {
         let made = self.command(&["node", "token", "create", "--role", "data"]);
         let home = self.net().join("nodes").join(name).display().to_string();
@@ -78,18 +78,18 @@ impl Named {
         self.net().join("nodes").join(name).join(format!("{}.toml", role_of(name))).display().to_string()
     }
 
-    /// The addresses of names, with more lines before them.
+    /// Writes the hosts file: the lines in `first`, then each node's current address.
     fn write_hosts(&self, first: &str) {
         let ip =
             |host: usize| if host.is_multiple_of(2) { self.bridge.v6(host) } else { self.bridge.v4(host) };
         let line = |(name, node): (&&str, &Node)| format!("{} {name}.wmall.test\n", ip(node.host));
         let lines: String = self.nodes.iter().map(line).collect();
-        // In place: it is mounted in every process.
+        // Overwrite in place, because the file is bind-mounted in every process.
         std::fs::write(self.folder.path().join("hosts"), format!("127.0.0.1 localhost\n{first}{lines}"))
             .unwrap();
     }
 
-    /// A process on a machine, or on this one.
+    /// Builds a `wmall` command that uses the test's hosts file, on a simulated machine or on this one.
     fn process(&self, machine: Option<usize>, args: &[&str]) -> Command {
         let mut command =
             machine.map_or_else(|| Command::new("unshare"), |on| self.bridge.command(on, "unshare"));
@@ -131,7 +131,7 @@ impl Named {
         child.wait().unwrap();
     }
 
-    /// Gives the machine of a node other addresses.
+    /// Assigns new addresses to a node's machine.
     fn renumber(&mut self, name: &str, host: usize) {
         let node = self.nodes.get_mut(name).unwrap();
         node.host = host;
@@ -148,7 +148,7 @@ impl Named {
         found.unwrap()
     }
 
-    /// Kills whoever leads until this member does.
+    /// Kills and restarts each leader until `name` is elected.
     fn have_lead(&mut self, name: &str) {
         let deadline = Instant::now() + LONG * 2;
         while let Some(other) = Some(self.leader()).filter(|other| other != name) {
@@ -163,7 +163,7 @@ impl Named {
         self.wait_up();
     }
 
-    /// Has a member leave for good, and another one of its name come, with this id and at another address.
+    /// Replaces a member with a new one of the same name, with Raft ID `new` and a different address.
     fn replace_member(&mut self, name: &'static str, (old, new): (u64, u64), host: usize) {
         self.kill(name);
         self.command(&["meta", "member", "rm", &old.to_string()]);
@@ -175,7 +175,7 @@ impl Named {
         let members = config["members"].as_array_mut().unwrap();
         let own = members.iter_mut().find(|member| member["name"].as_str() == Some(name)).unwrap();
         own.as_table_mut().unwrap().insert("id".into(), (new as i64).into());
-        // At another port as well, so that the old files of others lead nowhere.
+        // Change the port too, so that the address in the other configuration files is dead.
         let elsewhere = format!("{name}.wmall.test:{}", PORT + 50);
         own["address"] = elsewhere.clone().into();
         config.remove("advertise");
@@ -195,7 +195,7 @@ impl Named {
         });
     }
 
-    /// Puts a file in every copy, and reads it again.
+    /// Puts a file with `--ack all` and reads it back.
     fn works(&self, seed: u64) {
         let (file, content) = (self.folder.path().join("in"), bytes(seed, 300_000));
         std::fs::write(&file, &content).unwrap();
@@ -217,7 +217,7 @@ impl Drop for Named {
     }
 }
 
-/// A node and its address, as commands take them.
+/// Returns `NAME=ADDRESS` for a node, as the CLI expects it.
 fn address(name: &str) -> String {
     format!("{name}={name}.wmall.test:{PORT}")
 }
@@ -232,7 +232,7 @@ fn leader(status: &Value) -> Option<String> {
 fn names_lead_to_nodes_wherever_they_are_by_now() {
     let mut cluster = Named::up();
     cluster.works(1);
-    // One of each kind moves to the other address family while it runs, and the member leads in the end.
+    // A running data node and a running member switch address family. Then that member becomes the leader.
     for (name, host) in [("data-2", 52), ("metadata-2", 41)] {
         cluster.renumber(name, host);
         cluster.wait_up();
@@ -240,11 +240,11 @@ fn names_lead_to_nodes_wherever_they_are_by_now() {
     }
     cluster.have_lead("metadata-2");
     cluster.works(3);
-    // Another member takes the place of one, elsewhere, and leads: clients find it by their old files.
+    // A replacement member at a new address becomes the leader. Clients find it despite stale configurations.
     cluster.replace_member("metadata-3", (3, 4), 43);
     cluster.have_lead("metadata-3");
     cluster.works(5);
-    // All of them at once, while everything is off.
+    // Renumber all nodes while the whole cluster is down.
     let all: Vec<&'static str> = MEMBERS.into_iter().chain(DATA).collect();
     all.iter().for_each(|name| cluster.kill(name));
     all.iter().enumerate().for_each(|(i, name)| cluster.renumber(name, 100 + i));
@@ -256,11 +256,11 @@ fn names_lead_to_nodes_wherever_they_are_by_now() {
         log.contains("is not what the metadata nodes have agreed on"),
         "its file has the old port: {log}"
     );
-    // Names that lead to a dead address as well, which is tried first.
+    // Each name also resolves to a dead address, which is tried first.
     let dead = |name: &&'static str| format!("{} {name}.wmall.test\n", cluster.bridge.v6(200));
     cluster.write_hosts(&all.iter().map(dead).collect::<String>());
     cluster.works(5);
-    // Names that lead nowhere.
+    // The names no longer resolve.
     std::fs::write(cluster.folder.path().join("hosts"), "127.0.0.1 localhost\n").unwrap();
     let (config, begun) = (cluster.net().join("client.toml").display().to_string(), Instant::now());
     let lost = cluster.run(&["--config", &config, "-q", "--timeout", "5s", "status"]);
@@ -269,7 +269,7 @@ fn names_lead_to_nodes_wherever_they_are_by_now() {
     assert!(told.contains("metadata-1.wmall.test") && begun.elapsed() < Duration::from_secs(20), "{told}");
 }
 
-/// Replaces addresses in every configuration of a devnet whose nodes are off.
+/// Rewrites the configuration files of these nodes, which must be stopped.
 fn rewrite(cluster: &Cluster, nodes: &[&str], change: impl Fn(String) -> String) {
     for node in nodes {
         let path = cluster.node_config(node);
@@ -283,8 +283,9 @@ fn address_of(cluster: &Cluster, member: &str) -> String {
     found["address"].as_str().unwrap().to_string()
 }
 
-/// IP addresses this time. The members have changed places, so what the log and the map know of each leads to
-/// another one, and the data nodes are nowhere that is known. The files are right.
+/// Uses IP addresses instead of names. The members swap addresses, so each address in the Raft log and the
+/// cluster map leads to the wrong member, and the data nodes move to unknown addresses. Only the
+/// configuration files are correct.
 #[test]
 #[ignore = "test-all: needs root"]
 fn a_network_that_was_renumbered_while_it_was_off_comes_up_by_its_files() {
@@ -311,11 +312,11 @@ fn a_network_that_was_renumbered_while_it_was_off_comes_up_by_its_files() {
     assert!(log.contains("another address than the members have agreed on"));
     files.iter().for_each(|(cid, content)| cluster.assert_content(cid, content));
     cluster.put(&cluster.write("in", &bytes(5, 300_000)), &["--ack", "all"]);
-    // A client's file with one member that is right is enough, whoever leads.
+    // One correct member address in the client configuration is enough, whichever member leads.
     let one = client.replace(&before[0], &after[0]);
     std::fs::write(cluster.config(), one).unwrap();
     files.iter().for_each(|(cid, content)| cluster.assert_content(cid, content));
-    // An operator moves a member by hand, to where it is as well.
+    // An operator manually sets a member's address to another name for the same host.
     let port = after[1].rsplit_once(':').unwrap().1;
     cluster.run(&["meta", "member", "set-address", &format!("metadata-2=localhost:{port}")]);
     assert_eq!(address_of(&cluster, "metadata-2"), format!("localhost:{port}"));

@@ -1,6 +1,5 @@
-//! A chain whose blocks and states are archived in its own cluster: everything in it, found by name, proven
-//! offline, also what the validators have let go of; and a store that is away, or loses a node, while the
-//! chain goes on.
+//! Tests a chain that archives its blocks and snapshots in its own cluster. Every block, including pruned
+//! ones, can be found by name and verified offline, and the chain survives storage outages and node failures.
 
 #[path = "archive/incidents.rs"]
 mod incidents;
@@ -25,16 +24,16 @@ use wmall_tests::chain::ChainUsers;
 use wmall_tests::{Cluster, wait_until};
 
 const LONG: Duration = Duration::from_secs(120);
-/// Blocks of a segment.
+/// Blocks per segment.
 const SEGMENT: u64 = 30;
-/// Blocks from one snapshot of the state to the next.
+/// Blocks between state snapshots.
 const SNAPSHOT: u64 = 60;
-/// How long the store is away.
+/// Duration of the storage outage.
 const OUTAGE: Duration = Duration::from_secs(65);
-/// Random transactions that are proven offline.
+/// Number of random transactions to verify offline.
 const PROOFS: usize = 100;
 
-/// Three copies of everything, one metadata node more than is needed.
+/// Starts a cluster with three replicas and three metadata nodes, so that any one node may fail.
 fn up(bound: &str, snapshot: u64) -> Cluster {
     let (segment, snapshot) = (SEGMENT.to_string(), snapshot.to_string());
     let chain = ["--validators", "4", "--segment-blocks", &segment, "--archive-bound", bound];
@@ -50,7 +49,7 @@ fn height(cluster: &Cluster, which: &str) -> u64 {
     status(cluster)[which].as_u64().unwrap_or(0)
 }
 
-/// Sends records until the chain has so many blocks. Returns the last transaction's id and block.
+/// Submits records until the chain reaches height `blocks`. Returns the last transaction's ID and height.
 fn grow_to(cluster: &Cluster, blocks: u64) -> (String, u64) {
     let key = cluster.folder().join("accounts/operator.key").display().to_string();
     let file = cluster.write("record", &[7; 1000]);
@@ -63,14 +62,14 @@ fn grow_to(cluster: &Cluster, blocks: u64) -> (String, u64) {
     }
 }
 
-/// The files of the archive under this prefix.
+/// Lists the archive files of one kind in a bucket.
 fn files(cluster: &Cluster, bucket: &str, kind: Kind) -> Vec<ArchiveName> {
     let listed = cluster.json(&["ls", &format!("{bucket}/{}", kind.prefix())]);
     let names = listed.as_array().unwrap_or_else(|| panic!("{listed}")).iter();
     names.map(|entry| entry["name"].as_str().unwrap().parse().unwrap()).collect()
 }
 
-/// The validator whose turn it is to write the next file.
+/// Returns the validator whose turn it is to write the next archive file.
 fn next_writer(cluster: &Cluster) -> String {
     let (now, interval) = (status(cluster), wmall_ledger::Parameters::default().checkpoint_interval);
     let first = Sequence(now["persisted_height"].as_u64().unwrap() + 1);
@@ -78,7 +77,7 @@ fn next_writer(cluster: &Cluster) -> String {
     now["validators"].as_array().unwrap().iter().find(is_next).unwrap()["name"].as_str().unwrap().into()
 }
 
-/// The validator that proposes blocks, and its view.
+/// Returns the primary's name and the current view.
 fn primary(cluster: &Cluster) -> (String, u64) {
     let now = status(cluster);
     let view = now["view"].as_u64().unwrap();
@@ -86,7 +85,7 @@ fn primary(cluster: &Cluster) -> (String, u64) {
     (now["validators"].as_array().unwrap().iter().find(is_it).unwrap()["name"].as_str().unwrap().into(), view)
 }
 
-/// Waits until a validator has so many blocks.
+/// Waits until a validator's status satisfies `holds`.
 fn wait_for(cluster: &Cluster, validator: &str, holds: impl Fn(&Value) -> bool) {
     wait_until(validator, LONG, || {
         let all = status(cluster)["validators"].clone();
@@ -94,7 +93,7 @@ fn wait_for(cluster: &Cluster, validator: &str, holds: impl Fn(&Value) -> bool) 
     });
 }
 
-/// How often a validator has said something.
+/// Counts the occurrences of `what` in a validator's log.
 fn said(cluster: &Cluster, validator: &str, what: &str) -> usize {
     let log = cluster.folder().join(format!("logs/{validator}.log"));
     std::fs::read_to_string(log).unwrap().matches(what).count()
@@ -108,8 +107,7 @@ fn every_block_is_in_the_store_once_and_proves_itself() {
     let id = genesis.id();
     let [long, short] =
         [wmall_archive::long_bucket(&id), wmall_archive::short_bucket(&id)].map(Result::unwrap);
-    // The validator that is to write the next segment may be gone, and a data node, and the leader of the
-    // metadata nodes: the others go on.
+    // Archiving continues after killing the next segment's writer, a data node and the metadata leader.
     let (old, old_at) = grow_to(&cluster, SEGMENT);
     let (leader, writer) = (cluster.leader(), next_writer(&cluster));
     for node in [&writer, "data-1", &leader] {
@@ -119,7 +117,8 @@ fn every_block_is_in_the_store_once_and_proves_itself() {
     wait_until("two segments are archived", LONG, || {
         files(&cluster, long.as_str(), Kind::Segment).len() >= 2
     });
-    // Junk under names that fit: blocks that never were, and a file that ends where the second segment does.
+    // Plant invalid files under valid names: one with a made-up range, and one that ends where the second
+    // segment does.
     let junk = cluster.write("junk", &[9; 5000]);
     let junk_file = cluster.put(&junk, &[]).parse().unwrap();
     let forge = |bucket: &str, kind, first, last| {
@@ -131,12 +130,13 @@ fn every_block_is_in_the_store_once_and_proves_itself() {
     for node in [&writer, "data-1", &leader] {
         cluster.devnet("start", node, &[]);
     }
-    // It lacks too little for a snapshot, and has the blocks from the archive, past the junk.
+    // The writer is too little behind to need a snapshot. It fetches blocks from the archive and skips the
+    // invalid files.
     wait_for(&cluster, &writer, |v| v["height"].as_u64() >= Some(at));
     assert!(said(&cluster, &writer, "blocks came from the archive") > 0);
     assert_eq!(said(&cluster, &writer, "a segment of the archive is passed over"), 2, "each name once");
 
-    // The writer of a segment is killed while it can't bring the file in: another one does.
+    // The writer of a segment is killed while it cannot upload the file. Another validator takes over.
     let down = ["data-1", "data-2", "data-3", "data-4"];
     down.iter().for_each(|node| cluster.devnet("kill", node, &[]));
     let full = height(&cluster, "height") + SEGMENT;
@@ -147,14 +147,14 @@ fn every_block_is_in_the_store_once_and_proves_itself() {
     down.iter().for_each(|node| cluster.devnet("start", node, &[]));
     wait_until("another one has brought it in", LONG, || height(&cluster, "persisted_height") >= full);
     cluster.devnet("start", &writer, &[]);
-    // Segments are the same whoever was the primary.
+    // Segments do not depend on which validator was the primary.
     let (primary, view) = primary(&cluster);
     cluster.devnet("kill", &primary, &[]);
     let (transaction, at) = grow_to(&cluster, 4 * SEGMENT + 5);
     assert!(self::primary(&cluster).1 > view);
     cluster.devnet("start", &primary, &[]);
     wait_until("all is archived", LONG, || height(&cluster, "persisted_height") >= at);
-    // A validator counts a file as archived only if it has made the same bytes itself.
+    // A validator counts a file as archived only if it has produced the same bytes itself.
     for validator in 1..=4 {
         wait_for(&cluster, &format!("validator-{validator}"), |v| v["persisted_height"].as_u64() >= Some(at));
     }
@@ -175,7 +175,7 @@ fn every_block_is_in_the_store_once_and_proves_itself() {
         }
         let last = last.unwrap();
         assert_eq!(last.sequence, name.last);
-        // The way from the segment to the signatures of a quorum.
+        // The segment's proof links its last block to a checkpoint signed by a quorum.
         let proof = proofs.iter().find(|proof| proof.last == name.last).expect("a proof of each segment");
         cluster.run(&["get", &proof.file.to_string(), "-O", &path]);
         let proof: SegmentProof = decode(&std::fs::read(&path).unwrap()).unwrap();
@@ -184,7 +184,7 @@ fn every_block_is_in_the_store_once_and_proves_itself() {
     }
     wait_until("one tail is left", LONG, || files(&cluster, short.as_str(), Kind::Tail).len() <= 1);
 
-    // A file in the blocks: its parts are there once, however often it is brought in.
+    // Ingesting a file twice stores its parts on the chain only once.
     let key = cluster.folder().join("accounts/operator.key").display().to_string();
     let file = cluster.write("file", &wmall_tests::bytes(5, 300_000));
     let ingest = ["chain", "ingest", "--key", &key, "--check", &file];
@@ -196,8 +196,7 @@ fn every_block_is_in_the_store_once_and_proves_itself() {
         "{growth}"
     );
 
-    // A validator that has lost everything begins with the newest snapshot that is one, though a data node
-    // sends wrong bytes.
+    // A wiped validator starts from the newest valid snapshot, even though a data node serves corrupt bytes.
     let newest = || files(&cluster, short.as_str(), Kind::Snapshot).pop();
     wait_until("two snapshots are archived", LONG, || {
         newest().is_some_and(|name| name.last >= Sequence(2 * SNAPSHOT))
@@ -205,11 +204,11 @@ fn every_block_is_in_the_store_once_and_proves_itself() {
     let newest_snapshot = newest().unwrap();
     let beyond = newest_snapshot.last.0 + SNAPSHOT;
     forge(short.as_str(), Kind::Snapshot, beyond, beyond);
-    // One of its files is gone for good: another validator has it.
+    // Purge one of the snapshot's files, so that it must come from another validator.
     let history = files(&cluster, short.as_str(), Kind::History).pop().unwrap();
     assert_eq!(history.last, newest_snapshot.last);
     cluster.run(&["rm", "--purge", &format!("{short}/{history}")]);
-    // One that is no proof, and too long for one, is found before the checkpoint's proof.
+    // Plant an invalid, oversized proof that sorts before the checkpoint's real proof.
     let proofs = files(&cluster, long.as_str(), Kind::Checkpoint);
     let proof = proofs.iter().find(|proof| proof.last == newest_snapshot.last).unwrap();
     let path = cluster.write("no-proof", &wmall_tests::bytes(0, 2 << 20));
@@ -221,7 +220,7 @@ fn every_block_is_in_the_store_once_and_proves_itself() {
     let liar = ByzantineNode::instead_of(&cluster, &liar_name, program, &["wrong-bytes"]);
     cluster.devnet("start", "validator-3", &["--wipe"]);
     wait_for(&cluster, "validator-3", |v| v["height"].as_u64() >= Some(at));
-    // A validator that had not seen the file in the store yet puts it again.
+    // A validator that had not yet seen the file in the store may have uploaded it again.
     let is_back = files(&cluster, short.as_str(), Kind::History).contains(&history);
     assert!(is_back || said(&cluster, "validator-3", "another validator had it") > 0);
     assert!(said(&cluster, "validator-3", "the state came from the archive") > 0);
@@ -229,9 +228,10 @@ fn every_block_is_in_the_store_once_and_proves_itself() {
     drop(liar);
     cluster.devnet("start", &liar_name, &[]);
     assert!(said(&cluster, "validator-3", "a snapshot of the archive is passed over") > 0);
-    // With it another epoch has begun, amid a segment that is the same at all of them.
+    // The rejoin starts a new epoch in the middle of a segment, which must still be identical on all
+    // validators.
     wait_for(&cluster, "validator-3", |v| v["state"] == "active" && v["epoch"].as_u64() >= Some(1));
-    // The name has the hash of the bytes that each of them has made by itself.
+    // A segment's name contains its hash, so equal names mean that all validators produced the same bytes.
     wait_until("all make the same segment again", LONG, || {
         grow_to(&cluster, height(&cluster, "height") + SEGMENT / 2);
         let segments = files(&cluster, long.as_str(), Kind::Segment);
@@ -239,7 +239,7 @@ fn every_block_is_in_the_store_once_and_proves_itself() {
         (1..=4).all(|n| said(&cluster, &format!("validator-{n}"), &newest) > 0)
     });
 
-    // The others let go of what is archived, and everything stays readable, with its proof.
+    // The other validators prune archived blocks, and every block stays readable with its proof.
     wait_for(&cluster, "validator-1", |v| v["first_block"].as_u64() > Some(old_at));
     assert_eq!(cluster.json(&["chain", "audit", "--to", &at.to_string()])["blocks"], at);
     for (transaction, at) in [(&transaction, at), (&old, old_at)] {
@@ -261,11 +261,12 @@ fn every_block_is_in_the_store_once_and_proves_itself() {
             changed
         };
         assert!((0..bytes.len()).all(|at| !proves(&genesis, &flipped(&bytes, at), &ends)));
-        // The ends of epochs that came before the block's count; later ones are not needed for it.
+        // Only the final checkpoints of epochs before the block's own are verified; later ones are not
+        // needed.
         let of_it = decode::<FinalBlock>(&bytes).unwrap().checkpoint.checkpoint.epoch.0 > 0;
         assert!(!of_it || (0..ends.len()).all(|at| !proves(&genesis, &bytes, &flipped(&ends, at))));
     }
-    // A checkpoint that was saved long ago is still part of the chain.
+    // A trusted checkpoint that was saved much earlier is still part of the chain.
     let (end, trust) = (at.to_string(), cluster.path("trust"));
     assert_eq!(cluster.json(&["chain", "audit", "--to", &end, "--trust", &trust])["blocks"], at);
     let mut random = Rng::new(18);
@@ -273,7 +274,7 @@ fn every_block_is_in_the_store_once_and_proves_itself() {
     while proven < PROOFS {
         let at = 1 + random.roll(at);
         let block = cluster.json(&["chain", "block", &at.to_string()]);
-        // A block that came by the clock is empty.
+        // Blocks produced by the timer are empty.
         let Some(transaction) = block["transactions"][0].as_str() else { continue };
         let (height, folder) = (at.to_string(), export(&cluster, at));
         let verify = ["chain", "verify", "--height", &height, "--from", &folder, "--tx", transaction];
@@ -282,14 +283,14 @@ fn every_block_is_in_the_store_once_and_proves_itself() {
     }
 }
 
-/// The node that readers ask first for the first chunk of a file.
+/// Returns the node that readers try first for the first chunk of a file.
 fn asked_first(cluster: &Cluster, file: &str) -> String {
     let chunk = cluster.json(&["file", "show", file])["chunks"][0].as_str().unwrap().to_string();
     let slot = Scheme::Replicated { copies: 3 }.first_slot(&chunk.parse().unwrap());
     cluster.json(&["chunk", "show", &chunk])[0]["pieces"][slot]["node"].as_str().unwrap().into()
 }
 
-/// Whether these bytes prove a block, with the ends of the epochs up to it.
+/// Returns whether `block` verifies, given the final checkpoints of earlier epochs in `ends`.
 fn proves(genesis: &Genesis, block: &[u8], ends: &[u8]) -> bool {
     let mut light = LightClient::new(genesis).unwrap();
     let (Ok(found), Ok(ends)) = (decode::<FinalBlock>(block), decode::<Vec<CertifiedCheckpoint>>(ends))
@@ -302,7 +303,7 @@ fn proves(genesis: &Genesis, block: &[u8], ends: &[u8]) -> bool {
     is_led_there && found.check(&light, &Zip215).is_ok()
 }
 
-/// Writes a block with its proof into a folder.
+/// Exports a block with its proof, and returns the directory.
 fn export(cluster: &Cluster, at: u64) -> String {
     let folder = cluster.path(&format!("export-{at}"));
     cluster.run(&["chain", "export", "--height", &at.to_string(), "-O", &folder]);
@@ -321,7 +322,7 @@ fn a_chain_waits_for_its_archive_and_goes_on_by_itself() {
     for node in ["metadata-1", "metadata-2", "metadata-3"] {
         cluster.devnet("kill", node, &[]);
     }
-    // Validators that all start again while the store is away go on within the bound.
+    // After all validators restart during the storage outage, the chain continues up to the archive bound.
     let validators = ["validator-1", "validator-2", "validator-3", "validator-4"];
     validators.iter().for_each(|v| cluster.devnet("kill", v, &[]));
     validators.iter().for_each(|v| cluster.devnet("start", v, &[]));
@@ -329,13 +330,13 @@ fn a_chain_waits_for_its_archive_and_goes_on_by_itself() {
     users.fill_until_the_chain_waits();
     let (stands_at, persisted) = (height(&cluster, "height"), height(&cluster, "persisted_height"));
     assert!(persisted > 0 && stands_at == persisted + BOUND, "{stands_at}, archived up to {persisted}");
-    // At the bound they know how far they were.
+    // Restarted at the bound, they still know their height and persisted height.
     validators.iter().for_each(|v| cluster.devnet("kill", v, &[]));
     validators.iter().for_each(|v| cluster.devnet("start", v, &[]));
     wait_until("they are where they were", LONG, || {
         height(&cluster, "persisted_height") == persisted && height(&cluster, "height") == stands_at
     });
-    // One that has lost everything has a snapshot of the others to begin with.
+    // A wiped validator starts from another validator's snapshot.
     let all = status(&cluster)["validators"].clone();
     let wiped =
         all.as_array().unwrap().iter().find(|v| v["seat"] == 3).expect("no primary of the first views");
@@ -344,7 +345,7 @@ fn a_chain_waits_for_its_archive_and_goes_on_by_itself() {
     cluster.devnet("start", wiped, &["--wipe"]);
     wait_for(&cluster, wiped, |v| v["height"] == stands_at);
     assert_eq!(said(&cluster, wiped, "the state came from another validator"), 1);
-    // Longer than any call to it waits, and than it is left alone after a failure.
+    // Outlast both the timeout of calls to the store and the backoff after a failure.
     wait_until("the store has been away for long", LONG, || since.elapsed() > OUTAGE);
     for node in ["metadata-1", "metadata-2", "metadata-3"] {
         cluster.devnet("start", node, &[]);
@@ -357,7 +358,7 @@ fn a_chain_waits_for_its_archive_and_goes_on_by_itself() {
     assert_a_bucket_must_keep_its_files(&cluster);
 }
 
-/// A file counts as archived only while enough disks sign for it.
+/// Checks that a file counts as archived only while enough disks attest to it.
 fn assert_only_signed_copies_count(cluster: &Cluster) {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     let config = ClientConfig::load(Path::new(&cluster.config())).unwrap();
@@ -375,8 +376,8 @@ fn assert_only_signed_copies_count(cluster: &Cluster) {
     runtime.block_on(store.close());
 }
 
-/// The archive of another chain, whose bucket would let its files be removed: the validator says so, and goes
-/// on once an operator has changed that.
+/// Starts a validator of another chain, whose archive bucket has no retention period. The validator must
+/// report this, and start archiving once an operator sets one.
 fn assert_a_bucket_must_keep_its_files(cluster: &Cluster) {
     let home = cluster.folder().join("nodes/validator-1");
     let genesis = cluster.path("other-genesis");

@@ -1,4 +1,5 @@
-//! The completeness ratio on real disks: the alarm at 0.70, who may write until when, and the way back.
+//! Tests the completeness ratio on real disks: the warning at 0.70, the levels at which each role's writes
+//! stop, and recovery by deleting data.
 
 use std::time::Duration;
 
@@ -7,8 +8,8 @@ use wmall_tests::chain::ChainUsers;
 use wmall_tests::{Cluster, bytes, section, wait_until, wmall};
 
 const LONG: Duration = Duration::from_secs(60);
-/// One chunk each: five fill a segment in whatever order they come, so a disk that is filled anew has room
-/// for as much.
+/// File size, one chunk each. Five fill a segment in any order, so a rebuilt disk fits the same number of
+/// them.
 const FILE: usize = 6 << 20;
 
 fn ratio(cluster: &Cluster) -> (f64, String) {
@@ -16,7 +17,7 @@ fn ratio(cluster: &Cluster) -> (f64, String) {
     (report["ratio_ppm"].as_f64().unwrap() / 1e6, report["level"].as_str().unwrap().to_string())
 }
 
-/// The ratio once the heartbeats have told of what is there.
+/// Returns the ratio and level once heartbeats have reported `bytes_put` on every node.
 fn settled(cluster: &Cluster, bytes_put: u64) -> (f64, String) {
     wait_until("heartbeats tell of it", LONG, || {
         let status = cluster.json(&["status"]);
@@ -29,7 +30,7 @@ fn settled(cluster: &Cluster, bytes_put: u64) -> (f64, String) {
 #[test]
 fn the_alarm_is_raised_writes_stop_in_turn_and_deletes_lead_back() {
     let options = ["--metadata", "1", "--data", "3", "--disk-bytes", "256M", "--condemned-grace", "1s"];
-    // An upload of a moment ago makes room once it is fenced.
+    // A recent upload's space can be reclaimed only after the upload fence passes it.
     let chain = ["--validators", "4", "--segment-blocks", "30", "--archive-bound", "40"];
     let cluster = Cluster::up_with(&[&options[..], &["--upload-grace", "10s"], &chain].concat());
     cluster.run(&["bucket", "create", "ledger"]);
@@ -41,7 +42,7 @@ fn the_alarm_is_raised_writes_stop_in_turn_and_deletes_lead_back() {
         let place = format!("ledger/{name}-{seed}");
         wmall(&["--config", config, "-q", "put", &path, &place, "--ack", "all", "--chunk-size", "6M"])
     };
-    // Everybody, until ordinary writes stop.
+    // Write as an ordinary user until writes are rejected.
     let config = cluster.config();
     let stopped = loop {
         let output = put(&config, "c");
@@ -51,10 +52,10 @@ fn the_alarm_is_raised_writes_stop_in_turn_and_deletes_lead_back() {
         files.push(format!("ledger/c-{}", files.len() + 1));
         let (ratio, level) = settled(&cluster, (files.len() * FILE) as u64);
         let by_hand = (files.len() * FILE * 3) as f64 / (3.0 * 224.0 * f64::from(1 << 20));
-        // More than that is the end of each full segment, where no piece fitted.
+        // The excess is the unused end of each full segment, where no piece fitted.
         assert!((by_hand - 0.01..by_hand + 0.12).contains(&ratio), "{ratio} said, {by_hand} counted");
         seen.push((ratio, level));
-        // The nodes hear of the level with their next heartbeat. Below the alarm nothing changes.
+        // Nodes learn the level with their next heartbeat. Below the warning level there is no need to wait.
         if ratio > 0.65 {
             std::thread::sleep(Duration::from_millis(1200));
         }
@@ -67,7 +68,7 @@ fn the_alarm_is_raised_writes_stop_in_turn_and_deletes_lead_back() {
     assert!(first("warning") >= 0.70 && first("danger") >= 0.85 && levels[0] == "safe", "{seen:?}");
     let summary = cluster.json(&["status"])["summary"].as_str().unwrap().to_string();
     assert!(summary.contains("only validators may write"), "{summary}");
-    // The ledger, a little longer.
+    // Validators may write a little longer.
     let mut more = 0;
     loop {
         let output = put(&validator, "v");
@@ -81,12 +82,12 @@ fn the_alarm_is_raised_writes_stop_in_turn_and_deletes_lead_back() {
         std::thread::sleep(Duration::from_millis(1200));
     }
     assert!(more > 0 && ratio(&cluster).0 >= 0.95, "{more} {:?}", ratio(&cluster));
-    // Then a chain that is archived here waits, and says why.
+    // Then the chain that archives here stalls and reports why.
     let users = ChainUsers::of(&cluster);
     let waiting = users.fill_until_the_chain_waits();
     let why = waiting["validators"][0]["archive_error"].as_str().unwrap();
     assert!(why.contains("full"), "{why}");
-    // Lost pieces are made anew all the same.
+    // Lost pieces are still rebuilt.
     cluster.devnet("stop", "data-3", &[]);
     cluster.devnet("start", "data-3", &["--wipe"]);
     let grades =
@@ -95,7 +96,7 @@ fn the_alarm_is_raised_writes_stop_in_turn_and_deletes_lead_back() {
     let bad = ["warning", "danger", "unavailable", "lost"];
     cluster.wait_status("its disk is full again", LONG, |s| grades(s, &bad) == 0);
     wait_until("and its heartbeats say so", LONG, || ratio(&cluster).0 >= 0.95);
-    // Reads go on, deletes go on, and what they free is room again.
+    // Reads and deletes still work, and deleting frees capacity.
     cluster.run(&["get", &files[0], "-O", &cluster.path("out")]);
     for file in &files[..files.len() / 2] {
         cluster.run(&["rm", file, "--purge"]);
@@ -108,7 +109,7 @@ fn the_alarm_is_raised_writes_stop_in_turn_and_deletes_lead_back() {
     assert_eq!(cluster.json(&["chain", "status"])["view"], waiting["view"], "no primary was replaced for it");
 }
 
-/// A metadata node that is to keep more free than any volume has stands for one whose volume is full.
+/// A `reserve_bytes` larger than any volume simulates a metadata node whose volume is full.
 #[test]
 fn without_room_for_metadata_only_what_makes_room_is_taken() {
     let cluster = Cluster::up_with(&["--metadata", "3", "--data", "3"]);
@@ -149,7 +150,7 @@ fn without_room_for_metadata_only_what_makes_room_is_taken() {
     };
     assert!(is_full());
     cluster.fails(&["bucket", "create", "other"]).expect(1, "cluster_full");
-    // Reads, deletes and operators go on.
+    // Reads, deletes and operator commands still work.
     cluster.run(&["get", "b/before", "-O", &cluster.path("out")]);
     cluster.run(&["rm", "b/before", "--purge"]);
     cluster.run(&["layout", "stage", "data-1/disk-1", "--weight", "90"]);

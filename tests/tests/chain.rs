@@ -1,5 +1,5 @@
-//! A chain of real processes: validators killed at random under load, halted, wiped, put back to an older
-//! folder, and doubled.
+//! Tests a chain of real processes whose validators are killed at random under load, halted, wiped, rolled
+//! back to an older data directory, and duplicated.
 
 #[path = "chain/full_disk.rs"]
 mod full_disk;
@@ -27,7 +27,7 @@ use crate::load::Load;
 const LONG: Duration = Duration::from_secs(180);
 const VALIDATORS: [&str; 4] = ["validator-1", "validator-2", "validator-3", "validator-4"];
 
-/// Four validators, and the least store there is.
+/// Devnet options for four validators and the smallest possible storage cluster.
 const VALIDATORS_ALONE: [&str; 8] = ["--metadata", "1", "--data", "1", "--scheme", "1x", "--validators", "4"];
 
 fn up() -> Cluster {
@@ -39,14 +39,14 @@ fn client(cluster: &Cluster) -> ChainClient {
     ChainClient::new(config.chain.as_ref().unwrap(), Duration::from_secs(60)).unwrap()
 }
 
-/// Waits until all validators say this of themselves.
+/// Waits until the status of all four validators satisfies `holds`.
 fn wait_for(cluster: &Cluster, what: &str, holds: impl Fn(&Value) -> bool) {
     cluster.wait_answer(&["chain", "status"], what, LONG, |status| {
         status["validators"].as_array().is_some_and(|all| all.len() == 4 && all.iter().all(&holds))
     });
 }
 
-/// Waits until a receipt is final at the first validator too, which answers questions.
+/// Waits until a receipt's block is final on the first validator, which serves the test's queries.
 fn wait_for_receipt(cluster: &Cluster, receipt: &Value) {
     let height = receipt["height"].as_u64().unwrap();
     cluster.wait_answer(&["chain", "status"], "the first validator has come as far", LONG, |status| {
@@ -58,7 +58,8 @@ fn is_active(validator: &Value) -> bool {
     validator["state"] == "active" && validator["connected"] == 4
 }
 
-/// Every validator has the same blocks, and in them each acknowledged transaction once.
+/// Asserts that all validators have the same blocks, which contain each acknowledged transaction exactly
+/// once.
 fn assert_one_chain(cluster: &Cluster, acknowledged: &BTreeSet<Hex>) {
     let height = cluster.json_any(&["chain", "status"])["final_height"].as_u64().unwrap();
     wait_for(cluster, "all have come that far", |v| v["height"].as_u64() >= Some(height));
@@ -97,13 +98,13 @@ fn acknowledged_transactions_are_executed_once_whoever_is_killed() {
     let mut random = Rng::new(17);
     for _ in 0..rounds {
         let victim = VALIDATORS[random.roll(4) as usize];
-        // The kill comes at any moment of a block.
+        // Kill at a random point in a block's processing.
         std::thread::sleep(Duration::from_millis(random.roll(500)));
         cluster.devnet("kill", victim, &[]);
         cluster.devnet("start", victim, &[]);
         wait_for(&cluster, "the victim is back", is_active);
     }
-    // Two of four are no quorum: the chain halts, and goes on by itself.
+    // Two of four are not a quorum: the chain halts, and resumes automatically when they return.
     cluster.devnet("kill", VALIDATORS[0], &[]);
     cluster.devnet("kill", VALIDATORS[1], &[]);
     let config = ClientConfig::load(Path::new(&cluster.config())).unwrap().chain.unwrap();
@@ -135,7 +136,7 @@ fn copy(from: &Path, to: &Path) {
         if kind.is_dir() {
             copy(&entry.path(), &to);
         } else if kind.is_file() {
-            // Beside them is the control socket.
+            // Regular files only, which skips the control socket.
             std::fs::copy(entry.path(), to).unwrap();
         }
     }
@@ -145,8 +146,8 @@ fn home(cluster: &Cluster, validator: &str) -> PathBuf {
     cluster.folder().join("nodes").join(validator)
 }
 
-/// Halts the chain a few blocks above its stable checkpoint, each with a vote of this validator: the third
-/// one is killed, and this one is frozen.
+/// Halts the chain a few blocks above its stable checkpoint, with a vote from `validator` in each of them.
+/// Kills the third validator, so that every quorum needs `validator`, and then freezes `validator`.
 fn halt_behind_votes_of(cluster: &Cluster, validator: &str) {
     cluster.devnet("kill", VALIDATORS[2], &[]);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
@@ -163,7 +164,7 @@ fn halt_behind_votes_of(cluster: &Cluster, validator: &str) {
         cluster.signal(validator, Signal::CONT);
         wait_until("it is between two checkpoints", LONG, is_amid);
         cluster.signal(validator, Signal::STOP);
-        // The others give its connection up long after its last votes have had their effect.
+        // The others drop its connection only long after its last votes have taken effect.
         wait_until("it is missed", LONG, || status().connected == 2);
         is_amid()
     });
@@ -175,11 +176,11 @@ fn a_validator_that_is_wiped_doubled_or_put_back_never_votes_twice() {
     let cluster = up();
     let load = Load::begin(&cluster, 2);
     let victim = VALIDATORS[3];
-    // Wiped: it is silent until an epoch in which its old votes are void.
+    // Wiped: it does not vote until a new epoch has made its old votes void.
     cluster.devnet("kill", victim, &[]);
     cluster.devnet("start", victim, &["--wipe"]);
     wait_for(&cluster, "it has rejoined", |v| is_active(v) && v["epoch"] == 1);
-    // Put back to an older folder: its peers have votes of it that it does not know.
+    // Rolled back to an older data directory: its peers hold votes of its own that it has no record of.
     let (folder, older) = (home(&cluster, victim).join("data"), home(&cluster, victim).join("older"));
     cluster.devnet("stop", victim, &[]);
     copy(&folder, &older);
@@ -198,13 +199,13 @@ fn a_validator_that_is_wiped_doubled_or_put_back_never_votes_twice() {
     assert_eq!([&config, &key_file].map(|path| check(path).status.code()), [Some(0), Some(78)]);
     let mut put_back = Beside::run(&config);
     assert_eq!(put_back.code(), 5, "{}", put_back.log());
-    // Puts the newest copy back, which knows all of its votes. Only one validator may rejoin in ten minutes.
+    // Restore the newest copy, which has all of its votes. Only one validator may rejoin in ten minutes.
     std::fs::remove_dir_all(&folder).unwrap();
     std::fs::rename(&newest, &folder).unwrap();
     cluster.devnet("start", VALIDATORS[2], &[]);
     cluster.devnet("start", victim, &[]);
     wait_for(&cluster, "it votes again", is_active);
-    // Doubled: a copy of the key on another machine, in a folder of its own.
+    // Duplicated: a second validator runs with a copy of the key and its own data directory.
     let twin = home(&cluster, "twin");
     std::fs::create_dir(&twin).unwrap();
     std::fs::copy(home(&cluster, victim).join("validator.key"), twin.join("validator.key")).unwrap();
@@ -215,8 +216,8 @@ fn a_validator_that_is_wiped_doubled_or_put_back_never_votes_twice() {
     assert_one_chain(&cluster, &acknowledged);
 }
 
-/// Clocks that are set while validators run are followed slowly, and one that is wrong from the start has its
-/// proposals refused and holds up nobody.
+/// A validator follows a clock change only gradually while it runs. One that starts with a wrong clock has
+/// its proposals rejected, and does not delay the others.
 #[test]
 #[ignore = "test-all: needs libfaketime"]
 fn clocks_that_are_an_hour_off_stop_no_chain() {
@@ -245,7 +246,8 @@ fn clocks_that_are_an_hour_off_stop_no_chain() {
     assert_one_chain(&cluster, &acknowledged);
 }
 
-/// Gives a validator an interface for users on other machines. Returns the configuration of one of them.
+/// Configures a validator's RPC with TLS and tokens for remote users. Returns the path of a client
+/// configuration.
 fn let_in(cluster: &Cluster, home: &Path, validator: &mut toml::Table) -> String {
     let certified = rcgen::generate_simple_self_signed(vec!["127.0.0.1".into()]).unwrap();
     std::fs::write(home.join("rpc.pem"), certified.cert.pem()).unwrap();
@@ -285,7 +287,7 @@ fn the_council_replaces_a_machine_under_load() {
         raw.insert("listen".into(), address.clone().into());
         remote = let_in(&cluster, &home, raw);
     });
-    // The validators admit the new machine, and the old one once it has lost its seat.
+    // Allow the new machine as a follower, and also the old one for after it leaves the validator set.
     let fifth = Hex(KeyFile::load(&home.join("validator.key")).unwrap().public());
     let leaving = cluster.json(&["chain", "status"])["validators"][0]["key"].as_str().unwrap().to_string();
     for validator in VALIDATORS {
@@ -295,7 +297,7 @@ fn the_council_replaces_a_machine_under_load() {
         });
         wait_for(&cluster, "it is back", is_active);
     }
-    // It has no seat yet, and has others take what its users send it, who come over TLS with a token.
+    // As a follower, it relays its users' transactions to the validators. They connect over TLS with a token.
     let note = cluster.write("note", b"from afar");
     let key = cluster.folder().join("accounts/operator.key").display().to_string();
     let record = ["--config", &remote, "chain", "record", "--key", &key, "--topic", "remote", &note];
@@ -305,7 +307,7 @@ fn the_council_replaces_a_machine_under_load() {
         last = String::from_utf8_lossy(&sent.stderr).into_owned();
         sent.status.success()
     });
-    // A user's token does not show the process, and a bundle says what it lacks.
+    // A user's token gives no access to process diagnostics, and the support bundle reports what is missing.
     let bundle = cluster.path("bundle.tar");
     let told = wmall_tests::wmall(&["--config", &remote, "support", "bundle", &bundle]);
     assert!(String::from_utf8_lossy(&told.stderr).contains("an operator's token is needed"), "{told:?}");
@@ -337,7 +339,8 @@ fn the_council_replaces_a_machine_under_load() {
         let status = cluster.json_any(&["chain", "status"]);
         status["validators"][0]["state"] == "watching"
     });
-    // Without this one the chain goes on only if the new one votes. The old one has others propose for it.
+    // With this validator down, the chain continues only if the new one votes. The old one relays
+    // transactions.
     cluster.devnet("kill", VALIDATORS[1], &[]);
     let config = ClientConfig::load(Path::new(&cluster.config())).unwrap().chain.unwrap();
     let first = wmall_client::ChainConfig { validators: config.validators[..1].to_vec(), ..config };
@@ -346,7 +349,7 @@ fn the_council_replaces_a_machine_under_load() {
     let body = Record { topic: "relayed".into(), data: Vec::new() }.body();
     assert_eq!(runtime.block_on(by_the_old_one.act(&key, body)).unwrap().receipt.code, 0);
     cluster.devnet("start", VALIDATORS[1], &[]);
-    // Batches may be longer now, and the others take them.
+    // The batch size limit is now higher, and the other validators accept such batches.
     let file = cluster.write("long", &wmall_tests::bytes(3, 3_000_000));
     cluster.run(&["chain", "ingest", "--key", &council, &file]);
     let (_, acknowledged) = load.end();
@@ -371,7 +374,7 @@ fn users_transfer_record_and_read_by_commands() {
     let block = cluster.json(&["chain", "block", &recorded["height"].to_string()]);
     assert!(block["transactions"].as_array().unwrap().contains(&recorded["id"]), "{block}");
     assert_eq!(cluster.json(&["chain", "tx", recorded["id"].as_str().unwrap()]), recorded);
-    // All that an account has done and got, and all under a topic.
+    // History by account (sent and received), and by topic.
     let is_indexed = |history: &Value| history.as_array().is_some_and(|entries| entries.len() >= 2);
     cluster.wait_answer(&["chain", "history", &other], "the index has both", LONG, is_indexed);
     let history = cluster.json(&["chain", "history", &other]);
@@ -381,19 +384,20 @@ fn users_transfer_record_and_read_by_commands() {
     assert_eq!((&notes[0]["id"], notes.as_array().unwrap().len()), (&recorded["id"], 1));
     assert_eq!(notes[0]["data"], "YSBub3Rl");
     cluster.fails(&["chain", "transfer", "--key", &other, account, "251"]).expect(1, "no_effect");
-    // Its place is proven long before its effect is. The chain is idle, and goes on when the units are due.
+    // A delayed transfer is proven as ordered well before it takes effect. The idle chain advances when it is
+    // due.
     let later = ["--until", "ordered", "--after", "2s"];
     let placed = cluster.json(&[&["chain", "transfer", "--key", &key, account, "50"], &later[..]].concat());
     assert_eq!(placed["stage"], "ordered");
     wait_until("the units are there", LONG, || {
         cluster.json(&["chain", "account", &other])["holdings"][0]["balance"] == 300
     });
-    // Each change of a balance, and none is missing: they lead to the hash that the state has of them.
+    // The statement lists every balance change. It is complete, since it hashes to the value in the state.
     let statement = cluster.json(&["chain", "statement", &other]);
     let changes = statement["changes"].as_array().unwrap().iter();
     let changes: Vec<_> = changes.map(|change| (&change["id"], &change["balance"])).collect();
     assert_eq!(changes, [(&done["id"], &Value::from(250)), (&placed["id"], &Value::from(300))]);
-    // A copy of a key under a passphrase is as good as the key.
+    // A key exported with a passphrase imports as the same key.
     let (copy, back, phrase) =
         (cluster.path("copy"), cluster.path("back"), cluster.write("phrase", b"horse\n"));
     let sealed = ["--passphrase-file", &phrase];
@@ -409,8 +413,8 @@ fn users_transfer_record_and_read_by_commands() {
     found_a_successor(&cluster, &key);
 }
 
-/// A validator that stands still under load comes back by a snapshot of another one, in the place of blocks
-/// that it never sees. Its users' transactions go on all the same.
+/// A validator that is frozen under load catches up from another validator's snapshot, skipping the blocks
+/// that it missed. Its users' transactions still complete.
 #[test]
 #[ignore = "soak: a variant"]
 fn a_validator_that_was_overtaken_serves_its_users_again() {
@@ -428,7 +432,7 @@ fn a_validator_that_was_overtaken_serves_its_users_again() {
     let (_, acknowledged) = load.end();
     wait_for(&cluster, "no transaction waits", |v| is_active(v) && v["pool"] == 0);
     assert!(!acknowledged.is_empty());
-    // Through this one alone.
+    // Submit through this validator only.
     let mut config = ClientConfig::load(Path::new(&cluster.config())).unwrap().chain.unwrap();
     config.validators = vec![config.validators[1].clone()];
     let (alone, key) = (ChainClient::new(&config, LONG).unwrap(), KeyFile::generate().unwrap());
@@ -437,8 +441,8 @@ fn a_validator_that_was_overtaken_serves_its_users_again() {
     assert_eq!(runtime.block_on(alone.act(&key, body)).unwrap().receipt.code, 0);
 }
 
-/// More than a third of the validators have lost everything: another chain takes the last state, by the
-/// commands of the guide.
+/// Follows the guide to create a successor chain from the last state, as is needed after more than a third of
+/// the validators have lost all their data.
 fn found_a_successor(cluster: &Cluster, council: &str) {
     let run = |args: &[&str]| {
         let output = wmall(args);
@@ -465,7 +469,7 @@ fn found_a_successor(cluster: &Cluster, council: &str) {
         run(&[&genesis[..], &["verify", "--dir", &new, "--successor-of", &old, "-o", "json"]].concat());
     let verified: Value = serde_json::from_str(&verified).unwrap();
     assert_eq!(verified["begins_behind"].to_string(), last, "{verified}");
-    // The state in it is not to be exchanged, and a chain has no other predecessor than its own.
+    // Verification fails for a genesis that is not the successor of the given chain.
     let other = [&genesis[..], &["verify", "--dir", &old, "--successor-of", &old]].concat();
     assert_eq!(wmall(&other).status.code(), Some(1));
 }

@@ -1,6 +1,6 @@
-//! Clocks that are wrong for a while: those of leaders, of other members, of data nodes. Time is the
-//! cluster's and no node's, so nothing is fenced, let go of or unlocked early, and nobody stays shut out.
-//! Each part tells the history that it goes through.
+//! Tests temporarily wrong clocks on the leader, on other metadata nodes and on data nodes. The cluster's
+//! clock depends on no single node, so nothing is fenced, deleted or unlocked early, and no node stays locked
+//! out. Each scenario describes the failure that it guards against.
 
 use std::io::Write;
 use std::path::Path;
@@ -18,27 +18,26 @@ use wmall_tests::{Cluster, binary, bytes, wait_until, wmall, wmall_fails};
 
 const MEMBERS: [&str; 3] = ["metadata-1", "metadata-2", "metadata-3"];
 const DATA_NODES: [&str; 3] = ["data-1", "data-2", "data-3"];
-/// How long a clock is wrong: for some rounds of the collector, and some heartbeats.
+/// How long a clock stays wrong: several garbage collection rounds and heartbeats.
 const HELD: Duration = Duration::from_secs(3);
-/// The most that the cluster's clock may be ahead of the right one: what the members' own differ by, and slow
-/// tests.
+/// How far the cluster's clock may be ahead of real time, allowing for skew among members and for slow tests.
 const SLACK_MS: u64 = 2_000;
 const SOON: Duration = Duration::from_secs(30);
 
-/// Graces of seconds: what falls due by a wrong clock falls due within [`HELD`].
+/// Starts a cluster with grace periods of seconds, so that a wrong clock would cause damage within [`HELD`].
 fn quick() -> Cluster {
     let options = ["--data", "3", "--disk-bytes", "512M", "--condemned-grace", "1s", "--upload-grace", "30s"];
     Cluster::up_with(&options)
 }
 
-/// Health's findings about clocks; none if no member answers.
+/// Returns the texts of the `CLOCK_SKEW` findings, or `None` if no member responds.
 fn skew(cluster: &Cluster) -> Option<Vec<String>> {
     let findings = cluster.json_any(&["health"]);
     let of_clocks = findings.as_array()?.iter().filter(|f| f["code"] == "CLOCK_SKEW");
     Some(of_clocks.map(|f| f["what"].as_str().unwrap().to_string()).collect())
 }
 
-/// Waits until health names this node, and whether its clock is ahead (+) or behind (-).
+/// Waits until `wmall health` reports this node's clock as ahead (+) or behind (-).
 fn wait_named(cluster: &Cluster, node: &str, sign: char) {
     let named = format!("{node} by {sign}");
     wait_until(&format!("health says {named}"), SOON, || {
@@ -46,12 +45,13 @@ fn wait_named(cluster: &Cluster, node: &str, sign: char) {
     });
 }
 
-/// Waits until health has nothing to say of clocks.
+/// Waits until `wmall health` reports no clock skew.
 fn wait_agreed(cluster: &Cluster) {
     wait_until("all clocks agree", SOON, || skew(cluster).is_some_and(|whats| whats.is_empty()));
 }
 
-/// Waits until every member has what is agreed on from now on: none is on its way back.
+/// Creates a bucket and waits until every member has replicated it, which shows that none is still catching
+/// up.
 fn wait_for_members(cluster: &Cluster, bucket: &str) {
     cluster.run(&["bucket", "create", bucket]);
     let reached = cluster.json(&["status"])["index"].as_u64().unwrap();
@@ -61,7 +61,7 @@ fn wait_for_members(cluster: &Cluster, bucket: &str) {
     });
 }
 
-/// Waits until every data node is heard of, and everything has all its pieces.
+/// Waits until every data node is sending heartbeats and every chunk is fully redundant.
 fn wait_whole(cluster: &Cluster) {
     cluster.wait_status("all nodes are up, and nothing is missing", SOON, |s| {
         let nodes = s["nodes"].as_array().unwrap();
@@ -73,8 +73,8 @@ fn as_user(config: &str, args: &[&str]) -> std::process::Output {
     wmall(&[&["--config", config, "-q", "--timeout", "10s"], args].concat())
 }
 
-/// An operator who is connected already. A leader whose clock is past the end of all certificates lets nobody
-/// in, and keeps the connections that stand.
+/// An operator's established connection. A leader whose clock is past the expiry of all certificates rejects
+/// new connections, but keeps existing ones.
 struct Connected {
     store: Client,
     runtime: tokio::runtime::Runtime,
@@ -87,7 +87,7 @@ impl Connected {
         let config = ClientConfig::load(Path::new(&cluster.config())).unwrap();
         let store = runtime.block_on(Client::connect(&config)).unwrap();
         let connected = Self { store, runtime };
-        // The leader answers, so that is whom the connection is to.
+        // Status is served by the leader, so this call establishes a connection to it.
         connected.status();
         connected
     }
@@ -96,7 +96,7 @@ impl Connected {
         self.runtime.block_on(self.store.status()).unwrap()
     }
 
-    /// Waits until health names this node as ahead.
+    /// Waits until the health findings report this node's clock as ahead.
     fn wait_named(&self, node: &str) {
         let named = format!("{node} by +");
         wait_until(&format!("health says {named}"), SOON, || {
@@ -110,7 +110,7 @@ impl Connected {
     }
 }
 
-/// An object that was removed, and can be had back for an hour, and one that is locked for 14 days.
+/// Contents of a removed object that can be restored for an hour, and of an object locked for 14 days.
 struct Kept {
     removed: Vec<u8>,
     locked: Vec<u8>,
@@ -129,8 +129,8 @@ impl Kept {
         kept
     }
 
-    /// Both are as they were, and the cluster takes more: neither has anything been let go of, nor are
-    /// uploads fenced.
+    /// Asserts that both objects are intact and that new uploads succeed: nothing was deleted or fenced
+    /// early.
     fn assert_still_there(&self, cluster: &Cluster, seed: u64) {
         cluster.fails(&["rm", "locked/x", "--purge"]).expect(1, "locked");
         assert_eq!(cluster.json(&["ls", "trash", "--removed"])[0]["name"], "removed");
@@ -159,9 +159,9 @@ fn a_leader_whose_clock_is_far_ahead_for_a_while_lets_go_of_nothing() {
     wait_for_members(&cluster, "before");
     let leader = cluster.leader();
 
-    // The leader's clock goes 400 days ahead, for three seconds. Its own clock was what commands were dated
-    // by: all uploads that began in the next 400 days were fenced, what had been removed went, and what was
-    // locked could be removed.
+    // The leader's clock jumps 400 days ahead for three seconds. If commands were timestamped by that clock,
+    // all uploads of the next 400 days would be fenced, removed objects would be deleted, and locks would
+    // expire.
     let connected = Connected::to(&cluster);
     clocks.set(&leader, "+400d");
     let wrong = Instant::now();
@@ -175,8 +175,8 @@ fn a_leader_whose_clock_is_far_ahead_for_a_while_lets_go_of_nothing() {
     wait_agreed(&cluster);
     kept.assert_still_there(&cluster, 10);
 
-    // It has stepped aside. Now the one that leads goes 15 days ahead, which is beyond both graces, and not
-    // beyond any certificate: users and members go on as if it were not so.
+    // That leader has stepped down. The new leader's clock jumps 15 days ahead, past both the undelete and
+    // the retention period, but not past any certificate's expiry. Users and members are unaffected.
     let leader = cluster.leader();
     clocks.set(&leader, "+15d");
     let wrong = Instant::now();
@@ -201,7 +201,7 @@ fn data_nodes_whose_clocks_are_wrong_for_a_while_lose_nothing() {
     let mut files = cluster.put_files(1..4, 400_000, &[]);
     let clocks = Clocks::of(&cluster, &["data-1", "data-2"]);
     wait_whole(&cluster);
-    // From a pipe that stalls, so that a put is under way, and connected to all three.
+    // Read from a stalled pipe, so that a put stays in progress with connections to all three nodes.
     let content = bytes(9, 80 << 18);
     let (first, second) = content.split_at(40 << 18);
     let mut put = Command::new(binary())
@@ -216,10 +216,10 @@ fn data_nodes_whose_clocks_are_wrong_for_a_while_lose_nothing() {
     cluster.wait_status("half of it is there", SOON, |s| {
         DATA_NODES.iter().all(|node| pieces(s, node) >= files.len() as u64 + 40)
     });
-    // One goes 400 days ahead and one three hours behind. Neither lets anybody in who is not connected; over
-    // connections that stand they go by the cluster's clock. By its own, the one that is behind refused an
-    // upload of now as one of hours later. Fences go on meanwhile: the one takes them as they come, the other
-    // in part.
+    // One clock jumps 400 days ahead and the other three hours behind. Both nodes reject new connections, but
+    // use the cluster's clock on existing ones. By its own clock, the node that is behind would reject a
+    // current upload as hours in the future. The upload fence keeps advancing: the first node applies it
+    // fully, the second only in part.
     clocks.set("data-1", "+400d");
     clocks.set("data-2", "-3h");
     let wrong = Instant::now();
@@ -239,7 +239,7 @@ fn data_nodes_whose_clocks_are_wrong_for_a_while_lose_nothing() {
     clocks.set("data-2", RIGHT);
     wait_agreed(&cluster);
     files.push((cid, content));
-    // All three take pieces again, and a start finds their disks as they should be.
+    // All three accept pieces again, and their disks are consistent after a restart.
     files.extend(cluster.put_files(4..7, 400_000, &[]));
     ["data-1", "data-2"].iter().for_each(|node| clocks.restart(node));
     wait_whole(&cluster);
@@ -261,9 +261,9 @@ fn members_whose_clocks_are_wrong_for_a_while_shut_nobody_out_and_let_nobody_sta
     let clocks = Clocks::of(&cluster, &MEMBERS);
     let mut files = cluster.put_files(1..2, 300_000, &[]);
 
-    // The member that everybody asks first is three hours behind, and does not lead: it calls every
-    // certificate not valid yet. Its refusal was taken for the cluster's, by each command and by each data
-    // node that was started.
+    // The member that clients try first is a follower whose clock is three hours behind, so it rejects every
+    // certificate as not yet valid. Commands and restarting data nodes must not treat that rejection as
+    // final.
     if cluster.leader() == MEMBERS[0] {
         cluster.devnet("stop", MEMBERS[0], &[]);
         cluster.wait_status("another one leads", SOON, |s| leads(s, |name| name != MEMBERS[0]));
@@ -275,7 +275,7 @@ fn members_whose_clocks_are_wrong_for_a_while_shut_nobody_out_and_let_nobody_sta
     cluster.run(&["status"]);
     cluster.devnet("stop", "data-3", &[]);
     cluster.devnet("start", "data-3", &[]);
-    // With three data nodes, each is needed for that: the one that was started has registered.
+    // These puts need all three data nodes, which shows that the restarted one has registered.
     files.extend(cluster.put_files(2..4, 300_000, &[]));
     files.iter().for_each(|(cid, content)| cluster.assert_content(cid, content));
     let carol = cluster.user("client", "carol", &["*:write"]);
@@ -289,15 +289,15 @@ fn members_whose_clocks_are_wrong_for_a_while_shut_nobody_out_and_let_nobody_sta
     cluster.assert_deep(&files);
 }
 
-/// The issuer's clock is 20 minutes ahead while a user's certificate is renewed: one that looks as if it had
-/// been issued 20 minutes later. Revoked after ten of these, it was good until it ended.
+/// A user's certificate is renewed while the issuer's clock is 20 minutes ahead, so its issue time is in the
+/// future. A revocation before that time must still invalidate it.
 fn a_certificate_from_ahead_is_revoked(cluster: &Cluster, clocks: &Clocks<'_>, carol: &str) {
-    // Only the leader issues.
+    // Only the leader issues certificates.
     let leader = cluster.leader();
     clocks.set(&leader, "+20m");
     wait_named(cluster, &leader, '+');
-    // More than two thirds into its life, so that it is renewed, and good for longer than the leader is
-    // ahead.
+    // Over two thirds of the validity period have passed, which triggers renewal. The rest exceeds the
+    // leader's skew.
     let (net, identity) = (cluster.folder().display().to_string(), cluster.path("carol/identity"));
     let issue =
         ["cluster", "issue", "--dir", &net, "--role", "client", "--name", "carol", "--out", &identity];
@@ -317,9 +317,9 @@ fn a_certificate_from_ahead_is_revoked(cluster: &Cluster, clocks: &Clocks<'_>, c
     assert!(refused.stderr.contains("was revoked"), "{}", refused.stderr);
 }
 
-/// A member's clock is 40 days ahead and it is started again: its certificate has ended by that clock, so it
-/// issues itself another one, which begins in 40 days. With a right clock it showed that one, and nobody let
-/// it in.
+/// A member restarts with its clock 40 days ahead. Its certificate appears expired, so it issues itself one
+/// that becomes valid in 40 days. Once its clock is corrected it must replace that certificate, which its
+/// peers would reject.
 fn a_member_that_renewed_itself_ahead_takes_part_again(cluster: &Cluster, clocks: &Clocks<'_>) {
     let leader = cluster.leader();
     let follower = |but: &str| MEMBERS.into_iter().find(|m| *m != leader && *m != but).unwrap();
@@ -331,13 +331,13 @@ fn a_member_that_renewed_itself_ahead_takes_part_again(cluster: &Cluster, clocks
     clocks.restart(ahead);
     assert!(certificate() != before, "it has issued itself none");
     let wrong = Instant::now();
-    // The other two go on.
+    // The other two members keep working.
     cluster.run(&["bucket", "create", "meanwhile"]);
     std::thread::sleep(HELD.saturating_sub(wrong.elapsed()));
     clocks.set(ahead, RIGHT);
     clocks.restart(ahead);
     wait_for_members(cluster, "again");
-    // It carries its part: with it and one other, the cluster writes.
+    // It counts towards a quorum again: writes succeed with only it and one other member.
     let other = follower(ahead);
     cluster.devnet("kill", other, &[]);
     cluster.run(&["bucket", "create", "with-it"]);

@@ -1,5 +1,5 @@
-//! Commands do what they say, whole or not at all: what they write, how they end, what they list, and what is
-//! left when they are refused.
+//! Tests that commands take effect completely or not at all: their output files, exit codes and listings, and
+//! the state that they leave when rejected.
 
 use std::io::{BufRead, BufReader, Read};
 use std::os::unix::fs::FileTypeExt;
@@ -31,13 +31,13 @@ fn commands_are_whole() {
     nodes_that_start_at_once_are_all_known(&cluster);
 }
 
-/// Names in a folder that begin with a dot, which unfinished files do.
+/// Lists the names in a directory that start with a dot, as unfinished output files do.
 fn hidden(folder: &std::path::Path) -> Vec<String> {
     let names = std::fs::read_dir(folder).unwrap().map(|e| e.unwrap().file_name().into_string().unwrap());
     names.filter(|n| n.starts_with('.')).collect()
 }
 
-/// Waits for the end of a process, and returns its exit code.
+/// Waits for a process to exit and returns its exit code.
 fn exit_of(child: &mut Child) -> i32 {
     let deadline = Instant::now() + LIMIT;
     loop {
@@ -86,7 +86,7 @@ fn a_get_that_is_ended_leaves_nothing(cluster: &Cluster) {
     }
     data.iter().for_each(|node| cluster.signal(node, Signal::CONT));
     cluster.run(&["get", "b/one", "-O", &out]);
-    // An error leaves nothing either, and keeps what was there.
+    // An error also leaves no temporary file, and keeps the existing file.
     let before = std::fs::read(&out).unwrap();
     cluster.fails(&["get", "b/none", "-O", &out]).expect(1, "not_found");
     cluster.fails(&["get", "b/one", "-O", &format!("{out}/below")]).expect(1, "local");
@@ -105,7 +105,7 @@ fn what_is_no_plain_file_stays_what_it_is(cluster: &Cluster) {
     assert_eq!(exit_of(&mut get), 0);
     assert!(got == bytes(2, 7 << 20));
     assert!(std::fs::metadata(&pipe).unwrap().file_type().is_fifo());
-    // A snapshot too, which is checked before a byte of it goes out.
+    // The same holds for a snapshot, which is verified before any of it is written to the pipe.
     let mut save = cluster.spawn(&["meta", "snapshot", "save", &path]);
     let kept = folder.path().join("kept");
     std::io::copy(&mut std::fs::File::open(&pipe).unwrap(), &mut std::fs::File::create(&kept).unwrap())
@@ -116,7 +116,7 @@ fn what_is_no_plain_file_stays_what_it_is(cluster: &Cluster) {
 }
 
 fn nobody_reads_any_more(cluster: &Cluster) {
-    // One that shows a line and then waits; one that has nothing to show at all.
+    // Close stdout of a command that prints a line and then waits, and of one that prints nothing.
     let mut follow = cluster.spawn(&["events", "-f", "--first", "1"]);
     let mut line = String::new();
     let mut stdout = BufReader::new(follow.stdout.take().unwrap());
@@ -144,7 +144,7 @@ fn nobody_reads_any_more(cluster: &Cluster) {
     assert_eq!(said, "", "who stopped reading knows");
 }
 
-/// Puts and removes one name so often that its former versions fill more than a page.
+/// Puts and removes a few names so often that their noncurrent versions fill more than one page.
 fn make_trash(cluster: &Cluster, rounds: usize) {
     let runtime = tokio::runtime::Runtime::new().unwrap();
     runtime.block_on(async {
@@ -171,7 +171,7 @@ fn make_trash(cluster: &Cluster, rounds: usize) {
     });
 }
 
-/// A program may ask its first question long after it has connected, and has all of its timeout then.
+/// A program may send its first request long after connecting, and still gets its full timeout.
 fn a_client_may_rest(cluster: &Cluster) {
     let runtime = tokio::runtime::Runtime::new().unwrap();
     runtime.block_on(async {
@@ -190,7 +190,7 @@ fn listings_reach_their_end(cluster: &Cluster) {
     let removed = cluster.json(&["ls", "many", "--removed"]);
     let removed = removed.as_array().unwrap();
     assert_eq!(removed.len(), 1120);
-    // One that stops says so, and how to go on.
+    // A truncated listing says so, and shows how to continue.
     let config = cluster.config();
     let page = |options: &[&str]| {
         let output =
@@ -261,7 +261,7 @@ fn nodes_that_start_at_once_are_all_known(cluster: &Cluster) {
         command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap()
     };
     let mut starts = nodes.map(start);
-    // And one of them twice: it is started once.
+    // Start one of them twice: only one attempt may succeed.
     let mut again = start("data-1");
     let exits = starts.each_mut().map(exit_of);
     let twice = [exits[0], exit_of(&mut again)];
@@ -270,7 +270,7 @@ fn nodes_that_start_at_once_are_all_known(cluster: &Cluster) {
     assert!(all.iter().all(|n| n["running"] == true), "{all:?}");
 }
 
-/// As by the lid of a laptop, for longer than a chunk may take in all.
+/// Suspends a put, as closing a laptop's lid would, for longer than the overall timeout of a chunk.
 #[test]
 #[ignore = "soak: takes a minute"]
 fn a_put_whose_process_was_stopped_goes_on() {

@@ -1,4 +1,4 @@
-//! Everything dies at once, at random moments, again and again.
+//! Repeatedly kills all nodes together, at random moments.
 
 #[test]
 #[ignore = "test-all: takes a minute or more"]

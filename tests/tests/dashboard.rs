@@ -1,4 +1,4 @@
-//! The dashboard says what the commands say, whichever member is asked, to those who have signed in.
+//! Tests that the dashboard on every member agrees with the CLI, and requires signing in.
 
 use std::net::TcpStream;
 use std::path::Path;
@@ -12,7 +12,7 @@ use wmall_tests::{Cluster, bytes, section, wait_until, wmall};
 
 const LONG: Duration = Duration::from_secs(60);
 
-/// One link for each member.
+/// Returns one sign-in link per member.
 fn links(cluster: &Cluster) -> Vec<String> {
     let links = cluster.json(&["dashboard"]);
     links.as_array().unwrap().iter().map(|link| link.as_str().unwrap().to_string()).collect()
@@ -53,7 +53,7 @@ fn every_member_shows_what_the_commands_say_to_those_who_may_see_it() {
     };
     let all: Vec<&Reader> = readers.iter().collect();
     wait_until("all members and the command agree", LONG, || agree(&all));
-    // The two other ways to see it are by the same numbers.
+    // The metrics and `wmall top` show the same numbers.
     let metrics_and_top_agree = || {
         let stable = cluster.json(&["status"])["chunks"]["stable"].as_u64().unwrap();
         let (exit, seen) = cluster.at_a_terminal(&["top"], "q");
@@ -77,7 +77,7 @@ fn every_member_shows_what_the_commands_say_to_those_who_may_see_it() {
     });
     wait_until("all agree under the new leader", LONG, || agree(&left) && metrics_and_top_agree());
 
-    // Pages of parts, with the commands for them.
+    // Detail pages, including the commands that they suggest.
     let reader = left[0];
     let seats = reader.page("/");
     assert!(seats.contains("id=\"validators\"") && seats.matches("4 of 4").count() == 4, "{seats}");
@@ -94,7 +94,7 @@ fn every_member_shows_what_the_commands_say_to_those_who_may_see_it() {
     assert!(page.contains("5 chunks of 64.0 KiB") && page.matches("<circle").count() == 9, "{page}");
     assert_eq!(page.matches(", data-").count(), 10, "three holders of each chunk: {page}");
 
-    // One who looks sees the cluster, and no files.
+    // A viewer can see the cluster's status, but no buckets or files.
     let config = cluster.user("viewer", "eve", &[]);
     let asked = wmall(&["--config", &config, "-o", "json", "dashboard"]);
     let link: Value = serde_json::from_slice(&asked.stdout).unwrap();
@@ -102,7 +102,7 @@ fn every_member_shows_what_the_commands_say_to_those_who_may_see_it() {
     assert!(eve.page("/").contains("viewer eve"));
     assert_eq!((eve.get("/buckets").0, eve.get(&format!("/files/{cid}")).0), (403, 403));
 
-    // Under TLS a browser may show her certificate in place of a link.
+    // With TLS, a browser may present the viewer's certificate instead of using a sign-in link.
     let mut url = String::new();
     cluster.devnet("start", &killed, &[]);
     cluster.reconfigure(&killed, |config| {
@@ -127,7 +127,7 @@ fn every_member_shows_what_the_commands_say_to_those_who_may_see_it() {
     wait_until("and the certificate is refused", LONG, || as_eve().contains("Sign in"));
 }
 
-/// Chromium, as a reader has it.
+/// Drives the dashboard in Chromium.
 #[test]
 #[ignore = "test-all: needs Chromium"]
 fn a_browser_shows_a_death_by_itself_and_has_nothing_to_object_to() {

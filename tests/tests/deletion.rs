@@ -1,4 +1,5 @@
-//! Removed files can be restored for a while, and then they are gone from every disk; others stay.
+//! Tests that removed files can be restored during a grace period and are then deleted from every disk, while
+//! other files stay.
 
 use std::io::Write;
 use std::time::Duration;
@@ -6,13 +7,13 @@ use std::time::Duration;
 use serde_json::Value;
 use wmall_tests::{Cluster, bytes, wait_until};
 
-/// Graces of a second or two, so that a test can wait for what takes a day.
+/// Starts a cluster with grace periods of a second or two instead of a day.
 fn quick() -> Cluster {
     let options = ["--data", "3", "--disk-bytes", "512M", "--condemned-grace", "1s", "--upload-grace", "2s"];
     Cluster::up_with(&options)
 }
 
-/// A file of several chunks has its manifest stored as one more.
+/// Returns the size of a manifest, which a file of several chunks stores as one extra chunk.
 fn manifest_bytes(chunks: u64) -> u64 {
     32 + 32 * chunks
 }
@@ -42,7 +43,7 @@ fn what_is_removed_comes_back_within_the_grace_and_leaves_the_disks_after_it() {
     cluster.run(&["undelete", "b/one"]);
     cluster.assert_content("b/one", &one);
     cluster.fails(&["undelete", "b/one"]).expect(1, "already_exists");
-    // The grace passes: the file is gone by name and by id, and its pieces from every disk.
+    // After the grace period, the file is gone by name and by ID, and its pieces are gone from every disk.
     cluster.run(&["rm", "b/one"]);
     cluster.wait_status("the pieces are gone", Duration::from_secs(30), |s| {
         s["trash"] == 0 && s["condemned_chunks"] == 0 && pieces(s) == [4, 4, 4]
@@ -55,7 +56,7 @@ fn what_is_removed_comes_back_within_the_grace_and_leaves_the_disks_after_it() {
         (&status["files"], &status["objects"], &status["chunk_bytes"]),
         (&1.into(), &1.into(), &(3_000_000 + manifest_bytes(3)).into())
     );
-    // Without a name: by id.
+    // A file without a name is removed and restored by its ID.
     let file = cluster.write("three", &bytes(3, 500_000));
     let pinned = cluster.put(&file, &["--ack", "all"]);
     cluster.run(&["rm", &pinned]);
@@ -66,7 +67,7 @@ fn what_is_removed_comes_back_within_the_grace_and_leaves_the_disks_after_it() {
     cluster.run(&["rm", "b/two", "--purge"]);
     cluster.run(&["bucket", "rm", "b"]);
     cluster.wait_status("nothing is left", Duration::from_secs(30), |s| pieces(s) == [0, 0, 0]);
-    // Removed and put again at once: whatever the deletion had begun, the file is whole.
+    // Put the file again right after its removal. It is complete, however far the deletion had progressed.
     let again = cluster.put(&file, &["--ack", "all"]);
     assert_eq!(again, pinned);
     cluster.run(&["verify", &again, "--deep"]);
@@ -95,7 +96,7 @@ fn a_bucket_s_rules_hold() {
     });
     cluster.fails(&["put", &file, "b/x", "--if-match", &first]).expect(1, "precondition_failed");
     cluster.assert_content("b/x", &bytes(2, 100_000));
-    // A former target of a name is a former version.
+    // The overwritten object becomes a noncurrent version.
     assert_eq!(cluster.json(&["ls", "b", "--removed"])[0]["object"]["file"], first.as_str());
     let listed = cluster.json(&["ls", "b", "--after", "x"]);
     assert_eq!(listed.as_array().unwrap().len(), 1);
@@ -103,7 +104,7 @@ fn a_bucket_s_rules_hold() {
 
 #[test]
 fn chunks_that_the_cluster_has_are_not_sent_again() {
-    // A member that is behind would have some of them sent again.
+    // Use one metadata node, since a lagging one would cause some chunks to be sent again.
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3"]);
     let content = bytes(1, 8 << 20);
     let file = cluster.write("in", &content);
@@ -116,7 +117,7 @@ fn chunks_that_the_cluster_has_are_not_sent_again() {
     let cid = summary["id"].as_str().unwrap();
     cluster.assert_content(cid, &longer);
     cluster.run(&["verify", cid, "--deep"]);
-    // From a pipe there is no second time, so everything is sent; the result is the same.
+    // A pipe cannot be read twice, so every chunk is sent. The resulting CID is the same.
     let piped = std::process::Command::new(wmall_tests::binary())
         .args(["--config", &cluster.config(), "-q", "put", "-", "--chunk-size", "1M"])
         .stdin(std::fs::File::open(&file).unwrap())
@@ -129,7 +130,7 @@ fn chunks_that_the_cluster_has_are_not_sent_again() {
 fn an_upload_that_was_broken_off_leaves_nothing_for_long() {
     let cluster = quick();
     let content = bytes(1, 20 << 20);
-    // From a pipe that stalls, so that the put is under way for as long as it takes.
+    // Read from a stalled pipe, so that the put stays in progress for as long as needed.
     let mut put = std::process::Command::new(wmall_tests::binary())
         .args(["--config", &cluster.config(), "-q", "put", "-", "--chunk-size", "1M"])
         .stdin(std::process::Stdio::piped())
@@ -175,7 +176,8 @@ fn a_node_that_was_away_hears_of_deletions_and_room_comes_back() {
         cluster.run(&["rm", &format!("b/{i}"), "--purge"]);
     }
     cluster.wait_status("two nodes have deleted", Duration::from_secs(40), |s| pieces(s)[..2] == [3, 3]);
-    // The metadata nodes forget the feed; the node that comes back asks about what it has.
+    // Restarting the metadata nodes drops the commit feed, so the returning node must ask about each of its
+    // pieces.
     for i in 1..=3 {
         cluster.devnet("stop", &format!("metadata-{i}"), &[]);
         cluster.devnet("start", &format!("metadata-{i}"), &[]);

@@ -1,5 +1,5 @@
-//! Faults around a disk that are none of the disk: a folder whose file system is not mounted, a format that
-//! was cut short, and a process that others would run out of files.
+//! Tests problems that must not be mistaken for a disk failure: an unmounted file system, an interrupted
+//! format, and clients that try to exhaust the process's file descriptors.
 
 use std::fs;
 use std::net::TcpStream;
@@ -17,7 +17,7 @@ fn idle_connections_and_missing_mounts_fail_no_disk() {
     let file = cluster.write("file", &content);
     let cid = cluster.put(&file, &["--ack", "all"]);
 
-    // More connections than the port takes, all idle: it answers on, and nothing else is touched.
+    // Open more idle connections than the endpoint allows. It keeps responding, and the disk is unaffected.
     let ops = cluster.ops("data-1");
     let idle: Vec<TcpStream> = (0..300).filter_map(|_| TcpStream::connect(&ops).ok()).collect();
     assert!(idle.len() > 64, "{} connections", idle.len());
@@ -26,7 +26,7 @@ fn idle_connections_and_missing_mounts_fail_no_disk() {
     cluster.put_files(1..3, 10_000, &[]);
     drop(idle);
 
-    // The disk's file system is not mounted: its mount point is an empty folder.
+    // The disk's file system is not mounted, so its mount point is an empty directory.
     cluster.devnet("stop", "data-1", &[]);
     let config = cluster.node_config("data-1").display().to_string();
     let (disk, aside) = (cluster.disk("data-1"), cluster.disk("data-1").with_extension("aside"));
@@ -37,12 +37,12 @@ fn idle_connections_and_missing_mounts_fail_no_disk() {
         assert!(failed.stderr.contains("is its file system mounted?"), "{verb}: {}", failed.stderr);
         assert_eq!(fs::read_dir(&disk).unwrap().count(), 0, "{verb} leaves the folder alone");
     }
-    // A format for good, cut short on its first try.
+    // A deliberate reformat succeeds, even after an interrupted first attempt.
     fs::write(disk.join("disk.json.new"), "{").unwrap();
     let made = wmall(&["--config", &config, "data-node", "init", "--replace", "disk-1"]);
     assert!(made.status.success(), "{}", String::from_utf8_lossy(&made.stderr));
     assert!(disk.join("disk.json").exists() && !disk.join("disk.json.new").exists());
-    // It was the mount after all: the disk is back as it was.
+    // The disk was only unmounted after all, and returns with its data.
     fs::remove_dir_all(&disk).unwrap();
     fs::rename(&aside, &disk).unwrap();
     cluster.devnet("start", "data-1", &[]);

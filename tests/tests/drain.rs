@@ -1,5 +1,5 @@
-//! Nodes and disks empty themselves: under load, past slots that can't be moved, or not at all where that
-//! would be unsafe.
+//! Tests draining nodes and disks: under load, with slots that cannot be moved, and its rejection when
+//! unsafe.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -10,7 +10,7 @@ use wmall_tests::{Cluster, Files, bytes, wmall};
 
 const LONG: Duration = Duration::from_secs(90);
 
-/// Puts and gets until it is told to stop; each must succeed.
+/// Puts and gets files until `stop` is set. Every call must succeed.
 fn serve(cluster: &Cluster, client: u64, stop: &AtomicBool) -> Files {
     let mut files = Files::new();
     while !stop.load(Ordering::Relaxed) {
@@ -25,7 +25,7 @@ fn serve(cluster: &Cluster, client: u64, stop: &AtomicBool) -> Files {
 #[test]
 #[ignore = "test-all: takes a minute or more"]
 fn a_drain_and_a_new_weight_under_load_fail_no_client_and_leave_the_node_empty() {
-    // Pieces that an upload brought to a slot that moved away are kept until the upload is too old to commit.
+    // Pieces uploaded to a slot that has since moved are kept until their upload is too old to commit.
     let options = ["--metadata", "1", "--data", "5", "--upload-grace", "15s"];
     let cluster = Cluster::up_with(&options);
     let mut files = cluster.put_files(1..7, 2 << 20, &["--chunk-size", "256K"]);
@@ -52,7 +52,7 @@ fn a_drain_and_a_new_weight_under_load_fail_no_client_and_leave_the_node_empty()
     assert!(served.iter().all(|files| !files.is_empty()), "everybody was served");
     files.extend(served.into_iter().flatten());
     cluster.wait_status("it holds nothing", LONG, |s| slots(s, "data-4") == 0 && pieces(s, "data-4") == 0);
-    // Unplugged, it is missed by nobody.
+    // Stopping the drained node affects nothing.
     cluster.devnet("stop", "data-4", &[]);
     cluster.wait_status("everything is stable without it", LONG, all_stable);
     cluster.assert_deep(&files);
@@ -71,7 +71,7 @@ fn a_drain_that_cannot_end_is_refused_and_changes_nothing() {
     cluster.assert_refused(&["node", "drain", "data-9"], 1, "not_found");
 }
 
-/// There is room on the fourth node, but that is in a zone which has its share already.
+/// The fourth node has free space, but its zone already holds its share of each replica set.
 #[test]
 #[ignore = "soak: a variant"]
 fn a_drain_that_would_break_the_zone_rule_is_refused_and_changes_nothing() {
@@ -80,13 +80,13 @@ fn a_drain_that_would_break_the_zone_rule_is_refused_and_changes_nothing() {
     let refused = cluster.assert_refused(&["node", "drain", "data-2", "--yes"], 5, "unsafe");
     assert!(refused.stderr.contains("zone"), "{}", refused.stderr);
     cluster.assert_refused(&["disk", "drain", "data-3/disk-1"], 5, "unsafe");
-    // Where another node of its zone takes over, it is none.
+    // The drain is allowed when another node in the same zone can take over.
     cluster.run(&["node", "drain", "data-1", "--wait", "2min"]);
     assert_eq!(slots(&cluster.json(&["status"]), "data-1"), 0);
 }
 
-/// A piece that nobody can read stops nothing but itself: all else leaves, the job says what is left, and
-/// ends when that is given up.
+/// An unreadable piece blocks only its own slot. Everything else moves, the job reports what remains, and it
+/// completes once the affected file is purged.
 #[test]
 #[ignore = "soak: takes a minute or more"]
 fn what_cannot_be_read_is_set_aside_and_the_rest_moves() {

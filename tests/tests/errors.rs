@@ -1,4 +1,4 @@
-//! Everything a user can get wrong has an answer with a code, a reason and an exit code, and changes nothing.
+//! Tests that every user mistake produces an error code, a reason and an exit code, and changes nothing.
 
 use std::io::Write;
 use std::time::{Duration, Instant};
@@ -42,7 +42,7 @@ fn wrong_names_and_numbers() {
     }
     assert_eq!(cluster.fails(&["put", &file, &format!("b/{}", "x".repeat(10_000))]).exit, 2);
     assert_eq!(cluster.fails(&["put", &file, "b/a\u{7}b"]).exit, 2);
-    // Of several pools the first is taken, unless one is named.
+    // With several pools, the first is the default.
     cluster.run(&["pool", "create", "2x", "--scheme", "2x", "--pgs", "64"]);
     let cid = cluster.put(&file, &["--ack", "all"]);
     assert_eq!(cluster.json(&["verify", &cid, "--deep"])["pieces_good"], 3);
@@ -55,16 +55,16 @@ fn wrong_names_and_numbers() {
 fn who_may_not_and_who_cannot() {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3"]);
     let file = cluster.write("in", &bytes(2, 1000));
-    // A client may do nothing until somebody says what; then store and read, and not administer.
+    // A client can do nothing until it is granted scopes. Then it can write and read, but not administer.
     let client = cluster.config_for("identities/client");
     wmall_fails(&["--config", &client, "-q", "put", &file]).expect(77, "denied");
     cluster.run(&["user", "set", "client", "*:write"]);
     assert!(wmall(&["--config", &client, "-q", "put", &file]).status.success());
     wmall_fails(&["--config", &client, "bucket", "create", "b"]).expect(77, "denied");
-    // A data node's certificate is no client's.
+    // A data node's certificate cannot be used as a client's.
     let data = cluster.config_for("nodes/data-1/identity");
     wmall_fails(&["--config", &data, "put", &file]).expect(77, "denied");
-    // An identity of another cluster.
+    // An identity from another cluster is rejected.
     let other = cluster.path("other");
     let init = ["cluster", "init", "--dir", &other, "--metadata", "metadata-1=127.0.0.1:1"];
     assert!(wmall(&init).status.success());
@@ -100,12 +100,12 @@ fn configurations_and_folders() {
     let twice = cluster.write("twice.toml", format!("name = \"data-9\"\n{text}").as_bytes());
     let failed = wmall_fails(&["--config", &twice, "data-node", "check-config"]);
     assert!(failed.expect(78, "bad_config").stderr.contains("duplicate key"), "{}", failed.stderr);
-    // A wildcard can be bound, and tells others of no address.
+    // A wildcard address can be bound, but cannot be advertised to other nodes.
     for (config, role) in [(&data_config, "data-node"), (&meta_config, "metadata-node")] {
         let mut table: toml::Table = std::fs::read_to_string(config).unwrap().parse().unwrap();
         table["listen"] = "0.0.0.0:7400".into();
         table.remove("advertise");
-        // A member is reached where its own list says.
+        // A metadata node advertises the address in its own member list.
         table
             .get_mut("members")
             .into_iter()
@@ -114,7 +114,7 @@ fn configurations_and_folders() {
         let failed = wmall_fails(&["--config", &wildcard, role, "check-config"]);
         assert!(failed.expect(78, "bad_config").stderr.contains("0.0.0.0:7400"), "{}", failed.stderr);
     }
-    // A second start on the same folders, and a start on a port that is taken.
+    // Start a second process on the same data directories, then one on a port that is in use.
     let failed = wmall_fails(&["--config", &data_config, "data-node", "run"]);
     assert!(failed.stderr.contains("in use by another process"), "{}", failed.stderr);
     let failed = wmall_fails(&["--config", &meta_config, "metadata-node", "run"]);
@@ -127,7 +127,7 @@ fn configurations_and_folders() {
     assert!(wmall(&["--config", &elsewhere, "data-node", "init"]).status.success());
     let failed = wmall_fails(&["--config", &elsewhere, "data-node", "run"]);
     assert!(failed.stderr.contains("cannot listen on UDP"), "port in use: {}", failed.stderr);
-    // Folders are made once.
+    // A data directory can be initialized only once.
     let failed = wmall_fails(&["--config", &meta_config, "metadata-node", "init"]);
     assert!(failed.stderr.contains("not empty"), "{}", failed.stderr);
     let net = cluster.folder().display().to_string();
@@ -139,7 +139,7 @@ fn configurations_and_folders() {
     assert_eq!(alone.exit, 69, "the only member can't be let go: {}", alone.stderr);
 }
 
-/// Somebody writes to a file while it is put: nothing is committed of the mixture, and no name points to it.
+/// A file is modified during its put. The mixed content is not committed, and no object is created.
 #[test]
 fn a_file_that_changes_while_it_is_read() {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3"]);
@@ -163,7 +163,8 @@ fn unreachable_within_the_deadline() {
     let cluster = Cluster::up_with(&["--data", "3"]);
     let file = cluster.write("in", &bytes(3, 100_000));
     let cid = cluster.put(&file, &[]);
-    // One of three is no majority: no writes, no linearizable reads, but files that prove themselves.
+    // One of three is not a majority. Writes and linearizable reads fail, but gets by CID work, since they
+    // are self-verifying.
     cluster.devnet("kill", "metadata-2", &[]);
     cluster.devnet("kill", "metadata-3", &[]);
     cluster.fails(&["--timeout", "4s", "bucket", "create", "b"]).expect(69, "no_quorum");

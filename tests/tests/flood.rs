@@ -1,4 +1,5 @@
-//! Strangers shout at every port: the nodes stay up, their memory stays bounded, and no honest request fails.
+//! Floods every port from unauthenticated peers. The nodes stay up, their memory stays bounded, and no honest
+//! request fails.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
@@ -8,7 +9,7 @@ use wmall_tests::flood::Flood;
 use wmall_tests::processes::resident_kib;
 use wmall_tests::{Cluster, bytes, wait_until};
 
-/// By how much a node's memory may grow, in KiB.
+/// Maximum allowed growth of a node's memory, in KiB.
 const GROWTH: u64 = 64 << 10;
 const LENGTH: Duration = Duration::from_secs(8);
 
@@ -40,6 +41,6 @@ fn a_flood_on_every_port_costs_no_honest_request_and_no_memory() {
         assert!(now < was + GROWTH, "{} grew from {was} to {now} KiB", node["name"]);
     }
     drop(flood);
-    // Somebody may still join.
+    // Joining still works afterwards.
     cluster.user("client", "late", &[]);
 }

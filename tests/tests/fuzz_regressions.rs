@@ -1,5 +1,5 @@
-//! Every fuzz target over the inputs that once found something (`tests/fuzz/regressions/TARGET/`), over seeds
-//! of real messages, and over some thousand mutations of them.
+//! Runs every fuzz target on inputs that found bugs (`tests/fuzz/regressions/TARGET/`), on seeds built from
+//! real messages, and on a few thousand mutations of them.
 
 use std::fs;
 
@@ -14,7 +14,7 @@ use wmall_rbft_sim::{Any, Rng};
 use wmall_tests::fuzz::{TARGETS, small_genesis};
 use wmall_tests::{bytes, repository};
 
-/// Mutations of each seed.
+/// Number of mutations of each input.
 const MUTATIONS: u64 = 400;
 
 fn seeds(target: &str) -> Vec<Vec<u8>> {
@@ -54,7 +54,7 @@ fn seeds(target: &str) -> Vec<Vec<u8>> {
     }
 }
 
-/// A genesis, and a transaction of each module on its chain.
+/// Returns a genesis, and a transaction for each of its chain's modules.
 fn ledger() -> Vec<Vec<u8>> {
     let genesis = small_genesis();
     let (sender, other) = (AccountId::of(&[1; 32]), AccountId::of(&[2; 32]));
@@ -78,7 +78,7 @@ fn ledger() -> Vec<Vec<u8>> {
     sent.chain([wmall_ledger::encode(&genesis)]).collect()
 }
 
-/// Questions and answers of validators, by the numbers of their kinds.
+/// Returns requests and responses between validators, encoded by their variant numbers.
 fn frames() -> Vec<Vec<u8>> {
     let question = wmall_ledger::encode(&(1u32, 5u64, 10u64));
     let submit = wmall_ledger::encode(&(2u32, ledger()));
@@ -86,7 +86,7 @@ fn frames() -> Vec<Vec<u8>> {
     vec![question, submit, submitted, wmall_ledger::encode(&(2u32, 0u64, 0u64))]
 }
 
-/// A call of each method, with parameters that it may have.
+/// Returns a JSON-RPC call of each method, with plausible parameters.
 fn calls() -> Vec<Vec<u8>> {
     let document = wmall_chain_api::openrpc();
     let id = "7".repeat(64);
@@ -109,7 +109,8 @@ fn calls() -> Vec<Vec<u8>> {
     document["methods"].as_array().unwrap().iter().map(call).collect()
 }
 
-/// One of each kind of message, some times over, as a validator in trouble might hear them.
+/// Returns random sequences of consensus messages of every kind, such as a validator might receive during
+/// faults.
 fn consensus() -> Vec<Vec<u8>> {
     let chain = ChainId(Digest([3; 32]));
     let talk = |seed: u64| {

@@ -1,5 +1,5 @@
-//! Clusters heal without a repair command: lost pieces are made anew elsewhere, and drained disks empty
-//! themselves.
+//! Tests that clusters heal without a repair command: lost pieces are rebuilt elsewhere, and drained disks
+//! empty automatically.
 
 use std::time::Duration;
 
@@ -30,13 +30,13 @@ fn a_node_that_is_gone_for_good_is_replaced_and_then_another_one() {
             .iter()
             .all(|e| events.contains(e))
     });
-    // Four nodes hold all of it now, and a put goes on.
+    // Four nodes now hold all the data, and puts still work.
     let late = bytes(77, 3 << 20);
     let cid = cluster.put(&cluster.write("late", &late), &["--ack", "all"]);
     cluster.assert_content(&cid, &late);
-    // One of the dead comes back: it is given its share, and what it held before is no part of anything.
+    // One dead node returns. It receives its share of the slots, and its old pieces no longer count.
     cluster.devnet("start", "data-2", &[]);
-    // Its share of five is 614 slots; balancing ends within a twentieth of that.
+    // Its share among five nodes is 614 slots, and balancing stops within about 5% of that.
     cluster.wait_status("it is used again", LONG, |s| slots(s, "data-2") >= 580 && all_stable(s));
     cluster.assert_deep(&files);
 }
@@ -53,7 +53,7 @@ fn a_node_that_is_back_within_the_grace_moves_nothing() {
     cluster.wait_status("it is missed", LONG, |s| node(s, "data-3")["state"] == "suspect");
     let findings = cluster.json_any(&["health"]);
     let codes = findings.as_array().unwrap().iter().map(|f| f["code"].as_str().unwrap());
-    // The disks of a machine that is busy with tests may be slow.
+    // Ignore slow disks, which are likely on a machine that is busy with tests.
     let codes: Vec<&str> = codes.filter(|code| *code != "DISK_SLOW").collect();
     assert_eq!(codes, ["CHUNKS_DEGRADED", "NODES_DOWN"], "{findings}");
     cluster.fails(&["health"]).expect(3, "health_warning");
@@ -62,8 +62,8 @@ fn a_node_that_is_back_within_the_grace_moves_nothing() {
     assert_eq!(shares(&cluster.json(&["status"])), shares(&before));
 }
 
-/// Any node may die while slots move: the leader, disks that are filled and those that they are filled from,
-/// and then everybody at once.
+/// Backfill survives crashes while slots move: of the leader, of source and target nodes, and then of all
+/// nodes together.
 #[test]
 #[ignore = "soak: a variant"]
 fn backfill_goes_on_after_every_crash() {
@@ -79,7 +79,7 @@ fn backfill_goes_on_after_every_crash() {
         "--scheme",
         "rs:4+2",
     ]);
-    // A few at a time, so that there is a middle to die in.
+    // Move few slots at a time, so that the crashes hit a backfill in progress.
     for member in ["metadata-1", "metadata-2", "metadata-3"] {
         cluster.limit_moves(member, 4);
     }
@@ -105,7 +105,8 @@ fn backfill_goes_on_after_every_crash() {
     cluster.assert_deep(&files);
 }
 
-/// More than a quarter of the disks, and two whole zones, are more likely a cut cable than dead disks.
+/// Losing over a quarter of the disks, or two whole zones, at the same time suggests a network partition
+/// rather than dead disks.
 #[test]
 #[ignore = "soak: a variant"]
 fn what_vanishes_together_is_not_replaced_unless_an_operator_says_so() {
@@ -127,7 +128,7 @@ fn what_vanishes_together_is_not_replaced_unless_an_operator_says_so() {
         cluster.assert_content(cid, content);
     }
     assert_eq!(held(&cluster.json(&["status"])), before, "nothing was given to others");
-    // One is back: it has all that it had, and the other one is a loss like any.
+    // One node returns with all its data, and the other is then treated as an ordinary loss.
     cluster.devnet("start", "data-5", &[]);
     cluster.wait_status("the other one is replaced", LONG, |s| slots(s, "data-2") == 0 && all_stable(s));
     let events = cluster.run(&["events"]);
@@ -136,7 +137,7 @@ fn what_vanishes_together_is_not_replaced_unless_an_operator_says_so() {
         at("repair_halted") < at("repair_resumed") && at("repair_resumed") < at("slots_move"),
         "{events}"
     );
-    // Two of the five that are left, and this time they are known to be gone.
+    // Kill two of the remaining five. This time the operator confirms that they are gone.
     for node in ["data-1", "data-3"] {
         cluster.devnet("kill", node, &[]);
     }

@@ -1,5 +1,5 @@
-//! Promises that are broken while every process that is left is well: health says so, and stops saying so
-//! when they hold again.
+//! Tests health checks that fail although every remaining process is running normally. `wmall health` reports
+//! each finding, and clears it once the problem is resolved.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -14,7 +14,7 @@ use wmall_tests::{Cluster, wait_until};
 const LONG: Duration = Duration::from_secs(60);
 const MEMBERS: [&str; 3] = ["metadata-1", "metadata-2", "metadata-3"];
 
-/// The words that health has for a code.
+/// Returns the text of the finding with this code, if there is one.
 fn finding(cluster: &Cluster, code: &str) -> Option<String> {
     let findings = cluster.json_any(&["health"]);
     let found = findings.as_array()?.iter().find(|f| f["code"] == code)?;
@@ -28,7 +28,7 @@ fn comes(cluster: &Cluster, code: &str, named: &str) {
 }
 
 fn goes(cluster: &Cluster, code: &str) {
-    // Without a leader nobody says anything.
+    // Require a response, because without a leader there are no findings at all.
     wait_until(&format!("{code} goes"), LONG, || {
         cluster.json_any(&["health"]).is_array() && finding(cluster, code).is_none()
     });
@@ -45,7 +45,7 @@ fn change(cluster: &Cluster, node: &str, how: impl FnOnce(&mut toml::Table)) {
     fs::write(&path, config.to_string()).unwrap();
 }
 
-/// An address that nobody listens at.
+/// Returns an address with no listener.
 fn nobody() -> String {
     wmall_runtime::ports::free().unwrap().to_string()
 }
@@ -60,7 +60,7 @@ fn broken_promises_are_named_until_they_hold_again() {
     let backups = cluster.path("backups");
     let mut files = cluster.put_files(1..3, 1 << 20, &["--chunk-size", "64K"]);
     wait_until("it is healthy", LONG, || is_healthy(&cluster));
-    // The disk of data-3 is put back to what it is now, except for its count of starts.
+    // Copy the disk of data-3, to roll it back later while keeping its start counter.
     let (disk, before) = (cluster.disk("data-3"), PathBuf::from(cluster.path("before")));
     cluster.devnet("stop", "data-3", &[]);
     copy(&disk, &before);
@@ -72,7 +72,7 @@ fn broken_promises_are_named_until_they_hold_again() {
     fs::copy(disk.join("starts"), before.join("starts")).unwrap();
     fs::remove_dir_all(&disk).unwrap();
     copy(&before, &disk);
-    // No leader remembers how far its journal went, nor what was committed of late.
+    // Restart all members, so that no leader remembers the disk's journal position or the recent commits.
     MEMBERS.iter().for_each(|member| cluster.devnet("stop", member, &[]));
     for member in MEMBERS {
         change(&cluster, member, |config| {
@@ -85,19 +85,20 @@ fn broken_promises_are_named_until_they_hold_again() {
     }
     MEMBERS.iter().for_each(|member| cluster.devnet("start", member, &[]));
     cluster.devnet("start", "data-3", &[]);
-    // Missing pieces are missed and made anew, whichever comes first, a reader or the comparison after the
+    // The missing pieces are detected and rebuilt, either by a read or by the comparison that follows the
     // start.
     files.iter().for_each(|(cid, _)| drop(cluster.json_any(&["verify", cid, "--deep"])));
     wait_until("what is gone is missed", LONG, || cluster.run(&["events"]).contains("pieces_bad"));
     cluster.wait_status("and made anew", LONG, all_stable);
-    // From now on data-1 says that it is where nobody is. It is silent first, or it were a second process.
+    // Make data-1 advertise a dead address. Wait until it is unresponsive first, or the new process would be
+    // rejected as a duplicate.
     let silent = |s: &Value| node(s, "data-1")["state"] != "up";
     let nowhere = nobody();
     cluster.devnet("stop", "data-1", &[]);
     cluster.wait_status("it is silent", LONG, silent);
     change(&cluster, "data-1", |config| drop(config.insert("advertise".into(), nowhere.as_str().into())));
     cluster.devnet("start", "data-1", &[]);
-    // It was heard all the time, and nobody could call it.
+    // Its heartbeats arrive, but no other node can connect to it.
     comes(&cluster, "NODE_UNREACHABLE", &format!("data-1 at {nowhere}"));
     assert_eq!(node(&cluster.json(&["status"]), "data-1")["state"], "up");
     let metric = "wmall_health{code=\"NODE_UNREACHABLE\",severity=\"warning\"}";
@@ -107,11 +108,11 @@ fn broken_promises_are_named_until_they_hold_again() {
     change(&cluster, "data-1", |config| drop(config.remove("advertise")));
     cluster.devnet("start", "data-1", &[]);
     goes(&cluster, "NODE_UNREACHABLE");
-    // The folder of the backups is gone, and something else is in its place.
+    // Replace the backup directory with a regular file.
     let holds_some = || fs::read_dir(&backups).is_ok_and(|mut files| files.next().is_some());
     wait_until("backups are written", LONG, holds_some);
     wait_until("a file is in the place of the folder", LONG, || {
-        // A member may make it anew in between.
+        // Retry, because a member may recreate the directory between these two calls.
         let _ = fs::remove_dir_all(&backups);
         fs::write(&backups, "no folder").is_ok()
     });
@@ -119,7 +120,7 @@ fn broken_promises_are_named_until_they_hold_again() {
     comes(&cluster, "BACKUP_STALE", "metadata-3");
     fs::remove_file(&backups).unwrap();
     goes(&cluster, "BACKUP_FAILED");
-    // One of three metadata nodes is down for good: all goes on, and health says so.
+    // With one of three metadata nodes down, the cluster keeps working and `wmall health` reports the node.
     let leader = cluster.leader();
     let follower = MEMBERS.into_iter().find(|member| *member != leader).unwrap();
     cluster.devnet("kill", follower, &[]);
@@ -131,7 +132,7 @@ fn broken_promises_are_named_until_they_hold_again() {
     cluster.assert_deep(&files);
 }
 
-/// An operator changes settings of processes that run, and their files take them back.
+/// An operator overrides settings of running processes, and reloading the configuration files reverts them.
 fn settings_are_changed_and_taken_back(cluster: &Cluster) {
     cluster.run(&["node", "set", "data-2", "log.filter=debug"]);
     cluster.run(&["node", "set", "metadata-1", "repair.slots_to_disk=16", "repair.disk_bytes=1GiB"]);
@@ -149,7 +150,7 @@ fn settings_are_changed_and_taken_back(cluster: &Cluster) {
         cluster.fails(&["node", "set", node, setting]).expect(1, "bad_request");
     }
     let hang_up = |node: &str| cluster.signal(node, Signal::HUP);
-    // A file that makes no sense changes nothing.
+    // Reloading an invalid file changes nothing.
     change(cluster, "data-2", |config| drop(config.insert("nonsense".into(), 1.into())));
     hang_up("data-2");
     let log = cluster.folder().join("logs/data-2.log");

@@ -1,6 +1,6 @@
-//! A hostile user without any scope, against a user who puts and gets: every one of the latter's calls
-//! succeeds, whatever the first one holds. An operator can revoke it at any time. How long the other's calls
-//! took is printed, not judged.
+//! Runs a hostile user without any scope alongside an honest user who puts and gets. Every honest call
+//! succeeds, whatever resources the hostile user holds, and an operator can revoke that user at any time.
+//! Latencies are printed but not asserted.
 
 use std::time::{Duration, Instant};
 
@@ -13,11 +13,11 @@ use wmall_tests::processes::resident_kib;
 use wmall_tests::{Cluster, bytes};
 use wmall_transport::{Endpoint, Identity, Target};
 
-/// By how much the leader may grow for answers that were not read, in KiB: what a holder may have of them,
-/// and of windows.
+/// Maximum growth of the leader's memory due to unread responses, in KiB: one principal's budget for
+/// responses and for flow-control windows.
 const GROWTH: u64 = 320 << 10;
 
-/// Somebody with a certificate of their own, and scopes.
+/// Creates a user with its own certificate and these scopes.
 fn user(cluster: &Cluster, name: &str, scopes: &[&str]) -> ClientConfig {
     ClientConfig::load(std::path::Path::new(&cluster.user("client", name, scopes))).unwrap()
 }
@@ -30,7 +30,7 @@ struct Honest {
 }
 
 impl Honest {
-    /// Puts and gets while an act is under way.
+    /// Puts and gets files during the attack named `act`.
     async fn work(&mut self, act: &str, rounds: usize, length: usize) {
         let mut took = Vec::new();
         for _ in 0..rounds {
@@ -60,7 +60,7 @@ impl Honest {
 #[test]
 fn nobody_pays_for_a_hostile_neighbour() {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3"]);
-    // A map of some mebibytes, and a pool of shards.
+    // Make the cluster map several MiB large, and add an erasure-coded pool.
     cluster.run(&["pool", "create", "wide", "--scheme", "3x", "--pgs", "16384"]);
     cluster.run(&["pool", "create", "rs", "--scheme", "rs:2+1", "--pgs", "16"]);
     let (config, config_hostile) = (user(&cluster, "honest", &["*:write"]), user(&cluster, "hostile", &[]));
@@ -78,7 +78,7 @@ fn nobody_pays_for_a_hostile_neighbour() {
 
         let (held, left) = hostile.connect(&leader, 1_100).await;
         assert!((1..1_000).contains(&left), "{left} of 1,100 connections were let be");
-        // Somebody who comes now gets in, too.
+        // A new client can still connect.
         let late = Client::connect(&config).await.expect("a place that is kept for others");
         honest.work("1,100 connections", 2, 3 << 20).await;
         late.close().await;
@@ -107,7 +107,7 @@ fn nobody_pays_for_a_hostile_neighbour() {
         let (answered, busy) = held.answered();
         println!("the flood had {answered} answers, {busy} of them busy");
         assert!(answered > 0);
-        // It goes on while an operator ends it.
+        // An operator revokes the hostile user while the attack continues.
         let (_connections, _) = hostile.connect(&leader, 300).await;
         cluster.run(&["node", "revoke", "hostile", "--role", "client"]);
         let deadline = Instant::now() + Duration::from_secs(20);
@@ -130,7 +130,7 @@ fn data_target(node: &wmall_proto::topology::NodeInfo) -> Target {
     Target::data(&node.name, &node.address)
 }
 
-/// Calling good shards bad gets an answer, and neither a ticket nor a line in the event log comes of it.
+/// Falsely reporting good shards as bad gets a response, but creates no repair ticket and no event.
 fn lies_about_good_shards_change_nothing(cluster: &Cluster, runtime: &Runtime, config: &ClientConfig) {
     let byzantine = Hostile::new(Identity::load(&user(cluster, "liar", &[]).identity_dir).unwrap());
     runtime.block_on(async {
@@ -154,6 +154,6 @@ fn lies_about_good_shards_change_nothing(cluster: &Cluster, runtime: &Runtime, c
         store.close().await;
     });
     assert!(!cluster.run(&["events"]).contains("pieces_bad"));
-    // Slots that missed a write beside all that have what they should before long.
+    // Slots that missed a write during the attacks are repaired soon afterwards.
     cluster.wait_status("nothing is missing", Duration::from_secs(60), |s| s["tickets"] == 0);
 }

@@ -1,5 +1,5 @@
-//! Admission, rights and revocation: tokens, scopes, certificates that end and renew themselves, and the
-//! record of it all.
+//! Tests admission, permissions and revocation: join tokens, scopes, certificate expiry and renewal, and the
+//! audit log.
 
 use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use wmall_client::{Client, ClientConfig, PutOptions, Source};
 use wmall_tests::{Cluster, binary, bytes, wait_until, wmall, wmall_fails};
 
-/// A node outside the devnet, ended with the test.
+/// A node process outside the devnet, killed on drop.
 struct Node(Child);
 
 impl Node {
@@ -64,7 +64,7 @@ fn a_token_lets_one_node_in_once() {
         }
     };
     cluster.wait_status("the new node is heard of", Duration::from_secs(20), up("data-4"));
-    // A second use, by somebody else; a name that is taken; one that the token is not for.
+    // Rejected: reuse by another node, a name that is taken, and a name that the token was not issued for.
     let again = join_data_node(&cluster, &good, "data-5").unwrap_err();
     assert!(again.contains("error[bad_token]") && again.contains("used, by data-4"), "{again}");
     let taken = join_data_node(&cluster, &token(&cluster, &["--role", "data"]), "data-1").unwrap_err();
@@ -72,7 +72,7 @@ fn a_token_lets_one_node_in_once() {
     let bound = token(&cluster, &["--role", "data", "--name", "data-7"]);
     let other = join_data_node(&cluster, &bound, "data-8").unwrap_err();
     assert!(other.contains("error[usage]") && other.contains("data-7"), "{other}");
-    // Made void, and expired.
+    // Rejected: a deleted token and an expired one.
     let void = token(&cluster, &["--role", "data", "--name", "data-9"]);
     let listed = cluster.json(&["node", "token", "ls"]);
     let id = listed.as_array().unwrap().iter().find(|t| t["name"] == "data-9").unwrap()["id"].clone();
@@ -84,16 +84,17 @@ fn a_token_lets_one_node_in_once() {
     wait_until("the token expires", Duration::from_secs(5), || made.elapsed() > Duration::from_secs(1));
     let late = join_data_node(&cluster, &short, "data-10").unwrap_err();
     assert!(late.contains("error[bad_token]"), "{late}");
-    // An interrupted joiner may ask again with the same key: here, before the certificate was written.
+    // An interrupted join can be retried with the same key. Here it stopped before the certificate was
+    // written.
     let half = token(&cluster, &["--role", "data", "--name", "data-11"]);
     join_data_node(&cluster, &half, "data-11").unwrap();
     std::fs::remove_file(cluster.path("data-11/identity/cert.pem")).unwrap();
     join_data_node(&cluster, &half, "data-11").unwrap();
-    // A token of another cluster, and one that was cut short.
+    // A truncated token is a usage error.
     let damaged =
         wmall_fails(&["user", "init", "--join", &half[..half.len() - 3], "--dir", &cluster.path("x")]);
     assert_eq!(damaged.exit, 2, "{}", damaged.stderr);
-    // A metadata node joins too, and gets what certificates are issued with.
+    // A metadata node can join too, and receives the key for issuing certificates.
     let meta = token(&cluster, &["--role", "metadata"]);
     let (dir, listen) = (cluster.path("metadata-4"), wmall_runtime::ports::free().unwrap().to_string());
     let args = ["metadata-node", "init", "--join", &meta, "--dir", &dir, "--name", "metadata-4"];
@@ -132,7 +133,7 @@ fn users_do_what_their_scopes_say_until_they_are_revoked() {
     assert!(as_user(&alice, &["ls", "points"]).status.success());
     refused(&alice, &["rm", "points/a"]);
     refused(&bob, &["ls", "logs"]);
-    // A scope that is given or taken counts at once.
+    // Granting or removing a scope takes effect immediately.
     cluster.run(&["user", "set", "bob", "logs:read"]);
     assert!(as_user(&bob, &["ls", "logs"]).status.success());
     cluster.run(&["user", "set", "alice", "logs:read"]);
@@ -140,14 +141,14 @@ fn users_do_what_their_scopes_say_until_they_are_revoked() {
     cluster.run(&["user", "set", "alice", "*:admin"]);
     assert!(as_user(&alice, &["bucket", "ls"]).status.success());
     assert!(as_user(&alice, &["bucket", "create", "hers"]).status.success());
-    // Revoked: refused by every member; let in again by a new token only.
+    // A revoked user is rejected by every member, and can be readmitted only with a new token.
     cluster.run(&["node", "revoke", "alice", "--role", "client"]);
     refused(&alice, &["ls", "logs"]);
     std::fs::remove_dir_all(cluster.path("alice")).unwrap();
     let alice = cluster.user("client", "alice", &["logs:read"]);
     assert!(as_user(&alice, &["ls", "logs"]).status.success());
     refused(&alice, &["bucket", "ls"]);
-    // All of it can be read up, what was refused as well, and follows line by line.
+    // The audit log records all of this, including rejections, with consecutive line numbers.
     cluster.fails(&["bucket", "rm", "points"]).expect(1, "not_empty");
     let log = cluster.json(&["audit"]);
     let log = log.as_array().unwrap();
@@ -177,7 +178,7 @@ fn a_revoked_data_node_is_shut_out_everywhere() {
         let nodes = status["nodes"].as_array().unwrap();
         nodes.iter().any(|n| n["name"] == "data-2" && n["state"] != "up")
     });
-    // Its process runs; nobody talks to it. Reading and writing go on without it.
+    // Its process is still running, but no peer accepts it. Reads and writes continue without it.
     cluster.assert_content(&cid, &bytes(2, 9 << 20));
     let other = cluster.write("other", &bytes(3, 9 << 20));
     cluster.put(&other, &[]);
@@ -185,7 +186,7 @@ fn a_revoked_data_node_is_shut_out_everywhere() {
     let shut = wmall_fails(&["--config", &as_node, "-q", "--timeout", "10s", "status"]);
     shut.expect(77, "denied");
     assert!(shut.stderr.contains("was revoked"), "{}", shut.stderr);
-    // A token for its name brings it back, with what it holds.
+    // A new token for its name readmits it with its data.
     cluster.devnet("stop", "data-2", &[]);
     let back = token(&cluster, &["--role", "data", "--name", "data-2"]);
     let (dir, node) = (cluster.path("fresh"), cluster.folder().join("nodes/data-2"));
@@ -206,7 +207,8 @@ fn a_revoked_data_node_is_shut_out_everywhere() {
     });
 }
 
-/// Puts and gets by one connection to the cluster, until told to stop; each call must do. Returns how many.
+/// Puts and gets with one long-lived client until `stop` is set. Every call must succeed. Returns the number
+/// of rounds.
 fn stay_connected(config: String, stop: Arc<AtomicBool>) -> std::thread::JoinHandle<u64> {
     std::thread::spawn(move || {
         let runtime =
@@ -238,7 +240,7 @@ fn stay_connected(config: String, stop: Arc<AtomicBool>) -> std::thread::JoinHan
 fn certificates_renew_themselves_and_no_request_is_dropped() {
     let life = "12s";
     let cluster = Cluster::up_with(&["--metadata", "3", "--data", "3", "--certificate-life", life]);
-    // The first certificates live for weeks; these nodes begin with short ones.
+    // The initial certificates are valid for weeks, so replace them with short-lived ones.
     let nodes = cluster.nodes();
     for node in &nodes {
         let role = node.split('-').next().unwrap();
@@ -252,7 +254,7 @@ fn certificates_renew_themselves_and_no_request_is_dropped() {
     cluster.wait_status("all are up", Duration::from_secs(30), |status| {
         status["nodes"].as_array().unwrap().iter().all(|n| n["state"] == "up" && !n["silent_ms"].is_null())
     });
-    // After the restarts, which can take longer than her first certificate is valid.
+    // Create the user after the restarts, which can outlast her first certificate.
     let carol = cluster.user("client", "carol", &["*:write"]);
     let certificate = |node: &str| {
         std::fs::read(cluster.folder().join("nodes").join(node).join("identity/cert.pem")).unwrap()
@@ -260,12 +262,11 @@ fn certificates_renew_themselves_and_no_request_is_dropped() {
     let first: Vec<Vec<u8>> = nodes.iter().map(|n| certificate(n)).collect();
     let mut seen: Vec<std::collections::BTreeSet<Vec<u8>>> = vec![Default::default(); nodes.len()];
     let file = cluster.write("file", &bytes(4, 200_000));
-    // One that stays connected, all the time and beyond the end of the certificate that it began with.
+    // One client stays connected throughout, past the expiry of its initial certificate.
     let stop = Arc::new(AtomicBool::new(false));
     let connected = stay_connected(carol.clone(), stop.clone());
     let begun = Instant::now();
-    // Until every node has gone through three certificates of its own; without a pause, and without a
-    // failure.
+    // Keep up the load, with no failures allowed, until every node has renewed its certificate three times.
     let mut rounds = 0;
     while seen.iter().any(|certificates| certificates.len() < 3) {
         assert!(
@@ -291,8 +292,8 @@ fn certificates_renew_themselves_and_no_request_is_dropped() {
     stop.store(true, Ordering::Relaxed);
     let calls = connected.join().unwrap();
     assert!(calls > 100, "{calls}");
-    // Carol's own, which began with twelve seconds, was renewed by her commands. One that ends is refused,
-    // and can't be renewed; the folder of `cluster init` helps.
+    // Carol's 12-second certificate was renewed by her commands. An expired certificate is rejected and
+    // cannot be renewed, but a new one can be issued from the directory that `cluster init` created.
     let net = cluster.folder().display().to_string();
     let out = cluster.path("carol/identity");
     let issue = |lifetime: &str| {
@@ -303,7 +304,7 @@ fn certificates_renew_themselves_and_no_request_is_dropped() {
     let made = Instant::now();
     wait_until("the certificate ends", Duration::from_secs(5), || made.elapsed() > Duration::from_secs(2));
     refused(&carol, &["ls", "b"]);
-    // So does a new token, in the same directory.
+    // Joining with a new token, in the same directory, also restores access.
     assert_eq!(cluster.user("client", "carol", &["*:write"]), carol);
     assert!(as_user(&carol, &["put", &file]).status.success());
     issue("1h");

@@ -1,4 +1,4 @@
-//! Input as people type it, and errors in words.
+//! Tests that input is accepted as people type it, and that errors are explained in plain words.
 
 use std::fs;
 use std::path::Path;
@@ -45,7 +45,7 @@ fn prefixes_directories_and_units_mean_what_people_expect() {
     let warned = says(&["bucket", "set", "b", "--retain", "10M"]);
     assert!(["10min", "10months", "locked until 20"].iter().all(|part| warned.contains(part)), "{warned}");
 
-    // A request id helps only if some node has logged it.
+    // A request ID is shown only if the request reached a node, which could have logged it.
     assert!(cluster.fails(&["get", "b/none", "-O", "-"]).stderr.contains("request:"));
     assert!(!cluster.fails(&["put", "/no/such/file", "b/x"]).stderr.contains("request:"));
 }

@@ -1,6 +1,7 @@
-//! Names under fire: eight clients put, get, remove and swap while leaders are killed, frozen, wiped and,
-//! where this runs as root, cut off, members come back with a folder of before, and all of them are restored
-//! from what is left; and every answer must be one that a single register could have given.
+//! Tests that operations on object names are linearizable. Eight clients put, get, remove and
+//! compare-and-swap while leaders are killed, frozen, wiped and (as root) partitioned, members are rolled
+//! back to an old data directory, and the whole cluster is restored from a survivor. Every response must be
+//! one that a single register could have given.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -23,7 +24,7 @@ const NAMES: u64 = 3;
 const MEMBERS: [&str; 3] = ["metadata-1", "metadata-2", "metadata-3"];
 const RUN: Duration = Duration::from_millis(5500);
 const LONG: Duration = Duration::from_secs(30);
-/// Commands that a restored cluster has to answer before its round ends.
+/// Number of responses that a restored cluster must give before its round ends.
 const ANSWERS_AFTER: usize = 200;
 
 type Log = Arc<Mutex<Vec<(u64, Operation)>>>;
@@ -43,7 +44,7 @@ struct Caller {
     number: u64,
     rng: u64,
     next: u64,
-    /// The file that it has seen a name point to, to swap from.
+    /// The last value seen for each name, used as the expected value of a compare-and-swap.
     seen: Vec<Option<u64>>,
 }
 
@@ -129,41 +130,40 @@ impl Caller {
     }
 }
 
-/// Tells the clients of a round how far it is.
+/// Flags that pause or extend the clients' current round.
 #[derive(Default)]
 struct Pause {
-    /// No member runs: each further command would only add an answer that is not known, and with each of
-    /// these the histories to be tried double.
+    /// Set while no member is running. Each further command would only add an unknown outcome, which doubles
+    /// the number of histories to search.
     no_cluster: AtomicBool,
-    /// The round is not over, however long it takes.
+    /// Keeps the round running beyond `RUN`.
     goes_on: AtomicBool,
 }
 
-/// A cluster whose members can be disturbed.
+/// The cluster under test, whose members can be given faults.
 enum Subject {
-    /// Processes side by side: they can be killed and frozen.
+    /// An ordinary devnet, whose processes can be killed and frozen.
     Devnet(Box<Cluster>),
-    /// Metadata nodes in namespaces of their own: they can be cut off as well. Takes root.
+    /// Metadata nodes in their own network namespaces, which can also be partitioned. Requires root.
     Namespaces(Box<Namespaces>),
 }
 
-/// The fault of a member, mostly the leader, in the middle of a run. One is disturbed at a time, and is good
-/// again before the next.
+/// A fault injected mid-round, usually into the leader. Each fault is repaired before the next one.
 #[derive(Debug, Clone, Copy)]
 enum Fault {
-    /// Killed, and back after a while. Meanwhile its folder is copied.
+    /// Killed and restarted after a delay. Its data directory is copied while it is down.
     Killed,
-    /// Frozen until another leads; then it wakes up, still believing that it does.
+    /// Frozen until another member is elected, then resumed while it still believes that it is the leader.
     Frozen,
-    /// Cut off, and later connected again.
+    /// Partitioned, and later reconnected.
     Cut(Cut),
-    /// Killed, and its folder emptied: it comes back as another member.
+    /// Killed and wiped. It rejoins as a new member.
     Wiped,
-    /// Killed, and back with the copy: it has forgotten what it acknowledged since. It ends by itself, or is
-    /// brought up by who leads; then it comes back as another member.
+    /// Killed and restarted from the earlier copy, so it has lost entries that it acknowledged. It either
+    /// exits or is brought up to date by the leader. Then it rejoins as a new member.
     PutBack,
-    /// All are killed, their folders are lost but for a snapshot of the one that has most, and all begin
-    /// again with that.
+    /// All members are killed and lose their data, except for a snapshot of the most up-to-date one. All are
+    /// restored from that snapshot.
     Restored,
 }
 
@@ -186,7 +186,7 @@ impl Subject {
         }
     }
 
-    /// One is put back after one was killed, since that makes the copy.
+    /// Returns the fault for a round. `PutBack` always comes after a `Killed`, which makes the copy.
     fn fault(&self, round: u64) -> Fault {
         use Fault::{Frozen, Killed, PutBack, Restored, Wiped};
         let (members, alone) = (Fault::Cut(Cut::FromMembers), Fault::Cut(Cut::Alone));
@@ -215,7 +215,7 @@ impl Subject {
         }
     }
 
-    /// Starts a member, which may end at once.
+    /// Starts a member, which may exit immediately.
     fn start(&mut self, member: &str) {
         match self {
             Self::Devnet(cluster) => {
@@ -233,13 +233,13 @@ impl Subject {
         }
     }
 
-    /// Takes a member in anew that does not run, with nothing of what it had.
+    /// Wipes a stopped member and adds it again as a new one.
     fn take_in(&mut self, member: &str) {
-        // A copy of what it was is of no use to what it will be.
+        // The copy of the old member's data is useless to the new member.
         let _ = std::fs::remove_dir_all(self.copy_of(member));
         match self {
             Self::Devnet(cluster) => {
-                // Returns once nothing is left of the process, its sockets included.
+                // `kill` returns only once the process is gone and its sockets are closed.
                 cluster.devnet("kill", member, &[]);
                 cluster.devnet("start", member, &["--wipe"]);
             }
@@ -282,7 +282,7 @@ impl Subject {
         output.stdout
     }
 
-    /// The last entry that is agreed on, and the last one that a member has acknowledged to who leads.
+    /// Returns the commit index, and the last index that `member` has acknowledged to the leader.
     fn reached(&self, member: &str) -> (u64, u64) {
         let status: Value = serde_json::from_slice(&self.command(&["status"])).unwrap();
         let members = status["members"].as_array().unwrap();
@@ -290,9 +290,9 @@ impl Subject {
         (status["index"].as_u64().unwrap(), matched.unwrap_or(0))
     }
 
-    /// Waits until a member has acknowledged an entry that came after this call, or has ended by itself.
+    /// Waits until a member acknowledges a new entry (returns true) or exits (returns false).
     fn takes_part(&mut self, member: &str) -> bool {
-        // All operations acknowledged by now come before this one.
+        // This write is ordered after all operations acknowledged so far.
         let agree = ["bucket", "set", "b", "--max-objects", "1000000"];
         self.command(&agree);
         let (before, _) = self.reached(member);
@@ -305,7 +305,7 @@ impl Subject {
         runs
     }
 
-    /// A member whose folder was copied: the leader, if it is one.
+    /// Returns a member whose data directory has been copied, preferring the leader.
     fn copied(&self) -> Option<String> {
         let mut members = MEMBERS.map(String::from);
         let leader = self.leader();
@@ -313,7 +313,7 @@ impl Subject {
         members.into_iter().find(|member| self.copy_of(member).exists())
     }
 
-    /// Lets it happen, and end. Blocks for as long.
+    /// Injects a fault and repairs it, blocking until done.
     fn disturb(&mut self, fault: Fault, pause: &Pause) {
         let wait = |ms| std::thread::sleep(Duration::from_millis(ms));
         let leader = self.leader();
@@ -355,7 +355,7 @@ impl Subject {
         }
     }
 
-    /// Waits until the new life of the metadata has begun, and puts are taken again.
+    /// Waits until the metadata's new incarnation has started and accepts puts.
     fn wait_until_it_takes_files(&self) {
         let (config, file) = (self.config().display().to_string(), self.config().with_file_name("probe"));
         std::fs::write(&file, "probe").unwrap();
@@ -363,8 +363,8 @@ impl Subject {
         wait_until("the restored cluster takes files", LONG, || wmall(&put).status.success());
     }
 
-    /// Restores all members, none of which runs. Each command that was acknowledged is in the longest log of
-    /// the latest term, so nothing of it may be lost.
+    /// Restores all members, which must be stopped. Every acknowledged command is in the longest log of the
+    /// latest term, so none may be lost.
     fn restore(&mut self) {
         self.agree_on_members();
         let ends = MEMBERS.map(|member| {
@@ -378,7 +378,7 @@ impl Subject {
         json(&["--config", &self.config_of(most), "meta", "snapshot", "save", "--local", &snapshot]);
         let mut life = None;
         for member in MEMBERS {
-            // A copy of what it was is of no use to what it will be.
+            // The copy of the old member's data is useless to the restored member.
             let _ = std::fs::remove_dir_all(self.copy_of(member));
             std::fs::remove_dir_all(self.data_of(member)).unwrap();
             life = restore_member(&self.config_of(member), &snapshot, life.as_deref());
@@ -387,8 +387,8 @@ impl Subject {
         self.leader();
     }
 
-    /// Has each member's configuration name all members as they are now: those that were taken in anew have
-    /// other ids than the others' configurations know.
+    /// Rewrites each member's configuration to list the current members. Re-added members have new IDs, which
+    /// the other configurations lack.
     fn agree_on_members(&self) {
         let read = |member: &str| -> toml::Table {
             std::fs::read_to_string(self.config_of(member)).unwrap().parse().unwrap()
@@ -413,7 +413,7 @@ impl Subject {
         std::fs::remove_dir_all(&data).unwrap();
         copy_folder(&self.copy_of(&member), &data);
         self.start(&member);
-        // Most end before they take part.
+        // Most rolled-back members exit before they join.
         wait_until("the member is up, or ends", LONG, || {
             !self.runs(&member) || self.said(&member)[said..].contains("metadata node up")
         });
@@ -428,7 +428,7 @@ impl Subject {
     }
 }
 
-/// How many commands have had an answer.
+/// Counts the commands that received a response.
 fn answers(log: &[(u64, Operation)]) -> usize {
     log.iter().filter(|(_, operation)| operation.answer != Answer::Unknown).count()
 }
@@ -437,7 +437,7 @@ fn copy_folder(from: &Path, to: &Path) {
     assert!(Command::new("cp").arg("-a").args([from, to]).status().unwrap().success());
 }
 
-/// Runs a command without a cluster, and parses its stdout.
+/// Runs a command that needs no running cluster, and parses its JSON output.
 fn json(args: &[&str]) -> Value {
     let output = wmall(&[&["-q", "-o", "json"], args].concat());
     assert!(output.status.success(), "{args:?}: {}", String::from_utf8_lossy(&output.stderr));

@@ -1,5 +1,5 @@
-//! A data node that lies: to readers, to those who write, and by withholding. Readers get no wrong byte, and
-//! the liar is found out.
+//! Tests Byzantine data nodes that serve wrong bytes, issue false receipts or withhold pieces. Readers never
+//! get a wrong byte, and the faulty node is detected.
 
 use std::time::Duration;
 
@@ -10,12 +10,12 @@ use wmall_tests::{Cluster, Files};
 
 const LONG: Duration = Duration::from_secs(120);
 
-/// Puts a liar in the place of a node.
+/// Replaces a data node with a Byzantine one.
 fn liar(cluster: &Cluster, name: &str, lies: &[&str]) -> ByzantineNode {
     ByzantineNode::instead_of(cluster, name, env!("CARGO_BIN_EXE_byzantine_node"), lies)
 }
 
-/// A cluster that asks often, with a pool `p`.
+/// Starts a cluster with frequent challenges and a pool named `p`.
 fn cluster(data: &str, scheme: &str) -> Cluster {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", data, "--down-grace", "5s"]);
     cluster.reconfigure("metadata-1", |config| {
@@ -51,7 +51,7 @@ fn wrong_bytes_are_found_out(data: &str, scheme: &str) {
     }
     let quarantined = |s: &Value| node(s, "data-2")["disks"][0]["quarantined"] == true;
     cluster.wait_status("it is in quarantine", LONG, quarantined);
-    // The pieces that it should have held are made anew elsewhere, while it says that all is well.
+    // Its pieces are rebuilt elsewhere, although it still reports itself healthy.
     let empty = |s: &Value| node(s, "data-2")["disks"][0]["slots"] == 0;
     cluster.wait_status("it is replaced", LONG, |s| empty(s) && all_stable(s));
     assert!(cluster.run(&["events"]).contains("disk_quarantined"));
@@ -61,7 +61,7 @@ fn wrong_bytes_are_found_out(data: &str, scheme: &str) {
         cluster.assert_content(cid, content);
         assert_eq!(cluster.json(&["verify", cid, "--deep"])["pieces_bad"], 0);
     }
-    // The others were asked as often.
+    // The honest nodes were challenged just as often, and none is quarantined.
     let status = cluster.json(&["status"]);
     let honest = status["nodes"].as_array().unwrap().iter().filter(|n| n["name"] != "data-2");
     assert!(
@@ -94,11 +94,11 @@ fn withholding_is_found_out(data: &str, scheme: &str) {
     }
 }
 
-/// Promises without pieces: challenges find them out. And once the node is honest again, the comparison with
-/// the metadata finds what it lacks, piece by piece, though nobody reads anything.
+/// A node issues receipts without storing the pieces. Once it is honest again, the comparison with the
+/// metadata finds every missing piece, without any reads.
 fn false_promises_are_found_out(data: &str, scheme: &str) {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", data]);
-    // No challenges, no scrub: presence alone must tell.
+    // No challenges and no scrub, so that only the comparison can detect the missing pieces.
     cluster.reconfigure("metadata-1", |config| {
         config.insert("challenge_every".into(), "1day".into());
     });
@@ -137,8 +137,8 @@ fn shards_that_were_promised_and_never_stored_are_missed_without_being_read() {
     false_promises_are_found_out("6", "rs:4+2");
 }
 
-/// A node says that it is full, of dead bytes besides, and asks for the weight of all and another zone. No
-/// other pays for that, and an operator is asked.
+/// A node claims to be full of dead bytes, and requests a huge weight and a different zone. No other node is
+/// affected, and the layout change waits for an operator.
 #[test]
 fn who_claims_to_be_full_and_heavy_stops_nobody_and_draws_nothing() {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "5"]);
@@ -169,7 +169,7 @@ fn who_claims_to_be_full_and_heavy_stops_nobody_and_draws_nothing() {
     );
     let findings = cluster.json_any(&["health"]).to_string();
     assert!(findings.contains("LAYOUT_WAITING") && findings.contains("asks for 1000000"), "{findings}");
-    // An operator sees first what it would come to.
+    // Accepting the request only stages it, so the operator sees the effect first.
     let staged = cluster.json(&["layout", "accept", "data-3"]);
     let of_liar = staged["disks"].as_array().unwrap().iter().find(|d| d["node"] == "data-3").unwrap();
     assert_eq!((&of_liar["draft_weight"], &of_liar["draft_zone"]), (&1_000_000.into(), &"elsewhere".into()));

@@ -1,4 +1,4 @@
-//! The metadata nodes' own lives: saved, restored, wiped, added, removed.
+//! Tests the life cycle of metadata nodes: snapshot, restore, wipe, and adding and removing members.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -34,10 +34,10 @@ fn metadata_is_saved_checked_and_restored_and_nothing_is_deleted_until_somebody_
         serde_json::from_slice(&wmall(&["-o", "json", "meta", "snapshot", "verify", &snapshot]).stdout)
             .unwrap();
     assert_eq!(verified, summary);
-    // Writes after the snapshot are lost with the metadata nodes.
+    // Writes after the snapshot are lost when the metadata is restored.
     let file = cluster.write("after", &after);
     let lost = cluster.put(&file, &["b/lost", "--chunk-size", "1M", "--ack", "all"]);
-    // A flipped byte anywhere is refused, and a good snapshot by another cluster's node; neither changes
+    // A corrupt snapshot is rejected, and so is a valid one on another cluster's node. Neither changes
     // anything.
     let other = cluster.path("other");
     let names = ["--metadata", "metadata-1=127.0.0.1:1", "--data", "data-1=127.0.0.1:2@z"];
@@ -75,14 +75,14 @@ fn metadata_is_saved_checked_and_restored_and_nothing_is_deleted_until_somebody_
     cluster.assert_content("b/kept", &before);
     cluster.run(&["verify", &kept, "--deep"]);
     cluster.fails(&["get", &lost, "-O", "-"]).expect(1, "not_found");
-    // The pieces of what was lost are still there, and a put of the same bytes finds them.
+    // The lost file's pieces are still on disk, and new puts work.
     let pieces = |s: &Value| s["nodes"][0]["disks"][0]["pieces"].as_u64().unwrap();
     assert_eq!(pieces(&cluster.json(&["status"])), 4 + 3);
     let again = cluster.write("again", &bytes(3, 1_000_000));
     let new = cluster.put(&again, &["b/new", "--ack", "all"]);
     cluster.run(&["verify", &new, "--deep"]);
     cluster.run(&["rm", "b/new", "--purge"]);
-    // The rows of the snapshot are believed only once the data nodes have looked.
+    // The snapshot's replica sets are trusted only after the data nodes have checked their pieces.
     cluster.wait_status("the data nodes have looked", Duration::from_secs(40), |s| {
         s["chunks"]["stable"] != 0 && s["chunks"]["unavailable"] == 0 && s["chunks"]["lost"] == 0
     });
@@ -120,7 +120,7 @@ fn backups_are_written_by_the_clock_and_old_ones_go() {
     cluster.devnet("stop", "metadata-1", &[]);
     let files = std::fs::read_dir(&folder).unwrap().map(|e| e.unwrap().path().display().to_string());
     let kept: Vec<String> = files.filter(|p| p.ends_with(".snap")).collect();
-    // A stop may come between the newest's arrival and the oldest's end.
+    // The node may stop between writing the newest backup and deleting the oldest.
     assert!((2..=3).contains(&kept.len()), "{kept:?}");
     let verified = wmall(&["meta", "snapshot", "verify", kept.iter().max().unwrap()]);
     assert!(verified.status.success(), "{}", String::from_utf8_lossy(&verified.stderr));
@@ -142,7 +142,7 @@ fn a_wiped_metadata_node_comes_back_as_another_and_members_are_added_and_removed
         assert!(ids.contains(&(4 + round)), "an id is used once: {members}");
         cluster.assert_content(&cid, &content);
     }
-    // The one that came last carries its part: with it and one other, the cluster writes.
+    // The newest member counts towards a quorum: writes succeed with only it and one other member.
     let members = cluster.json(&["meta", "member", "ls"]);
     let of = |id: u64| -> String {
         let member = members.as_array().unwrap().iter().find(|m| m["id"] == id);
@@ -164,14 +164,14 @@ fn a_wiped_metadata_node_comes_back_as_another_and_members_are_added_and_removed
     cluster.assert_content(&cid, &content);
 }
 
-/// Runs a command on a metadata node's folder and parses the JSON on its stdout.
+/// Runs a command on a metadata node's data directory and parses its JSON output.
 fn on_folder(config: &str, args: &[&str]) -> Value {
     let output = wmall(&[&["-o", "json", "--config", config], args].concat());
     assert!(output.status.success(), "{args:?}: {}", String::from_utf8_lossy(&output.stderr));
     serde_json::from_slice(&output.stdout).unwrap()
 }
 
-/// Waits until this member has all that the cluster has acknowledged.
+/// Waits until `member` has replicated every committed entry.
 fn wait_for_all_at(cluster: &Cluster, member: &str) {
     let reached = cluster.json(&["status"])["index"].as_u64().unwrap();
     cluster.wait_status("the member has all there is", Duration::from_secs(30), |s| {
@@ -180,7 +180,8 @@ fn wait_for_all_at(cluster: &Cluster, member: &str) {
     });
 }
 
-/// Two of three are lost for good. With the third one everything is there again, and two others join it.
+/// Two of three members are lost permanently. All data is recovered from the third, and two new members join
+/// it.
 #[test]
 #[ignore = "soak: a variant"]
 fn a_majority_that_is_lost_for_good_is_recovered_from_the_member_that_is_left() {
@@ -190,7 +191,7 @@ fn a_majority_that_is_lost_for_good_is_recovered_from_the_member_that_is_left() 
     let named = bytes(9, 2_500_000);
     let path = cluster.write("named", &named);
     files.push((cluster.put(&path, &["b/named", "--chunk-size", "1M", "--ack", "all"]), named.clone()));
-    // One that did not lead: it may have entries of which it never heard that they were agreed on.
+    // The survivor is a follower, so it may hold entries without knowing that they were committed.
     let leader = cluster.leader();
     let survivor = MEMBERS.into_iter().find(|m| *m != leader).unwrap();
     wait_for_all_at(&cluster, survivor);
@@ -200,7 +201,8 @@ fn a_majority_that_is_lost_for_good_is_recovered_from_the_member_that_is_left() 
         std::fs::remove_dir_all(data_of(&cluster, member)).unwrap();
         std::fs::create_dir(data_of(&cluster, member)).unwrap();
     }
-    // It runs and does not lead: it saves what it has, and nothing else is done to its folder.
+    // While it runs without a leader, it can save a local snapshot, but offline commands on its directory are
+    // rejected.
     let running = cluster.path("running.snap");
     let local = ["meta", "snapshot", "save", "--local", &running];
     let client = cluster.config();
@@ -234,7 +236,7 @@ fn a_majority_that_is_lost_for_good_is_recovered_from_the_member_that_is_left() 
     files.iter().for_each(|(cid, content)| cluster.assert_content(cid, content));
     cluster.assert_content("b/named", &named);
     files.extend(cluster.put_files(5..6, 300_000, &[]));
-    // The lost ones come as others, and carry the cluster without the one that was left.
+    // The lost nodes rejoin as new members, and form a quorum without the survivor.
     for member in &lost {
         cluster.devnet("start", member, &["--wipe"]);
     }

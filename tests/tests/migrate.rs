@@ -18,7 +18,7 @@ fn names(list: &Value) -> Vec<&str> {
     list.as_array().unwrap().iter().map(|entry| entry["name"].as_str().unwrap()).collect()
 }
 
-/// Checks the content that `tests/releases/format_1/fill.sh` creates.
+/// Asserts that the cluster holds the content that `tests/releases/format_1/fill.sh` creates.
 fn assert_migrated(cluster: &Cluster) {
     for (name, last) in [
         ("kept/blocks/1", 100),
@@ -85,7 +85,7 @@ fn a_migration_rejects_wrong_bytes_resumes_and_keeps_everything() {
     for file in [large, pinned] {
         cluster.assert_content(file.file_name().unwrap().to_str().unwrap(), &fs::read(file).unwrap());
     }
-    // The new cluster has diverged: the restored object is not in the old one.
+    // The new cluster has diverged: the undeleted object is still removed in the old one.
     cluster.fails(&migrate).expect(1, "migration_incomplete");
 }
 
@@ -122,7 +122,7 @@ fn nodes_and_commands_leave_old_data_untouched_and_name_the_migration() {
     assert!(content() == before, "old data was changed");
 }
 
-/// A devnet of the real first release.
+/// A devnet that runs the first release's real binary: the binary's path and the devnet's directory.
 struct OldDevnet(String, String);
 
 impl OldDevnet {

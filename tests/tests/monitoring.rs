@@ -1,5 +1,4 @@
-//! Prometheus sees of a cluster the numbers that the commands show, each once, and alerts that fire and
-//! clear.
+//! Tests that Prometheus sees the same numbers as the CLI, each exactly once, and that alerts fire and clear.
 
 #[path = "monitoring/panels.rs"]
 mod panels;
@@ -38,8 +37,8 @@ const EVERYWHERE: [&str; 11] = [
     "process_resident_memory_bytes",
 ];
 
-/// Holds the metrics of all processes against the rules of names and units, against those that each has, and
-/// against the size that a scrape should have.
+/// Checks every process's metrics: naming and unit conventions, presence of the common metrics, and scrape
+/// size.
 fn check_metrics(cluster: &Cluster) {
     for node in cluster.nodes() {
         let text = http_get(&cluster.ops(&node), "/metrics").unwrap();
@@ -61,8 +60,8 @@ fn check_metrics(cluster: &Cluster) {
     }
 }
 
-/// A byte of a backup rots, a validator is cut off, and a clock is set wrong: each is a finding and an alert
-/// until it is over.
+/// Corrupts a backup, freezes a validator and skews a clock. Each raises a finding and an alert until
+/// resolved.
 fn faults_are_told_until_they_are_over(cluster: &Cluster, prometheus: &Prometheus) {
     let (leader, backups) = (cluster.leader(), PathBuf::from(cluster.path("backups")));
     cluster.reconfigure(&leader, |config| {
@@ -70,7 +69,7 @@ fn faults_are_told_until_they_are_over(cluster: &Cluster, prometheus: &Prometheu
         backup.insert("dir".into(), backups.display().to_string().into());
         backup.insert("every".into(), "1h".into());
     });
-    // While it is written it has another name.
+    // A backup has a temporary name until it is complete.
     let written =
         || files_below(&backups).into_iter().find(|path| path.extension().is_some_and(|e| e == "snap"));
     wait_until("a backup is written", LONG, || backups.exists() && written().is_some());
@@ -107,7 +106,8 @@ fn faults_are_told_until_they_are_over(cluster: &Cluster, prometheus: &Prometheu
     prometheus.wait_told("WmallChainAtRisk", false);
 }
 
-/// A disk takes seconds for each write, and a node falls silent again and again.
+/// Checks the alerts for a disk that takes seconds per write, and for a node that repeatedly becomes
+/// unresponsive.
 fn slow_disks_and_flapping_nodes_are_told(cluster: &Cluster, prometheus: &Prometheus) {
     let program = env!("CARGO_BIN_EXE_byzantine_node");
     let slow = ByzantineNode::instead_of(cluster, "data-3", program, &["slow"]);
@@ -131,13 +131,13 @@ fn slow_disks_and_flapping_nodes_are_told(cluster: &Cluster, prometheus: &Promet
     }
     prometheus.wait_told("NODE_FLAPPING", true);
     prometheus.wait_told("DISK_SLOW", false);
-    // A leader counts returns for an hour, which a test of its own lets pass. The next leader begins at none.
+    // The leader remembers flaps for an hour; another test covers that expiry. A new leader starts from zero.
     cluster.devnet("stop", &cluster.leader(), &[]);
     prometheus.wait_told("MEMBERS_SILENT", true);
     prometheus.wait_told("NODE_FLAPPING", false);
 }
 
-/// Names in the rules that look like metrics of ours.
+/// Returns the names in the alerting rules that look like this project's metrics.
 fn names_in_rules() -> BTreeSet<String> {
     let text = std::fs::read_to_string(rules().join("wmall.rules.yml")).unwrap();
     let words = text.split(|c: char| !c.is_ascii_alphanumeric() && c != '_');
@@ -147,7 +147,7 @@ fn names_in_rules() -> BTreeSet<String> {
         .collect()
 }
 
-/// All metrics of our own, as docs/metrics.md has them.
+/// Renders all `wmall_` metrics as the table in docs/metrics.md.
 fn table_of_metrics(prometheus: &Prometheus) -> String {
     let all = prometheus.get("/api/v1/metadata?limit_per_metric=1");
     let own = all.as_object().unwrap().iter().filter(|(name, _)| name.starts_with("wmall_"));
@@ -188,7 +188,7 @@ fn rules_fire_and_clear_and_are_explained() {
     }
 }
 
-/// The units without what only an installed program has. Each is verified, and exposes little of its machine.
+/// Checks each systemd unit, pointed at the binary under test: it must verify, and have a low exposure score.
 #[test]
 #[ignore = "test-all: needs systemd"]
 fn systemd_takes_the_units_and_hears_of_a_node() {
@@ -258,7 +258,7 @@ fn prometheus_sees_the_cluster_once_and_alerts_when_a_node_dies() {
     let own = cluster.folder().join("prometheus/prometheus.yml").display().to_string();
     assert!(Command::new("promtool").args(["check", "config", &own]).status().unwrap().success());
 
-    // A machine that has a cluster is judged with it.
+    // Given a devnet's directory, `doctor` checks the cluster as well as the machine.
     let folder = cluster.folder().display().to_string();
     let checks = cluster.json_any(&["doctor", "--dir", &folder]);
     let is_fine = |what: &str| {
@@ -266,7 +266,7 @@ fn prometheus_sees_the_cluster_once_and_alerts_when_a_node_dies() {
     };
     assert!(is_fine("cluster") && is_fine("certificate"), "{checks}");
 
-    // All dashboards have something to show, and show all there is.
+    // Every dashboard query returns data, and every metric is used by a panel or a rule.
     let expressions: Vec<String> = panels::panels().iter().flat_map(panels::expressions).collect();
     for expression in &expressions {
         let shown = || prometheus.value(&format!("count({expression})")).is_some();
@@ -286,12 +286,12 @@ fn prometheus_sees_the_cluster_once_and_alerts_when_a_node_dies() {
     let documented = std::fs::read_to_string(rules().join("../../docs/metrics.md")).unwrap();
     assert!(documented.ends_with(&table), "docs/metrics.md is to end with this table:\n\n{table}");
 
-    // Two of three copies are enough to read and write; one is not.
+    // Two of three replicas are enough to read and write; one is not.
     cluster.json(&["node", "ok-to-stop", "data-1"]);
     let refused = cluster.fails(&["-o", "json", "node", "ok-to-stop", "data-1", "data-2"]);
     let error: Value = serde_json::from_str(&refused.stderr).unwrap();
     assert_eq!((refused.exit, &error["error"]["code"]), (5, &Value::from("unsafe")), "{error}");
-    // Likewise of the metadata nodes: a quorum has to stay.
+    // The same check for metadata nodes: a quorum must remain.
     cluster.json(&["node", "ok-to-stop", "metadata-1"]);
     let none_left = cluster.fails(&["node", "ok-to-stop", "metadata-1", "metadata-2"]);
     assert!(none_left.exit == 5 && none_left.stderr.contains("1 of 3 metadata nodes"), "{none_left:?}");
@@ -301,7 +301,7 @@ fn prometheus_sees_the_cluster_once_and_alerts_when_a_node_dies() {
     assert_eq!(refused.split(' ').nth(1), Some("412"));
     assert_eq!(refused.lines().last(), error["error"]["reason"].as_str());
 
-    // Each number of the cluster comes from one member, whoever leads.
+    // Each cluster-wide metric is exported by exactly one member, even across a leader change.
     let stable = "sum(wmall_chunks{grade=\"stable\"})";
     let agrees = || {
         let chunks = cluster.json(&["status"])["chunks"]["stable"].as_f64();
@@ -317,7 +317,7 @@ fn prometheus_sees_the_cluster_once_and_alerts_when_a_node_dies() {
     cluster.devnet("start", &leader, &[]);
     wait_until("metrics and status agree under another leader", LONG, agrees);
 
-    // A leader that is left alone goes on by itself, and speaks for nobody.
+    // A leader that loses its majority keeps running, but must no longer report as the cluster's leader.
     let leader = cluster.leader();
     let others: Vec<String> =
         (1..=3).map(|n| format!("metadata-{n}")).filter(|name| *name != leader).collect();

@@ -1,4 +1,5 @@
-//! Operators' work on nodes and disks: jobs, replacements, layouts, maintenance, mutes; and refusals.
+//! Tests operator workflows on nodes and disks (jobs, replacements, layouts, maintenance and mutes), and the
+//! cases in which they are rejected.
 
 use std::process::Child;
 use std::sync::mpsc;
@@ -14,12 +15,13 @@ fn put_some(cluster: &Cluster) -> Files {
     cluster.put_files(1..5, 3 << 20, &["--chunk-size", "256K"])
 }
 
-/// A drain is a job: it is seen, held, let go on, given up, and ends by itself, whoever leads.
+/// A drain is a job that can be listed, paused, resumed and cancelled, and that completes across a leader
+/// change.
 #[test]
 #[ignore = "soak: takes a minute or more"]
 fn a_job_is_paused_resumed_cancelled_and_outlives_its_leader() {
     let cluster = Cluster::up_with(&["--data", "5"]);
-    // A few at a time, so that there is a middle to pause in.
+    // Move few slots at a time, so that the job can be paused while it is in progress.
     ["metadata-1", "metadata-2", "metadata-3"].iter().for_each(|member| cluster.limit_moves(member, 16));
     let files = put_some(&cluster);
     cluster.wait_status("everything is quiet", LONG, is_at_rest);
@@ -28,7 +30,7 @@ fn a_job_is_paused_resumed_cancelled_and_outlives_its_leader() {
     wait_until("slots move", LONG, || cluster.run(&["events"]).contains("slots_move"));
     let paused = cluster.json(&["job", "pause", "1"]);
     assert_eq!(paused["state"], "paused");
-    // Slots on their way arrive; no others begin.
+    // Moves in progress complete, and no new ones start.
     cluster.wait_status("it stands still", LONG, |s| s["repair"]["moving"] == 0);
     let held = cluster.json(&["job", "show", "1"])["slots_left"].as_u64().unwrap();
     assert!(held > 0, "it was over before it was paused");
@@ -83,7 +85,7 @@ fn a_job_is_paused_resumed_cancelled_and_outlives_its_leader() {
     }
 }
 
-/// A follower of the events sees every line once, in order, also while leaders change.
+/// Asserts that `events -f` prints every event once and in order, even across a leader change.
 fn assert_follows(following: &mut Child) {
     let stdout = following.stdout.take().unwrap();
     let (lines, read) = mpsc::channel();
@@ -102,8 +104,8 @@ fn assert_follows(following: &mut Child) {
     following.wait().unwrap();
 }
 
-/// The sentence of a node operator: a new disk joins, the old one goes into it, and the tool says when it is
-/// empty.
+/// The usual disk replacement: a new disk is added, the old disk's data moves to it, and the CLI reports when
+/// the old disk is empty.
 #[test]
 #[ignore = "test-all: needs script"]
 fn a_disk_is_added_the_old_one_replaced_by_it_and_forgotten() {
@@ -122,13 +124,13 @@ fn a_disk_is_added_the_old_one_replaced_by_it_and_forgotten() {
     cluster.assert_refused(&["disk", "replace", "data-1/disk-1", "--with", "data-9/disk-1"], 1, "not_found");
     cluster.assert_refused(&["disk", "drain", "data-1/disk-9"], 1, "not_found");
     cluster.assert_refused(&["disk", "rm", "data-1/disk-1"], 5, "unsafe");
-    // A dry run ends as the real one would, and changes nothing.
+    // A dry run fails as the real command would, and changes nothing.
     let small = ["disk", "replace", "data-1/disk-1", "--with", "data-1/disk-3", "--dry-run"];
     cluster.assert_refused(&small, 5, "unsafe");
     cluster.assert_refused(&["disk", "rm", "data-1/disk-1", "--dry-run"], 5, "unsafe");
     let dry = cluster.json(&["disk", "replace", "data-1/disk-1", "--with", "data-1/disk-2", "--dry-run"]);
     assert!(dry["stuck"] == 0 && dry["slots"].as_u64() > Some(0) && dry["draining"] == false, "{dry}");
-    // So does who thinks again.
+    // Declining the confirmation prompt changes nothing either.
     let (exit, told) =
         cluster.at_a_terminal(&["disk", "replace", "data-1/disk-1", "--with", "data-1/disk-2"], "n");
     assert!(exit == 1 && told.contains("Go on? [y/N]") && told.contains("error[declined]"), "{exit} {told}");
@@ -141,7 +143,7 @@ fn a_disk_is_added_the_old_one_replaced_by_it_and_forgotten() {
     assert_eq!(disk(&status, "data-1", "disk-1")["slots"], 0);
     let job = &cluster.json(&["job", "ls"])[0];
     assert_eq!((&job["kind"], &job["state"]), (&"replace".into(), &"done".into()), "{job}");
-    // Out of the configuration, and then out of the map.
+    // Remove the disk from the configuration, then from the cluster map.
     cluster.reconfigure("data-1", |config| {
         config["disks"].as_array_mut().unwrap().retain(|d| d["name"].as_str() != Some("disk-1"));
     });
@@ -188,13 +190,14 @@ fn a_layout_is_staged_shown_and_applied_by_its_version() {
         let now = disk(s, "data-1", "disk-1")["slots"].as_u64().unwrap();
         is_at_rest(s) && now.abs_diff(foretold) <= foretold / 20 + 1
     });
-    // It holds over a restart.
+    // The new weight survives a restart.
     cluster.devnet("stop", "data-1", &[]);
     cluster.devnet("start", "data-1", &[]);
     assert_eq!(disk(&cluster.json(&["status"]), "data-1", "disk-1")["weight"], 50);
 }
 
-/// Silence that was announced is no loss, and what would make chunks unreadable is refused.
+/// A node in maintenance is not treated as lost, and maintenance that would make chunks unreadable is
+/// rejected.
 #[test]
 fn a_node_in_maintenance_is_not_replaced_until_that_ends() {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "5", "--down-grace", "4s"]);
@@ -203,7 +206,7 @@ fn a_node_in_maintenance_is_not_replaced_until_that_ends() {
     cluster.run(&["node", "maintenance", "data-2", "--for", "10min"]);
     let held = disk(&cluster.json(&["status"]), "data-2", "disk-1")["slots"].as_u64().unwrap();
     cluster.devnet("stop", "data-2", &[]);
-    // Longer than the grace: by the leader's own word.
+    // Wait until the leader itself reports that the grace period has passed.
     cluster.wait_status("it is down", LONG, |s| s["nodes"][1]["state"] == "down");
     let status = cluster.json(&["status"]);
     assert_eq!(disk(&status, "data-2", "disk-1")["slots"].as_u64(), Some(held), "nothing was replaced");
@@ -214,7 +217,7 @@ fn a_node_in_maintenance_is_not_replaced_until_that_ends() {
     cluster.wait_status("now it is", LONG, |s| disk(s, "data-2", "disk-1")["slots"] == 0 && is_at_rest(s));
     cluster.devnet("start", "data-2", &[]);
     cluster.run(&["pool", "create", "single", "--scheme", "1x", "--pgs", "64"]);
-    // One copy, on whichever node: without that it could not be read.
+    // Store a single replica, which would be unreadable without the node that holds it.
     let content = bytes(9, 100_000);
     let cid = cluster.put(&cluster.write("in", &content), &["--pool", "single"]);
     let chunk = cluster.json(&["file", "show", &cid])["chunks"][0].as_str().unwrap().to_string();
@@ -225,7 +228,8 @@ fn a_node_in_maintenance_is_not_replaced_until_that_ends() {
     cluster.assert_refused(&["node", "maintenance", "data-9"], 1, "not_found");
 }
 
-/// Grades of a file, a group, a disk and a node, and what would become of them.
+/// Checks the redundancy grades of a file, a placement group, a disk and a node, both now and after a
+/// hypothetical loss.
 #[test]
 fn grades_are_told_for_every_place() {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3", "--down-grace", "60s"]);

@@ -1,4 +1,4 @@
-//! Real file systems that lose power or run out of room beneath: what was acknowledged is there.
+//! Tests on real file systems that lose power or run out of space: everything that was acknowledged survives.
 
 use std::collections::BTreeSet;
 use std::io::Write;
@@ -24,7 +24,7 @@ fn options() -> Options {
     }
 }
 
-/// Opens the journal and reads every record whole.
+/// Opens the journal and verifies every record's payload. Also returns the record numbers.
 fn open(disk: &LoopDisk) -> (Journal, BTreeSet<u64>) {
     let mut found = Vec::new();
     let folder = Arc::new(RealDisk::open(disk.path().join("journal")).unwrap());
@@ -41,9 +41,10 @@ fn open(disk: &LoopDisk) -> (Journal, BTreeSet<u64>) {
     (journal, found.into_iter().map(|f| f.0).collect())
 }
 
-/// Appends until the power fails, and notes what was acknowledged until then. Without power no
-/// acknowledgement reaches anybody; the file system that only acts as if has some syncs succeed that were
-/// under way, and loses what they were for.
+/// Appends records until the power is cut, and returns those acknowledged before the cut.
+///
+/// Later acknowledgements are ignored. A real power cut would deliver none, but the simulated one lets some
+/// in-flight syncs succeed while losing their data.
 fn write_until_it_fails(journal: &Journal, first: u64, disk: &LoopDisk, after: Duration) -> BTreeSet<u64> {
     let acknowledged = Arc::new(Mutex::new(BTreeSet::new()));
     let powered = Arc::new(AtomicBool::new(true));
@@ -56,7 +57,7 @@ fn write_until_it_fails(journal: &Journal, first: u64, disk: &LoopDisk, after: D
             disk.cut();
             cut = true;
         }
-        // Now and then one that goes past the page cache.
+        // Some records are large enough to bypass the page cache.
         let length = (number as usize * 7919) % 30_000 + if number.is_multiple_of(12) { 300_000 } else { 0 };
         let payload = vec![vec![number as u8; length].into()];
         let record = Record {
@@ -74,11 +75,11 @@ fn write_until_it_fails(journal: &Journal, first: u64, disk: &LoopDisk, after: D
             }
         });
         number += 1;
-        // Some in company, some alone.
+        // Wait now and then, so that some records are synced in groups and some alone.
         if number.is_multiple_of(5) {
             let _ = journal.append_and_wait(Vec::new());
         }
-        // Old ones go, from the front and from the middle.
+        // Retire old segments, from the front and from the middle.
         let segments = journal.segments();
         if segments.len() > 12 {
             let _ = journal.retire(segments[number as usize % 4]);
@@ -99,7 +100,7 @@ fn fifty_power_cuts_take_nothing_that_was_acknowledged() {
     let (mut first, mut total) = (0, 0);
     for cut in 0..cuts {
         let (journal, before) = open(&disk);
-        // Higher than every number that was ever used.
+        // Start above every record number used so far.
         first = before.last().map_or(first, |n| n + 1).max(first) + 1_000;
         let written = write_until_it_fails(&journal, first, &disk, Duration::from_millis(cut * 13 % 70));
         let kept: BTreeSet<u64> = journal.segments().into_iter().collect();
@@ -108,7 +109,7 @@ fn fifty_power_cuts_take_nothing_that_was_acknowledged() {
         let (journal, after) = open(&disk);
         let there: BTreeSet<u64> = journal.segments().into_iter().collect();
         assert!(kept.is_subset(&there), "cut {cut}: segments are missing");
-        // Retired records are gone on purpose; those in this round's last segments are not.
+        // Records in retired segments are gone on purpose, so check only this round's newest records.
         let newest = written.iter().rev().take(20);
         for n in newest {
             assert!(after.contains(n), "cut {cut}: record {n} was acknowledged and is lost");
@@ -118,8 +119,8 @@ fn fifty_power_cuts_take_nothing_that_was_acknowledged() {
     assert!(total > 100, "{total} records in {cuts} cuts");
 }
 
-/// All nodes of a cluster lie on one file system, and it loses its power under a load of puts: what was
-/// acknowledged is there, by the metadata and by the data nodes.
+/// All nodes of a cluster share one file system, which loses power during puts. Everything that was
+/// acknowledged survives, in the metadata and on the data nodes.
 #[test]
 #[ignore = "test-all: needs root"]
 fn a_cluster_that_loses_its_power_has_all_that_it_acknowledged() {
@@ -150,7 +151,8 @@ fn a_cluster_that_loses_its_power_has_all_that_it_acknowledged() {
             })
             .collect();
         std::thread::sleep(Duration::from_millis(60 + cut * 197 % 700));
-        // A later acknowledgement would have been heard by no client.
+        // Only puts that finished before the cut count: after a real one, no client would get an
+        // acknowledgement.
         let ended: Vec<bool> = putting
             .iter_mut()
             .map(|(_, _, child)| child.try_wait().unwrap().is_some_and(|s| s.success()))
@@ -161,14 +163,14 @@ fn a_cluster_that_loses_its_power_has_all_that_it_acknowledged() {
             if ended {
                 stored.push((name, content));
             } else {
-                // No member answers any more; it would try for a while.
+                // Kill the put, which would otherwise keep retrying the dead members.
                 let _ = child.kill();
                 child.wait().unwrap();
             }
         }
         disk.restore();
         nodes.iter().for_each(|node| cluster.devnet("start", node, &[]));
-        // And one that nothing happens to.
+        // Add one put that is not interrupted.
         let (name, content) = (format!("b/quiet-{cut}"), bytes(cut * 10 + 9, 300_000));
         let file = cluster.write("quiet", &content);
         cluster.run(&["--timeout", "40s", "put", &file, &name, "--chunk-size", "256K"]);
@@ -186,8 +188,8 @@ fn a_cluster_that_loses_its_power_has_all_that_it_acknowledged() {
     nodes.iter().for_each(|node| cluster.devnet("kill", node, &[]));
 }
 
-/// A disk whose file system has less room than was configured: it refuses and does not fail, what it has can
-/// be read, and deleting makes room.
+/// A disk's file system is smaller than its configured size. When full, the disk rejects writes without being
+/// marked failed, its data stays readable, and deleting frees space.
 #[test]
 #[ignore = "test-all: needs root"]
 fn a_full_file_system_refuses_reads_on_and_recovers_by_deleting() {
@@ -232,8 +234,8 @@ fn a_full_file_system_refuses_reads_on_and_recovers_by_deleting() {
     cluster.devnet("kill", "data-1", &[]);
 }
 
-/// A disk of two fails to write back what it took: it takes nothing more, the node and the cluster go on, and
-/// once it has room and has been looked through it counts again.
+/// Writeback fails on one of a node's two disks. That disk accepts no more writes, while the node and the
+/// cluster keep working. Its pieces count again once it has space and has been rescanned.
 #[test]
 #[ignore = "test-all: needs root"]
 fn an_fsync_error_fences_one_disk_and_it_counts_again_after_a_restart() {
@@ -244,7 +246,7 @@ fn an_fsync_error_fences_one_disk_and_it_counts_again_after_a_restart() {
     let disk = LoopDisk::on_thin_ice(600, 140);
     cluster.add_disk("data-1", "disk-2", &disk.path().join("disk-2"), 256 << 20);
     cluster.run(&["pool", "create", "two", "--scheme", "3x", "--pgs", "64"]);
-    // Until the ice breaks.
+    // Write until the backing storage runs out.
     let mut stored = Vec::new();
     let failed = |status: &serde_json::Value| status["nodes"][0]["disks"][1]["failed"] == true;
     let deadline = Instant::now() + Duration::from_secs(120);
@@ -260,7 +262,7 @@ fn an_fsync_error_fences_one_disk_and_it_counts_again_after_a_restart() {
         s["nodes"][0]["disks"][1]["dirty_groups"].as_u64() > Some(0)
     });
     assert!(status["chunks"]["warning"].as_u64().unwrap() > 0, "its pieces do not count: {status}");
-    // The cluster goes on, with that node's other disk too.
+    // The cluster keeps working, including that node's other disk.
     let content = bytes(999, 12 << 20);
     let file = cluster.write("in", &content);
     stored.push((cluster.put(&file, &["--pool", "two", "--chunk-size", "1M"]), content));
@@ -284,8 +286,8 @@ fn an_fsync_error_fences_one_disk_and_it_counts_again_after_a_restart() {
     }
 }
 
-/// The volume of a metadata node runs full: what makes the metadata grow is refused, reads and deletes go on,
-/// the member starts again, and once there is room it takes everything.
+/// A metadata node's volume fills up. Operations that grow the metadata are rejected, while reads, deletes
+/// and restarts still work. Once space is freed, all operations work again.
 #[test]
 #[ignore = "test-all: needs root"]
 fn a_metadata_node_on_a_full_volume_deletes_and_starts() {
@@ -311,14 +313,14 @@ fn a_metadata_node_on_a_full_volume_deletes_and_starts() {
     std::fs::write(&path, config.to_string()).unwrap();
     cluster.devnet("start", "metadata-1", &[]);
     put("b/fourth");
-    // Another program takes what the volume has, to the last byte.
+    // Another program fills the volume to the last byte.
     let filler = volume.path().join("filler");
     let mut filling = std::fs::File::create(&filler).unwrap();
     let free = || free_bytes(&volume.path()).unwrap();
     while free() > 48 << 20 {
         filling.write_all(&vec![7; 1 << 20]).unwrap();
     }
-    // At once, so that the room that the member makes for itself meanwhile stays its own.
+    // Take the rest in one write, so as not to consume the space that the member frees for itself.
     let _ = filling.write_all(&vec![7; free() as usize + 1]);
     drop(filling);
     let names = |code: &str| {

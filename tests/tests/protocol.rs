@@ -1,4 +1,5 @@
-//! Calls that the command line never makes: stale rows, wrong bytes, roles that overstep.
+//! Tests calls that the CLI never makes: stale replica sets, wrong bytes, and calls beyond a role's
+//! permissions.
 
 use std::time::Duration;
 
@@ -40,7 +41,7 @@ impl Fixture {
         Endpoint::client(&Identity::load(&folder).unwrap()).unwrap()
     }
 
-    /// The node of slot 0 of a chunk, and the row's version.
+    /// Returns the node in slot 0 of a chunk's replica set, and the replica set's version.
     fn primary(&self, chunk: &ChunkId) -> (Target, u64) {
         let topology = self.store.topology();
         let (_, row) = topology.row_of(PoolId(1), chunk).unwrap();
@@ -64,7 +65,7 @@ fn put_request(chunk: ChunkId, length: u32, row_version: u64) -> PutRequest {
     }
 }
 
-/// All of a chunk's piece, on whichever disk of the node it is.
+/// Returns a request for a chunk's whole piece, from any disk of the node.
 fn whole(chunk: ChunkId) -> ReadRequest {
     ReadRequest { pool: PoolId(1), chunk, disk: None, slot: None, offset: 0, length: u32::MAX }
 }
@@ -114,8 +115,8 @@ async fn data_nodes_take_only_what_is_what_it_says() {
     fixture.cluster.down().await;
 }
 
-/// A node of several disks is asked for what one of them has: another's piece is no answer, or nobody would
-/// see that one rot.
+/// A request that names a disk must be served from that disk. If a node could substitute another disk's
+/// piece, corruption on the named disk would go unnoticed.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_piece_is_asked_of_one_disk() {
     let fixture = fixture().await;
@@ -185,8 +186,8 @@ async fn clients_supply_no_shards_and_no_data_node_replaces_a_good_one() {
     fixture.cluster.down().await;
 }
 
-/// A disk's gaps from before the metadata were restored say nothing of those that it has now, at whatever
-/// index that was.
+/// A listing of missing pieces from before a metadata restore must not close current repair tickets, whatever
+/// its log index.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_listing_of_another_life_of_the_metadata_closes_nothing() {
     let fixture = fixture().await;
@@ -194,7 +195,7 @@ async fn a_listing_of_another_life_of_the_metadata_closes_nothing() {
     let disk = topology.disks.values().next().unwrap();
     let root = fixture.cluster.layout().root().to_path_buf();
     let issuer = Issuer::load(&root.join("ca")).unwrap();
-    // As that disk's own node.
+    // Act as the node that owns the disk.
     let folder = root.join("listing");
     issuer.issue(&folder, Role::Data, &disk.node, Duration::from_secs(600)).unwrap();
     let endpoint = Endpoint::client(&Identity::load(&folder).unwrap()).unwrap();
@@ -219,8 +220,8 @@ async fn a_listing_of_another_life_of_the_metadata_closes_nothing() {
     fixture.cluster.down().await;
 }
 
-/// A release may run beside the one before it: what either sends is what both read. A new call, answer or
-/// code is the last of its kind, and a new field comes with a protocol version of its own.
+/// Consecutive releases run side by side, so the wire format must stay stable. New requests, responses and
+/// error codes are appended to their enums, and a new field requires a new protocol version.
 #[test]
 fn the_bytes_of_calls_and_answers_stay_as_they_are() {
     let mut lines = String::new();
@@ -255,7 +256,7 @@ async fn every_call_of_every_role_is_answered_or_denied_as_the_table_says() {
         Target { role: Role::Metadata, node: metadata.name.clone(), address: metadata.address.clone() },
     ];
     for role in Role::ALL {
-        // A name of its own: what a stranger of that role may do, not what the node itself may.
+        // Use a new name, to test what any principal with this role may do, not what a particular node may.
         let folder = root.join(format!("matrix-{role}"));
         let name = NodeName::new("matrix").unwrap();
         issuer.issue(&folder, role, &name, Duration::from_secs(600)).unwrap();
@@ -268,8 +269,8 @@ async fn every_call_of_every_role_is_answered_or_denied_as_the_table_says() {
                 let kind = request.kind();
                 let case = format!("{role} calls {} of {}", kind.as_str(), target.node);
                 assert_eq!(denied, !role.may_call(kind), "{case}: {answer:?}");
-                // A call permitted by role alone is still no way to speak for another, or to get at things
-                // that take a scope; and never a way to bring a node down.
+                // A call that the role permits still must not allow impersonation, bypass a scope, or crash
+                // the node.
                 let code = answer.as_ref().err().map(|e| e.code);
                 assert_ne!(code, Some(ErrorCode::Internal), "{case}: {answer:?}");
                 assert_ne!(code, Some(ErrorCode::Unreachable), "{case}: {answer:?}");
@@ -282,20 +283,20 @@ async fn every_call_of_every_role_is_answered_or_denied_as_the_table_says() {
         }
         endpoint.close().await;
     }
-    // A node that is reached under another name than its certificate's is not talked to.
+    // The client rejects a node whose certificate has a different name than expected.
     let client = fixture.endpoint("identities/client");
     let data_9 = NodeName::new("data-9").unwrap();
     let wrong = Target { role: Role::Data, node: data_9, address: data.address.clone() };
     let answer = client.call(&wrong, &MetadataRequest::Status.into(), TIMEOUT).await;
     assert_eq!(answer.unwrap_err().code, ErrorCode::Denied);
-    // Nor one of the right name that is something else than it should be.
+    // It also rejects a node with the right name but the wrong role.
     let disguised = Target { role: Role::Metadata, node: data.name.clone(), address: data.address.clone() };
     let answer = client.call(&disguised, &MetadataRequest::Status.into(), TIMEOUT).await;
     assert_eq!(answer.unwrap_err().code, ErrorCode::Denied);
     fixture.cluster.down().await;
 }
 
-/// A node of a name of its own that was let in, and registers whatever it likes.
+/// A hostile data node with a valid certificate registers arbitrary disks, weights and zones.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_data_node_that_registers_without_end_fills_no_map_and_stops_no_put() {
     let fixture = fixture().await;

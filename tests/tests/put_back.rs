@@ -1,6 +1,6 @@
-//! Folders that are not what they were: made anew, put back to an older copy, run twice, or with a part of
-//! them gone. A member that has forgotten what it promised takes no part, and what a disk holds counts once
-//! it has been looked through.
+//! Tests data directories that were recreated, rolled back to an older copy, run twice, or partly lost. A
+//! member that has lost its durable votes does not participate, and a rolled-back disk's pieces count only
+//! after a rescan.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -18,17 +18,17 @@ use wmall_tests::{Cluster, Failed, Files, binary, bytes, wait_until, wmall, wmal
 const MEMBERS: [&str; 3] = ["metadata-1", "metadata-2", "metadata-3"];
 const DATA: [&str; 3] = ["data-1", "data-2", "data-3"];
 const LONG: Duration = Duration::from_secs(60);
-/// Entries that a member keeps below its snapshots.
+/// Number of log entries that a member keeps below its snapshot.
 const LOG_TAIL: u64 = 2_000;
 
-/// A node that the test starts by hand, ended with it at the latest.
+/// A node process that the test starts itself. Killed on drop.
 struct Node {
     child: Child,
     log: PathBuf,
 }
 
 impl Node {
-    /// Runs what this configuration describes; what it says goes to a file of this name.
+    /// Runs a node from this configuration, with its output in the file named `log`.
     fn run(cluster: &Cluster, config: &str, log: &str) -> Self {
         let role = if config.ends_with("metadata-node.toml") { "metadata-node" } else { "data-node" };
         let log = PathBuf::from(cluster.path(log));
@@ -43,7 +43,7 @@ impl Node {
         fs::read_to_string(&self.log).unwrap()
     }
 
-    /// Waits until it has ended by itself.
+    /// Waits for the node to exit, and returns its exit code and output.
     fn ends(mut self) -> Failed {
         wait_until("the node ends by itself", LONG, || self.child.try_wait().unwrap().is_some());
         let exit = self.child.wait().unwrap().code().unwrap_or(-1);
@@ -66,18 +66,18 @@ fn data_of(cluster: &Cluster, member: &str) -> PathBuf {
     cluster.folder().join("nodes").join(member).join("data")
 }
 
-/// The two other members.
+/// Returns the two other members.
 fn others_than(member: &str) -> [&'static str; 2] {
     let others: Vec<&str> = MEMBERS.into_iter().filter(|m| *m != member).collect();
     others.try_into().unwrap()
 }
 
-/// Copies a folder with all that is in it.
+/// Copies a directory recursively.
 fn copy(from: &Path, to: &Path) {
     assert!(Command::new("cp").arg("-a").args([from, to]).status().unwrap().success());
 }
 
-/// Has a folder be as this copy is.
+/// Replaces `folder` with a copy of `older`.
 fn put_back(older: &Path, folder: &Path) {
     fs::remove_dir_all(folder).unwrap();
     copy(older, folder);
@@ -88,7 +88,7 @@ fn empty(folder: &Path) {
     fs::create_dir(folder).unwrap();
 }
 
-/// Every file of a folder, with a hash of its content.
+/// Returns every file below a directory, with a hash of its content.
 fn all_of(folder: &Path) -> BTreeMap<PathBuf, blake3::Hash> {
     let (mut files, mut folders) = (BTreeMap::new(), vec![folder.to_path_buf()]);
     while let Some(next) = folders.pop() {
@@ -105,7 +105,7 @@ fn all_of(folder: &Path) -> BTreeMap<PathBuf, blake3::Hash> {
     files
 }
 
-/// Waits until this member has acknowledged all that the cluster has.
+/// Waits until `member` has replicated every committed entry.
 fn wait_for_all_at(cluster: &Cluster, member: &str) {
     let reached = cluster.json(&["status"])["index"].as_u64().unwrap();
     cluster.wait_status("the member has all there is", LONG, |s| {
@@ -125,8 +125,8 @@ fn assert_no_panic(cluster: &Cluster, nodes: &[&str]) {
     }
 }
 
-/// A put is acknowledged by two of three, and one of the two forgets it. With the third one, which never
-/// heard of it, it would be a majority.
+/// Two of three members acknowledge a put, and one of them then loses its data. Together with the third,
+/// which never saw the put, it would form a majority that has lost the put.
 #[test]
 #[ignore = "soak: a variant"]
 fn a_member_whose_folder_was_made_anew_takes_no_part() {
@@ -148,7 +148,8 @@ fn a_member_whose_folder_was_made_anew_takes_no_part() {
         assert!(refused.stderr.contains(part), "{part:?} is not in {}", refused.stderr);
     }
     assert_eq!(all_of(&data), BTreeMap::new());
-    // No member runs that could say so: it is made, and found out once one does.
+    // With no member running, `init` cannot detect the problem and succeeds. It is detected once a member
+    // starts.
     cluster.devnet("kill", &knows, &[]);
     let made = wmall(&init);
     assert!(made.status.success(), "{}", String::from_utf8_lossy(&made.stderr));
@@ -162,7 +163,7 @@ fn a_member_whose_folder_was_made_anew_takes_no_part() {
     cluster.devnet("start", &knows, &[]);
     cluster.assert_content("b/kept", &content);
     Node::run(&cluster, &config, "again.log").ends().expect(5, "unsafe");
-    // Under a new id it is a member like any, and carries the cluster with the one that was absent.
+    // With a new ID it is an ordinary member, and forms a quorum with the one that was absent.
     cluster.devnet("start", forgets, &["--wipe"]);
     cluster.devnet("kill", &knows, &[]);
     cluster.assert_content("b/kept", &content);
@@ -226,7 +227,7 @@ fn a_snapshot_is_not_restored_on_one_member_beside_others_that_run() {
     wait_for_all_at(&cluster, member);
 }
 
-/// Has the members agree on so many entries, one by one.
+/// Commits `entries` Raft log entries, one at a time.
 fn agree_on(cluster: &Cluster, entries: u64) {
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
     runtime.block_on(async {
@@ -240,7 +241,7 @@ fn agree_on(cluster: &Cluster, entries: u64) {
     });
 }
 
-/// Index of a member's newest snapshot: its name.
+/// Returns the log index of a member's newest snapshot, taken from its file name.
 fn newest_snapshot(cluster: &Cluster, member: &str) -> u64 {
     let files = fs::read_dir(data_of(cluster, member).join("snapshots")).unwrap();
     let indices = files.filter_map(|file| {
@@ -250,8 +251,8 @@ fn newest_snapshot(cluster: &Cluster, member: &str) -> u64 {
     indices.max().unwrap_or(0)
 }
 
-/// The rest of its log begins in the middle of nowhere. With a snapshot of the leader's it goes on, and has
-/// all there is.
+/// Without its snapshots, the member's purged log has no starting state. It recovers completely from a
+/// snapshot of the leader's.
 #[test]
 #[ignore = "soak: a variant"]
 fn a_member_that_lost_its_snapshots_and_its_view_fetches_one_and_may_lead_again() {
@@ -267,7 +268,7 @@ fn a_member_that_lost_its_snapshots_and_its_view_fetches_one_and_may_lead_again(
         assert!(Instant::now() < deadline, "no snapshot reaches that far");
         agree_on(&cluster, 200);
     }
-    // The next entries come behind the purge.
+    // The next entries are written after the log has been purged.
     files.extend(cluster.put_files(3..4, 300_000, &[]));
     wait_for_all_at(&cluster, member);
     cluster.devnet("kill", member, &[]);
@@ -281,8 +282,8 @@ fn a_member_that_lost_its_snapshots_and_its_view_fetches_one_and_may_lead_again(
     {
         assert!(log.contains(part), "{part:?} is not in {log}");
     }
-    // It votes: with one other it is a majority. Then it must lead, since the one that is left lacks the last
-    // entries.
+    // It votes, forming a majority with one other member. Then it must become the leader, since the only
+    // other running member lacks the latest entries.
     let [behind, other] = others_than(member);
     cluster.devnet("kill", behind, &[]);
     files.extend(cluster.put_files(4..5, 300_000, &[]));
@@ -296,20 +297,20 @@ fn a_member_that_lost_its_snapshots_and_its_view_fetches_one_and_may_lead_again(
     assert_no_panic(&cluster, &MEMBERS);
 }
 
-/// How often a disk has been opened, as it says itself.
+/// Returns a disk's start counter: the number of times that it has been opened.
 fn starts_of(disk: &Path) -> u64 {
     fs::read_to_string(disk.join("starts")).unwrap().trim().parse().unwrap()
 }
 
-/// Disks that came up as copies, as the events tell.
+/// Counts the `disk_copied` events, which report a disk that came back as a stale copy.
 fn copies(cluster: &Cluster) -> usize {
     let events = cluster.json(&["events", "--limit", "10000"]);
     let kinds = events.as_array().unwrap().iter().filter(|e| e["what"]["kind"] == "disk_copied");
     kinds.count()
 }
 
-/// Chunks of which one piece counts, and of which none does: with the two other nodes silent, the first are
-/// in danger, and the others can't be read.
+/// Returns the number of chunks with exactly one usable piece (in danger) and with none (unavailable), for
+/// use while the other two nodes are down.
 fn one_and_none(status: &Value) -> [u64; 2] {
     [chunks(status, &["danger"]), chunks(status, &["unavailable"])]
 }
@@ -328,9 +329,9 @@ impl PutBackDisk<'_> {
         chunks(&self.cluster.json(&["status"]), &["stable"])
     }
 
-    /// Copies the disk, puts some more, and has the copy in its place: what that really holds counts once it
-    /// has been looked through, and the rest once it is back. `meanwhile` comes before anybody has heard of
-    /// it.
+    /// Copies the disk, stores more files, then rolls the disk back to the copy. The pieces that the copy
+    /// holds count after a rescan, and the others once they are rebuilt. `meanwhile` runs before the cluster
+    /// sees the rolled-back disk.
     fn happens(&mut self, seeds: std::ops::Range<u64>, meanwhile: impl FnOnce(&Self)) {
         let cluster = self.cluster;
         let (had, copied) = (self.stable(), copies(cluster));
@@ -340,11 +341,11 @@ impl PutBackDisk<'_> {
         cluster.devnet("start", "data-1", &[]);
         self.files.extend(cluster.put_files(seeds, 2 << 20, &["--chunk-size", "256K"]));
         let (all, starts) = (self.stable(), starts_of(&self.folder));
-        // Where its journal ends, the leader hears with the same heartbeat.
+        // The same heartbeat also tells the leader where the disk's journal ends.
         cluster
             .wait_status("all of that is heard of", LONG, |s| disk(s, "data-1", "disk-1")["pieces"] == all);
         assert!(all > had && starts > starts_of(&self.older), "{had} of {all} chunks, {starts} starts");
-        // The two others are off, so that nothing comes back before somebody has looked.
+        // Stop the other two as well, so that nothing is repaired before the test has checked.
         DATA.iter().for_each(|n| cluster.devnet("stop", n, &[]));
         put_back(&self.older, &self.folder);
         meanwhile(self);
@@ -369,13 +370,13 @@ fn a_disk_that_was_put_back_to_an_older_copy_counts_once_all_is_back() {
     let (folder, older) = (cluster.disk("data-1"), PathBuf::from(cluster.path("older")));
     let mut disk = PutBackDisk { cluster: &cluster, folder, older, files };
     disk.happens(3..6, |_| {});
-    // From now on it is the disk that it is, and its next start is one like any.
+    // The disk is accepted from now on, and its next start is an ordinary one.
     let starts = starts_of(&disk.folder);
     cluster.devnet("stop", "data-1", &[]);
     cluster.devnet("start", "data-1", &[]);
     disk.files.extend(cluster.put_files(6..7, 300_000, &[]));
     assert!(starts_of(&disk.folder) > starts && copies(&cluster) == 1);
-    // Opened once more where nobody hears of it, the copy has been opened as often as the disk and once more.
+    // Open the copy once while cut off from the cluster, so that its start counter alone does not expose it.
     disk.happens(7..9, |disk| {
         let starts = starts_of(&disk.folder);
         let nowhere = config_without_metadata(&cluster, "data-1");
@@ -385,7 +386,7 @@ fn a_disk_that_was_put_back_to_an_older_copy_counts_once_all_is_back() {
     });
 }
 
-/// Another configuration of a data node, with which it finds no metadata node.
+/// Writes a variant of a data node's configuration in which no metadata node is reachable.
 fn config_without_metadata(cluster: &Cluster, node: &str) -> String {
     let path = cluster.node_config(node);
     let text = fs::read_to_string(&path).unwrap();
@@ -393,14 +394,14 @@ fn config_without_metadata(cluster: &Cluster, node: &str) -> String {
     for member in config["metadata"].as_array_mut().unwrap() {
         member.as_table_mut().unwrap().insert("address".into(), "127.0.0.1:9".into());
     }
-    // Its copy of the map names them as well.
+    // Its cached cluster map lists the metadata nodes too.
     fs::remove_file(path.with_file_name("disk-1").join("map")).unwrap();
     let path = path.with_file_name("without-metadata.toml");
     fs::write(&path, config.to_string()).unwrap();
     path.display().to_string()
 }
 
-/// Has the data node of a copied folder listen elsewhere. Returns its configuration.
+/// Changes the listen address in a copied data node directory. Returns the path of its configuration.
 fn relocate(folder: &Path, listen: &str) -> String {
     let path = folder.join("data-node.toml");
     let mut config: toml::Table = fs::read_to_string(&path).unwrap().parse().unwrap();
@@ -410,14 +411,15 @@ fn relocate(folder: &Path, listen: &str) -> String {
     path.display().to_string()
 }
 
-/// Health's findings about second processes.
+/// Returns the text of the `NODE_CLONED` finding, if there is one.
 fn cloned(cluster: &Cluster) -> Option<String> {
     let findings = cluster.json_any(&["health"]);
     let finding = findings.as_array()?.iter().find(|f| f["code"] == "NODE_CLONED")?;
     Some(finding["what"].as_str()?.to_string())
 }
 
-/// Waits until a node is refused since another runs at this address, and both are named.
+/// Waits until `node` is rejected because another process runs at `at`, and `wmall health` names both
+/// addresses.
 fn wait_until_refused(cluster: &Cluster, node: &Node, at: &str, elsewhere: &str) {
     wait_until("health names both", LONG, || {
         cloned(cluster).is_some_and(|what| what.contains(at) && what.contains(elsewhere))
@@ -426,8 +428,7 @@ fn wait_until_refused(cluster: &Cluster, node: &Node, at: &str, elsewhere: &str)
     wait_until("it is told so", LONG, || node.said().contains(&told));
 }
 
-/// Two processes with one name, one identity and the same disks: one of them is the node, and the other one
-/// is told so.
+/// Two processes have the same name, identity and disks. One remains the node, and the other is rejected.
 #[test]
 #[ignore = "soak: a variant"]
 fn a_second_process_of_a_data_node_is_refused_and_named() {
@@ -443,7 +444,7 @@ fn a_second_process_of_a_data_node_is_refused_and_named() {
     let elsewhere = wmall_runtime::ports::free().unwrap().to_string();
     let second = Node::run(&cluster, &relocate(&clone, &elsewhere), "clone.log");
     wait_until_refused(&cluster, &second, &at, &elsewhere);
-    // The next leader has heard of neither, and the second one has asked all the time.
+    // A restarted leader has seen neither process, and the clone has kept retrying.
     cluster.devnet("kill", "metadata-1", &[]);
     cluster.devnet("start", "metadata-1", &[]);
     wait_until_refused(&cluster, &second, &at, &elsewhere);
@@ -453,8 +454,8 @@ fn a_second_process_of_a_data_node_is_refused_and_named() {
     });
     assert_eq!(copies(&cluster), 0);
     drop(second);
-    // At the address of the first one, which can't run there any more, it is the node. Its missing pieces are
-    // given to it.
+    // At the original's address, which the original can then no longer use, the clone becomes the node. Its
+    // missing pieces are backfilled.
     cluster.devnet("stop", "data-1", &[]);
     put_back(&original, &clone);
     let second = Node::run(&cluster, &relocate(&clone, &at), "takes-over.log");
@@ -465,7 +466,7 @@ fn a_second_process_of_a_data_node_is_refused_and_named() {
     let first = Node::run(&cluster, &relocate(&home, &elsewhere), "first.log");
     wait_until_refused(&cluster, &first, &at, &elsewhere);
     drop(first);
-    // Nor does another leader forget it, and whoever has looked after it says so.
+    // The finding survives a leader restart. An operator who has dealt with it mutes it.
     cluster.devnet("kill", "metadata-1", &[]);
     cluster.devnet("start", "metadata-1", &[]);
     wait_until("it is still named", LONG, || cloned(&cluster).is_some_and(|what| what.contains(&elsewhere)));

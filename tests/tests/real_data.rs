@@ -1,5 +1,5 @@
-//! `make test-real DATA=folder`: files of the user's own go in, nodes die, the files come out identical. Then
-//! they go into a chain's blocks, and come out of these.
+//! `make test-real DATA=folder`: stores the user's own files, kills nodes, and checks that the files read
+//! back identical. Then ingests them into a chain and reads them back from its blocks.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -43,7 +43,7 @@ fn files_of_yours_come_back_identical() {
     let key = cluster.folder().join("accounts/operator.key").display().to_string();
     let paths: Vec<String> = files.iter().map(|file| file.display().to_string()).collect();
     let paths: Vec<&str> = paths.iter().map(String::as_str).collect();
-    // Each file is read back out of the blocks, and compared.
+    // `--check` reads each file back from the blocks and compares it.
     let ingest = [&["chain", "ingest", "--key", &key, "--check"], &paths[..]].concat();
     let (first, again) = (cluster.json(&ingest), cluster.json(&ingest));
     for (file, (first, again)) in

@@ -1,4 +1,5 @@
-//! Every metadata node and every backup is lost; the data nodes are there. Every committed file comes back.
+//! Tests that every committed file can be recovered from the data nodes after all metadata nodes and backups
+//! are lost.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -8,7 +9,7 @@ use wmall_proto::{NodeName, Role};
 use wmall_tests::{Cluster, bytes, restore_member, wait_until};
 use wmall_transport::{Endpoint, Identity, Target};
 
-/// Whether a data node's only disk has nothing but pieces that it knows to be committed.
+/// Returns whether every piece on a data node's only disk is marked as committed.
 fn knows_of_all_commits(cluster: &Cluster, node: &str) -> bool {
     let identity = Identity::load(&cluster.folder().join("identities/admin")).unwrap();
     let address = cluster.address(node).parse().unwrap();
@@ -47,10 +48,10 @@ fn every_committed_file_comes_back_from_data_nodes_alone() {
         (bytes(2, 300_000), &["--chunk-size", "64K"]),
         (bytes(3, 70_000), &["b/named"]),
         (bytes(4, 60_000), &["--chunk-size", "1M"]),
-        // The first chunk of the longer one is a file of its own; nothing but its id says so.
+        // This file equals the first chunk of the next one, and only its ID identifies it as a separate file.
         (log[..4 * M].to_vec(), &[]),
         (log.clone(), &[]),
-        // More chunks than one commit takes, so that its manifest has several blocks.
+        // More chunks than fit in one commit, so that its manifest has several blocks.
         (bytes(6, 4100 * (64 << 10) + 77), &["--chunk-size", "64K"]),
     ];
     let mut files = Vec::new();
@@ -58,7 +59,7 @@ fn every_committed_file_comes_back_from_data_nodes_alone() {
         let path = cluster.write(&format!("in-{i}"), content);
         files.push((cluster.put(&path, options), content));
     }
-    // A file removed for good is no committed file; its chunks may still be there, and do no harm.
+    // A purged file is no longer committed. Its chunks may still be on disk, which is harmless.
     cluster.run(&["put", &cluster.write("gone", &bytes(7, 50_000)), "b/gone"]);
     cluster.run(&["rm", "b/gone", "--purge"]);
     let kept = |node: &str| cluster.folder().join("nodes").join(node).join("disk-1/map");
@@ -68,8 +69,8 @@ fn every_committed_file_comes_back_from_data_nodes_alone() {
     wait_until("data nodes know of the commits", Duration::from_secs(20), || {
         (1..=4).all(|i| knows_of_all_commits(&cluster, &format!("data-{i}")))
     });
-    // A kill would take what their indices have not written out yet, and with it their knowledge of the last
-    // commits.
+    // Stop the data nodes cleanly. A kill would lose unflushed index changes, including the latest commit
+    // flags.
     for node in cluster.nodes() {
         let verb = if node.starts_with("data") { "stop" } else { "kill" };
         cluster.devnet(verb, &node, &[]);
@@ -79,7 +80,7 @@ fn every_committed_file_comes_back_from_data_nodes_alone() {
     for node in &metadata {
         std::fs::remove_dir_all(folder(node).join("data")).unwrap();
     }
-    // One data node does not come back in time. Three copies stand that.
+    // One data node stays down, which three replicas can tolerate.
     for i in 1..=3 {
         cluster.devnet("start", &format!("data-{i}"), &[]);
     }
@@ -96,7 +97,7 @@ fn every_committed_file_comes_back_from_data_nodes_alone() {
     assert_eq!(rebuilt["incomplete"].as_array().unwrap().len(), 0, "{rebuilt}");
     assert_eq!(rebuilt["files_by_manifest"], 5, "{rebuilt}");
     assert_eq!(rebuilt["chunks_without_piece"], 0, "{rebuilt}");
-    // Every piece was known to be committed, also by a node whose index was closed in an instant.
+    // Every piece was marked as committed, even on nodes that were stopped right afterwards.
     assert_eq!(rebuilt["uncertain"], 0, "{rebuilt}");
     let mut life = None;
     for node in &metadata {
@@ -120,12 +121,12 @@ fn every_committed_file_comes_back_from_data_nodes_alone() {
         let report = cluster.json(&["verify", cid, "--deep"]);
         assert_eq!((&report["pieces_bad"], &report["unreadable"]), (&0.into(), &0.into()), "{report}");
     }
-    // A file that goes takes its chunks along; what is a file of its own stays.
+    // Purging a recovered file removes its chunks, and leaves the other files intact.
     assert!(listed.contains(&files[1].0) && listed.contains(&files[6].0), "{listed}");
     cluster.run(&["rm", &files[7].0, "--purge"]);
     cluster.wait_gone(&files[7].0);
     cluster.assert_content(&files[1].0, files[1].1);
-    // And it is a cluster like any other.
+    // The recovered cluster works normally.
     cluster.run(&["meta", "allow-deletion"]);
     cluster.run(&["bucket", "create", "b"]);
     cluster.put(&cluster.write("new", &bytes(8, 10 * M)), &["b/new", "--ack", "all"]);

@@ -1,4 +1,5 @@
-//! Programs and data of earlier releases keep working. `tests/releases/README.md` describes the fixtures.
+//! Tests that programs and data from earlier releases keep working. See `tests/releases/README.md` for the
+//! fixtures.
 
 #[allow(dead_code, deprecated, unused_imports)]
 #[path = "../releases/format_1"]
@@ -115,12 +116,12 @@ fn a_cluster_of_format_2_is_read_extended_and_restored() {
     assert_old_files(cluster);
 }
 
-/// With `WMALL_RECORD=FILE`, this writes the list of the binary under test instead.
+/// With `WMALL_RECORD=FILE`, this records the interface of the binary under test instead of checking it.
 #[test]
 fn nothing_that_a_release_offered_has_disappeared() {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3", "--pgs", "16", "--validators", "4"]);
     cluster.put_files(0..1, 1000, &[]);
-    // Some metrics appear with their first event.
+    // Some metrics appear only after their first event.
     ChainUsers::of(&cluster).act();
     let offered = surface(&cluster);
     if let Ok(file) = std::env::var("WMALL_RECORD") {

@@ -1,4 +1,4 @@
-//! The rules of the house, held against the repository itself.
+//! Checks the repository against the project's own rules.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::process::Command;
@@ -6,7 +6,7 @@ use std::process::Command;
 use serde_json::Value;
 use wmall_tests::{imports, repository};
 
-/// Every permitted edge between the crates of the workspace: who may import whom. Imports go downward only.
+/// The permitted dependencies of each workspace crate. Dependencies point only to lower layers.
 const EDGES: &[(&str, &[&str])] = &[
     ("wmall-proto", &[]),
     ("wmall-manifest", &["wmall-proto"]),
@@ -91,7 +91,7 @@ const EDGES: &[(&str, &[&str])] = &[
     ("wmall-benches", &["*"]),
 ];
 
-/// Crates that are functions of values, and what they must not even see.
+/// Crates that contain only pure logic. They must not depend, even indirectly, on any crate in `IMPURE`.
 const PURE: &[&str] = &[
     "wmall-proto",
     "wmall-kv",
@@ -106,8 +106,8 @@ const PURE: &[&str] = &[
 ];
 const IMPURE: &[&str] = &["tokio", "quinn", "sled", "lsm-tree", "prometheus", "openraft", "rand"];
 
-/// The workspace as cargo describes it here: a fresh machine has fetched the crates of its own platform and
-/// no others, so those of other platforms must not be asked for.
+/// Returns the output of `cargo metadata` for the host platform only, since a fresh machine has not fetched
+/// the crates of other platforms.
 fn metadata() -> Value {
     let version = Command::new(env!("CARGO")).arg("-vV").output().unwrap();
     let version = String::from_utf8(version.stdout).unwrap();
@@ -121,7 +121,7 @@ fn metadata() -> Value {
     serde_json::from_slice(&output.stdout).unwrap()
 }
 
-/// Normal dependencies (not for tests, not for builds) of every package, by package id.
+/// Returns the normal (not dev or build) dependencies of every package, by package ID.
 fn normal_dependencies(metadata: &Value) -> BTreeMap<String, Vec<String>> {
     let nodes = metadata["resolve"]["nodes"].as_array().unwrap();
     let normal = |dep: &&Value| dep["dep_kinds"].as_array().unwrap().iter().any(|k| k["kind"].is_null());
@@ -200,14 +200,14 @@ fn the_sdk_builds_no_server_code() {
     assert_eq!(servers.into_iter().find(|name| crates.contains(name)), None);
 }
 
-/// A reader who follows imports comes to an end.
+/// Module imports must have no cycles.
 #[test]
 fn no_modules_import_each_other() {
     let metadata = metadata();
     for package in metadata["packages"].as_array().unwrap() {
         let (name, manifest) =
             (package["name"].as_str().unwrap(), package["manifest_path"].as_str().unwrap());
-        // Packages of tests alone are free to do so.
+        // Test-only packages are exempt.
         if !name.starts_with("wmall-") || ["wmall-tests", "wmall-benches", "wmall-rbft-sim"].contains(&name) {
             continue;
         }
@@ -216,13 +216,13 @@ fn no_modules_import_each_other() {
     }
 }
 
-/// Documents and comments name files that are there.
+/// Every `.rs` file that a document or comment names must exist.
 #[test]
 fn files_that_are_named_exist() {
     let files = tracked_files();
     for file in files.iter().filter(|f| (f.ends_with(".md") && *f != "CHANGELOG.md") || f.ends_with(".rs")) {
         let Ok(text) = std::fs::read_to_string(repository().join(file)) else { continue };
-        // A comment speaks of its own crate, unless it gives the whole path.
+        // A path in a comment refers to the comment's own crate, unless it is a full path.
         let own =
             if file.ends_with(".rs") { file.split_once("/src/").map_or("", |(own, _)| own) } else { "" };
         let exists = |path: &str| {
@@ -240,7 +240,7 @@ fn tracked_files() -> Vec<String> {
         let output = Command::new(program).args(args).current_dir(repository()).output().ok()?;
         output.status.success().then(|| String::from_utf8(output.stdout).unwrap())
     };
-    // Sources that were unpacked from an archive are in no repository.
+    // Sources unpacked from an archive have no git repository.
     let unpacked = || {
         list(
             "find",
@@ -271,14 +271,14 @@ fn the_repository_holds_no_bulk_and_no_foreign_paths() {
         let Ok(meta) = std::fs::metadata(&path) else { continue };
         assert!(meta.len() < 1 << 20, "{file} has {} bytes", meta.len());
         let text = std::fs::read_to_string(&path).unwrap_or_default();
-        // Put together here, so that this file is not its own finding.
+        // Concatenated at runtime, so that this file does not match itself.
         for bad in [["/ro", "ot/"].concat(), ["/ho", "me/"].concat(), ["BEGIN PRIVATE", " KEY"].concat()] {
             assert!(!text.contains(&bad), "{file} contains {bad}");
         }
     }
 }
 
-/// The name by which a heading is linked to.
+/// Returns the link anchor of a Markdown heading.
 fn anchor(heading: &str) -> String {
     let kept = |c: char| c.is_alphanumeric() || c == ' ' || c == '-' || c == '_';
     heading.trim().to_lowercase().chars().filter(|c| kept(*c)).collect::<String>().replace(' ', "-")

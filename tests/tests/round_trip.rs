@@ -1,4 +1,4 @@
-//! A file comes out as it went in, through every command a user has.
+//! Tests that files read back unchanged, through every user-facing command.
 
 use std::path::Path;
 
@@ -6,7 +6,7 @@ use wmall_client::{Client, ClientConfig, Source};
 use wmall_tests::{Cluster, bytes, wmall, wmall_fails};
 
 #[path = "../../client/examples/put_get.rs"]
-#[allow(dead_code)] // Its `main`.
+#[allow(dead_code)] // The example's `main` is unused here.
 mod put_get;
 
 #[test]
@@ -35,8 +35,8 @@ fn files_of_all_sizes_come_back_and_every_command_tells_of_them() {
     let status = cluster.json(&["status"]);
     assert_eq!(status["files"], sizes.len());
     assert_eq!(status["tickets"], 0);
-    // Chunks, not files: equal chunks would be one, and the empty file has none. A manifest that is no single
-    // chunk's is stored as one more.
+    // These count chunks, not files: equal chunks are stored once, and the empty file has none. A manifest is
+    // stored as an extra chunk, unless the file has exactly one chunk.
     let chunks = |size: usize| size.div_ceil(4 << 20);
     let manifest = |size: usize| if chunks(size) == 1 { 0 } else { 32 + 32 * chunks(size) };
     let stored = |size: &usize| chunks(*size) + usize::from(chunks(*size) != 1);
@@ -52,7 +52,7 @@ fn files_of_all_sizes_come_back_and_every_command_tells_of_them() {
     cluster.run(&["bucket", "create", "empty"]);
     cluster.run(&["bucket", "rm", "empty"]);
     cluster.fails(&["bucket", "show", "empty"]).expect(1, "not_found");
-    // The example of the SDK does what it says.
+    // The SDK's example program works.
     let (config, file) = (cluster.config(), cluster.write("in", &bytes(99, 300_000)));
     let runtime = tokio::runtime::Runtime::new().unwrap();
     runtime.block_on(put_get::put_get(Path::new(&config), Path::new(&file))).unwrap();
@@ -63,7 +63,7 @@ fn ids_are_the_same_everywhere_and_chunks_are_stored_once() {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3"]);
     let content = bytes(7, 300_000);
     let file = cluster.write("in", &content);
-    // Computed by a second implementation; docs/formats.md tells how.
+    // This CID was computed by an independent implementation of docs/formats.md.
     let cid = cluster.put(&file, &["--chunk-size", "64K"]);
     assert_eq!(cid, "bagaybqabdyql6cw274ijorunqr7eos2f3tsojw6glfo54dmvwefifo64c3ftgwq");
     assert_eq!(cluster.put(&file, &["--chunk-size", "64K", "--ack", "all"]), cid, "twice is once");
@@ -142,7 +142,7 @@ fn proofs_are_checked_offline() {
     let proof = cluster.write("p.json", cluster.run(&["proof", &cid, "--chunk", "4"]).as_bytes());
     cluster.fails(&["proof", &cid, "--chunk", "6"]).expect(1, "not_found");
     drop(cluster.run(&["status"]));
-    // From here on without a cluster, and without a configuration.
+    // The remaining commands need neither a cluster nor a configuration.
     let ok = |args: &[&str]| assert!(wmall(args).status.success(), "{args:?}");
     ok(&["verify-proof", &proof, "--cid", &cid]);
     ok(&["verify-proof", &proof, "--cid", &cid, "--data", &chunk]);

@@ -1,4 +1,4 @@
-//! Rot that nobody reads: a scrub finds all of it, and all of it is made good.
+//! Tests that a scrub finds all corrupt pieces that nobody reads, and that they are all repaired.
 
 use std::time::Duration;
 
@@ -6,7 +6,7 @@ use wmall_tests::{Cluster, segments, wait_until};
 
 const LONG: Duration = Duration::from_secs(90);
 
-/// Every hundredth piece of a stopped node's disk rots, at least one. Returns how many.
+/// Corrupts every hundredth piece on a stopped node's disk, starting with the first. Returns how many.
 fn rot(cluster: &Cluster, node: &str) -> usize {
     let held = segments::pieces(&cluster.disk(node));
     held.values().step_by(100).map(segments::Piece::rot).count()
@@ -33,7 +33,8 @@ fn rot_is_found_and_healed(data: usize, scheme: &str) {
     let passes = |least: u64| nodes.iter().all(|n| metric(n, "wmall_scrub_passes_total") >= least);
     wait_until("everything has been scrubbed once", LONG, || passes(1));
     assert!(nodes.iter().all(|n| metric(n, "wmall_scrub_bad_pieces_total") == 0), "nothing is wrong yet");
-    // While a node is off; its start reads only the end of its journal, for its index is trusted.
+    // Corrupt pieces while the node is stopped. At startup it trusts its index and reads only the end of its
+    // journal.
     let mut rotten = 0;
     for node in &nodes[..2] {
         cluster.devnet("stop", node, &[]);
@@ -45,7 +46,7 @@ fn rot_is_found_and_healed(data: usize, scheme: &str) {
     let at_start: usize =
         nodes.iter().map(|node| log(node).matches("a damaged place in the disk's journal").count()).sum();
     assert!(at_start < rotten, "the starts have left nothing to the scrub");
-    // A challenge may come to one before the scrub does, and has it replaced.
+    // A challenge may find a corrupt piece before the scrub does, which also gets it repaired.
     let found = || {
         let scrubbed = nodes.iter().map(|n| metric(n, "wmall_scrub_bad_pieces_total")).sum::<u64>();
         scrubbed + metric("metadata-1", "wmall_challenges_total{outcome=\"failed\"}")
@@ -62,7 +63,7 @@ fn rot_is_found_and_healed(data: usize, scheme: &str) {
     }
 }
 
-/// A pass that is cut off goes on where it was: what was read before a restart is not read again.
+/// An interrupted scrub pass resumes where it stopped, without rereading the pieces from before the restart.
 #[test]
 #[ignore = "soak: a variant"]
 fn a_scrub_goes_on_after_a_restart() {
@@ -70,7 +71,7 @@ fn a_scrub_goes_on_after_a_restart() {
     cluster.put_files(1..5, 4 << 20, &["--chunk-size", "64K"]);
     let all = segments::pieces(&cluster.disk("data-1")).len() as u64;
     assert!(all > 250, "{all}");
-    // Fast enough to see a middle, slow enough not to be through before that.
+    // Fast enough to make progress, but slow enough to be observed halfway.
     cluster.reconfigure("data-1", |config| {
         config.insert("scrub_pass".into(), "20s".into());
     });
@@ -83,7 +84,7 @@ fn a_scrub_goes_on_after_a_restart() {
     let passes = || cluster.metric("data-1", "wmall_scrub_passes_total");
     wait_until("the pass ends", LONG, || passes() == 1);
     let second = read();
-    // A few were read between the look and the stop.
+    // A few more pieces were read between sampling the metric and stopping the node.
     let both = first + second;
     assert!(both <= all + 1 && both >= all - all / 3, "{first} and {second} of {all}");
 }

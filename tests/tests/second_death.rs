@@ -1,5 +1,5 @@
-//! A second node dies while what the first one had is made anew: nothing is lost, and what is nearest to that
-//! goes first.
+//! Tests a second node failure while the first node's data is being rebuilt. Nothing is lost, and the chunks
+//! closest to loss are rebuilt first.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -10,7 +10,7 @@ use wmall_tests::{Cluster, wait_until};
 
 const LONG: Duration = Duration::from_secs(90);
 
-/// A second node dies when the first one's part has been made anew so far, in percent.
+/// Kills a second node when about `percent` percent of the first node's slots have been rebuilt.
 fn a_second_dies(percent: u64, scheme: &[&str], data: &str) {
     let options = ["--metadata", "1", "--data", data, "--down-grace", "4s", "--pgs", "256"];
     let cluster = Cluster::up_with(&[&options[..], scheme].concat());
@@ -23,8 +23,8 @@ fn a_second_dies(percent: u64, scheme: &[&str], data: &str) {
     cluster.wait_status("substitutes are being filled", LONG, |s| {
         let left = slots(s, "data-1");
         let arrived = of_first - left;
-        // A slow look may find the last of them filled already; a death right after that must do no harm
-        // either.
+        // A slow poll may find the backfill already finished. A failure right after that must be harmless
+        // too.
         (moving(s) > 0 || left == 0) && arrived.saturating_sub(moving(s)) * 100 >= of_first * (percent - 10)
     });
     cluster.devnet("kill", "data-2", &[]);
@@ -76,15 +76,15 @@ fn shards_when_nearly_all_has_been_made_anew() {
     a_second_dies(90, SHARDS, "8");
 }
 
-/// Two nodes are found down at the same moment, in zones of which others are left. Chunks with a copy on both
-/// go first.
+/// Two nodes fail together, in zones that have other nodes left. Chunks with a replica on both are rebuilt
+/// first.
 #[test]
 #[ignore = "soak: a variant"]
 fn what_is_in_danger_is_made_anew_before_what_is_not() {
     let options = ["--metadata", "1", "--data", "8", "--zones", "4", "--down-grace", "4s"];
     let cluster = Cluster::up_with(&options);
     cluster.limit_moves("metadata-1", 2);
-    // No head start for what is in danger: who is silent is down at once.
+    // Give endangered chunks no head start: an unresponsive node is marked down as soon as it is suspect.
     cluster.reconfigure("metadata-1", |config| {
         config.insert("suspect_after".into(), "4s".into());
     });
@@ -95,7 +95,7 @@ fn what_is_in_danger_is_made_anew_before_what_is_not() {
     let dead = ["data-1", "data-2"];
     let ids: Vec<Value> = dead.iter().map(|n| disk(&status, n, "disk-1")["id"].clone()).collect();
     dead.iter().for_each(|node| cluster.devnet("kill", node, &[]));
-    // Groups of chunks that are in danger, and others that have a slot on one of the dead yet.
+    // Returns the placement groups in danger, and the other groups that still have a slot on a dead node.
     let look = || -> (BTreeSet<u64>, BTreeSet<u64>) {
         let groups = cluster.json(&["pg", "ls", "p"]);
         let (mut danger, mut warning) = (BTreeSet::new(), BTreeSet::new());
@@ -115,8 +115,8 @@ fn what_is_in_danger_is_made_anew_before_what_is_not() {
         first = look();
         !first.0.is_empty()
     });
-    // The last look that shows some danger tells what else was done before that ended; the first that shows
-    // none, where there was no look in between.
+    // The last poll that shows any danger reveals how much other work was done before the danger ended. If no
+    // poll caught the repair in progress, use the first one that shows no danger.
     let (mut last, mut over) = (first.clone(), first.clone());
     wait_until("nothing is in danger any more", LONG, || {
         over = look();

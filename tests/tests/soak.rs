@@ -1,4 +1,5 @@
-//! The long versions. `make soak ROUNDS=n` runs them; docs/soak.md keeps the last figures.
+//! Long-running versions of the tests. `make soak ROUNDS=n` runs them; docs/soak.md records the latest
+//! results.
 
 use std::time::Instant;
 

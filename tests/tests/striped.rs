@@ -1,5 +1,5 @@
-//! A pool of Reed-Solomon pieces: any two of six nodes may go, rot and lost disks heal, and no wrong byte
-//! comes out.
+//! Tests a Reed-Solomon pool: any two of six nodes may fail, corrupt shards and lost disks are repaired, and
+//! no wrong byte is returned.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ fn all_stable(cluster: &Cluster) {
     });
 }
 
-/// Flips a byte in the middle of every segment of a node that holds much.
+/// Flips a bit every `step` bytes in the written part of each of a node's segments.
 fn rot(cluster: &Cluster, node: &str, step: usize) {
     let folder = cluster.folder().join("nodes").join(node).join("disk-1/segments");
     for entry in std::fs::read_dir(folder).unwrap() {
@@ -26,7 +26,8 @@ fn rot(cluster: &Cluster, node: &str, step: usize) {
     }
 }
 
-/// Six data nodes, just enough for `rs:4+2`: a devnet then has a pool of each kind by itself.
+/// Starts six data nodes, just enough for `rs:4+2`. The devnet then creates a replicated and an erasure-coded
+/// pool.
 fn six_nodes() -> Cluster {
     Cluster::up_exactly(&[], &["--metadata", "1", "--data", "6", "--pgs", "64"])
 }
@@ -49,7 +50,7 @@ fn any_two_of_six_may_go_and_a_lost_disk_is_made_anew_from_the_others() {
     let cid = cluster.put(&file, &["--scheme", "rs:4+2", "--ack", "all", "--chunk-size", "1M"]);
     let small = cluster.put(&cluster.write("small", b"hello"), &["--pool", "rs-4-2", "--ack", "all"]);
     let deep = cluster.json(&["verify", &cid, "--deep"]);
-    // Ten chunks and the block of the manifest, six pieces each.
+    // Ten chunks plus the manifest block, with six shards each.
     assert_eq!((&deep["pieces_good"], &deep["unreadable"]), (&66.into(), &0.into()), "{deep}");
     for (a, b) in [(1, 2), (3, 4), (5, 6), (1, 6), (2, 5)] {
         let (a, b) = (format!("data-{a}"), format!("data-{b}"));
@@ -61,14 +62,14 @@ fn any_two_of_six_may_go_and_a_lost_disk_is_made_anew_from_the_others() {
         cluster.devnet("start", &b, &[]);
     }
     all_stable(&cluster);
-    // A put while one is away misses a piece, which is made once it is back.
+    // A put while a node is down misses one shard, which is rebuilt when the node returns.
     cluster.devnet("kill", "data-3", &[]);
     let later = bytes(2, 3 << 20);
     let cid_later =
         cluster.put(&cluster.write("later", &later), &["--scheme", "rs:4+2", "--chunk-size", "1M"]);
     cluster.devnet("start", "data-3", &[]);
     all_stable(&cluster);
-    // A wiped disk gets all its shards again, computed from others'.
+    // A wiped disk gets all its shards back, reconstructed from the other nodes' shards.
     cluster.wipe("data-4");
     all_stable(&cluster);
     for cid in [&cid, &cid_later, &small] {
@@ -131,7 +132,7 @@ fn striped_files_come_back_from_data_nodes_alone_with_one_of_them_gone() {
     for (cid, content) in &files {
         cluster.assert_content(cid, content);
     }
-    // Pieces that only the silent node had are made anew by it, though their digests are not known.
+    // The absent node reconstructs its shards, even though their digests are unknown.
     cluster.wipe("data-1");
     all_stable(&cluster);
     for (cid, _) in &files {

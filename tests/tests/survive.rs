@@ -1,4 +1,4 @@
-//! Nodes die at the worst of moments, and nothing that was acknowledged is lost.
+//! Tests that nothing acknowledged is lost when nodes die at the worst moments.
 
 use std::io::{Read, Write};
 use std::time::{Duration, Instant};
@@ -19,7 +19,7 @@ fn any_two_of_five_data_nodes_may_go_after_ack_all() {
         cluster.devnet("start", &a, &[]);
         cluster.devnet("start", &b, &[]);
     }
-    // The manifest is stored as one more.
+    // 20 chunks, plus one for the manifest.
     cluster.wait_status("all chunks stable again", Duration::from_secs(30), |s| {
         s["chunks"]["stable"] == 21 && s["chunks"]["warning"] == 0
     });
@@ -40,7 +40,7 @@ fn a_gibibyte_survives_the_leader_and_a_data_node_dying_under_it() {
     out.into_inner().unwrap().sync_all().unwrap();
     let leader = cluster.leader();
     let mut put = cluster.spawn(&["put", &path]);
-    // Somewhere in the middle: once the nodes have taken some hundred megabytes, whenever that is.
+    // Wait until the put is well under way: the node has started its second segment.
     let taken = |node: &str| {
         let folder = cluster.folder().join("nodes").join(node).join("disk-1/segments");
         std::fs::read_dir(folder).map_or(0, |d| d.count())
@@ -55,7 +55,7 @@ fn a_gibibyte_survives_the_leader_and_a_data_node_dying_under_it() {
     put.stderr.take().unwrap().read_to_string(&mut text.1).unwrap();
     assert!(status.success(), "after {:?}: {}", started.elapsed(), text.1);
     let cid = text.0.trim();
-    // Until then its pieces are asked for.
+    // Until the node is marked unresponsive, `verify` would still ask it for pieces.
     cluster.wait_status("the dead one is missed", Duration::from_secs(30), |s| {
         s["nodes"].as_array().unwrap().iter().any(|n| n["name"] == "data-2" && n["state"] != "up")
     });
@@ -65,7 +65,7 @@ fn a_gibibyte_survives_the_leader_and_a_data_node_dying_under_it() {
     let mut back = blake3::Hasher::new();
     std::io::copy(&mut std::fs::File::open(&out).unwrap(), &mut back).unwrap();
     assert_eq!(back.finalize(), hasher.finalize());
-    // The one that missed writes fills them in by itself once it is back.
+    // The node that missed writes backfills them automatically once it is back.
     cluster.devnet("start", "data-2", &[]);
     cluster.devnet("start", &leader, &[]);
     cluster.wait_status("every ticket is closed", Duration::from_secs(90), |s| {
@@ -106,8 +106,8 @@ fn everything_killed_at_once_comes_up_with_all_that_was_acknowledged() {
     }
 }
 
-/// The view of a killed node is behind its log, and the log is what counts: a leader that comes back must
-/// not answer with the past while it catches up.
+/// After a kill, a node's state database lags behind its log, which is authoritative. A restarted leader must
+/// not serve stale reads while it catches up.
 #[test]
 #[ignore = "soak: a variant"]
 fn the_first_answer_after_a_kill_knows_all_that_was_acknowledged() {
@@ -134,7 +134,7 @@ fn a_wiped_data_node_is_filled_again_and_counted_only_then() {
         s["chunks"]["stable"] == 97 && node["dirty_groups"] == 0 && node["pieces"] == 97
     });
     cluster.run(&["verify", &cid, "--deep"]);
-    // Only the refilled node is left: it really has everything.
+    // With only the refilled node left, the file is still readable, so the node really has every piece.
     cluster.devnet("kill", "data-1", &[]);
     cluster.devnet("kill", "data-2", &[]);
     cluster.assert_content(&cid, &content);
@@ -146,7 +146,7 @@ fn a_rotten_piece_is_never_returned_and_is_healed_by_its_reader() {
     let content = bytes(5, 200_000);
     let file = cluster.write("in", &content);
     let cid = cluster.put(&file, &["--ack", "all"]);
-    // A byte flips on two of three disks, under the running nodes.
+    // Flip a bit on two of the three disks while the nodes are running.
     for node in ["data-1", "data-2"] {
         let segment = cluster.folder().join("nodes").join(node).join("disk-1/segments/0000000000.seg");
         let mut file = std::fs::OpenOptions::new().read(true).write(true).open(segment).unwrap();
@@ -159,8 +159,8 @@ fn a_rotten_piece_is_never_returned_and_is_healed_by_its_reader() {
         file.write_all(&[byte[0] ^ 1]).unwrap();
     }
     cluster.assert_content(&cid, &content);
-    // A reader that meets a rotten piece has its node look for itself; how far the healing has got by any
-    // moment is open, that it ends with three good copies is not.
+    // A reader that finds a corrupt piece asks its node to verify it. The timing of the repair is
+    // unspecified, but it must end with three good replicas.
     wait_until("three good pieces again", Duration::from_secs(30), || {
         let config = cluster.config();
         let args = ["--config", &config, "-q", "-o", "json", "verify", &cid, "--deep"];

@@ -1,7 +1,7 @@
-//! Processes of two releases side by side under load, there and back again; and the feature level, behind
-//! which no earlier release runs any more.
+//! Tests upgrade and rollback under load, with two releases running side by side, and that an earlier release
+//! can no longer run once the feature level has been raised.
 //!
-//! A program of the tests passes for the earlier release. `make soak` has the real one do the same.
+//! A test binary poses as the earlier release. `make soak` repeats the test with the real one.
 
 use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -16,7 +16,7 @@ use wmall_tests::{Cluster, bytes, role_of, wait_until, wmall};
 const LONG: Duration = Duration::from_secs(120);
 const NEWEST: u64 = wmall_proto::release::LEVELS.len() as u64;
 
-/// A process of the earlier release in the place of a node.
+/// A process of the earlier release that runs in place of a node.
 struct OlderNode(Child);
 
 impl OlderNode {
@@ -26,11 +26,11 @@ impl OlderNode {
         Self::run(command.stderr(Stdio::piped()))
     }
 
-    /// Starts a node by the program of a release.
+    /// Starts a node with the real binary of an earlier release.
     fn of(program: &str, cluster: &Cluster, node: &str) -> Self {
         let mut command = Command::new(program);
         command.arg("--config").arg(cluster.node_config(node)).args([role_of(node), "run"]);
-        // Nothing reads its log: a pipe would fill up and hold it.
+        // Discard its log: an unread pipe would fill up and block it.
         Self::run(command.stderr(Stdio::null()))
     }
 
@@ -38,7 +38,7 @@ impl OlderNode {
         Self(command.stdout(Stdio::null()).spawn().unwrap())
     }
 
-    /// Ends it in order, as a supervisor does.
+    /// Stops the process gracefully with SIGTERM, as a supervisor would.
     fn stop(mut self) {
         assert_eq!(self.0.try_wait().unwrap(), None, "it has run until now");
         let pid = rustix::process::Pid::from_child(&self.0);
@@ -46,7 +46,7 @@ impl OlderNode {
         assert!(self.0.wait().unwrap().success());
     }
 
-    /// The last words of one that ends by itself.
+    /// Waits for the process to exit and returns its stderr.
     fn ended(mut self) -> String {
         wait_until("the earlier release is refused", LONG, || self.0.try_wait().unwrap().is_some());
         let mut text = String::new();
@@ -62,7 +62,8 @@ impl Drop for OlderNode {
     }
 }
 
-/// The newest level that a process knows, once it is up and all that it missed is back.
+/// Waits until a node is up and reports `level` as its newest feature level, with no chunk in danger or
+/// unavailable.
 fn wait_for_level(cluster: &Cluster, node: &str, level: u64) {
     cluster.wait_status("the node is back, with its release", LONG, |s| {
         let knows =
@@ -75,7 +76,7 @@ fn wait_for_level(cluster: &Cluster, node: &str, level: u64) {
     });
 }
 
-/// Ends the load however the test ends: its scope would wait for it.
+/// Stops the load on drop, even if the test panics. The thread scope would otherwise wait for it forever.
 struct Stops<'a>(&'a AtomicBool);
 
 impl Drop for Stops<'_> {
@@ -84,7 +85,7 @@ impl Drop for Stops<'_> {
     }
 }
 
-/// Puts, gets and transactions until `stop`, each of which has to succeed. Counts the rounds.
+/// Runs puts, gets and transactions until `stop` is set, counting the rounds. Each must succeed.
 fn load(cluster: &Cluster, stop: &AtomicBool, rounds: &AtomicU64) {
     let config = cluster.config();
     let run = |args: &[&str]| {
@@ -105,8 +106,9 @@ fn load(cluster: &Cluster, stop: &AtomicBool, rounds: &AtomicU64) {
     }
 }
 
-/// Has processes of a cluster replaced under load, and while a node is drained. Nothing may fail or be lost.
-/// `replace` is handed the cluster, and a way to wait until the load has gone on for some rounds.
+/// Runs `replace`, which swaps out the cluster's processes, under load and during a drain. No call may fail
+/// and no data may be lost. `replace` receives the cluster, and a function that waits for a few more rounds
+/// of load.
 fn under_load(replace: impl FnOnce(&Cluster, &dyn Fn())) -> Cluster {
     let options = ["--metadata", "3", "--data", "4", "--validators", "4", "--feature-level", "1"];
     let cluster = Cluster::up_with(&options);
@@ -133,7 +135,8 @@ fn under_load(replace: impl FnOnce(&Cluster, &dyn Fn())) -> Cluster {
     cluster
 }
 
-/// Writes a `chain.toml` as releases did that knew no units there. It stays the same chain.
+/// Rewrites a `chain.toml` with plain numbers, for releases that do not accept units. The chain's identity is
+/// unchanged.
 fn drop_units(path: &std::path::Path) {
     let plain = |line: &str| match line.trim_end_matches('"').split_once(" = \"") {
         Some(("segment_age", age)) => format!("segment_ms = {}\n", human::parse_ms(age).unwrap()),
@@ -146,8 +149,8 @@ fn drop_units(path: &std::path::Path) {
         .unwrap();
 }
 
-/// The real program of an earlier release takes each node's place, on the node's own folder, until it runs
-/// all of them. Then the cluster is upgraded as operators do it, put back, upgraded again and finalized.
+/// The real binary of an earlier release takes over each node's data directory, until it runs all nodes. The
+/// cluster is then upgraded as an operator would, rolled back, upgraded again and finalized.
 #[test]
 #[ignore = "soak: builds the last release"]
 fn a_cluster_of_the_last_release_is_upgraded_under_load() {
@@ -155,7 +158,7 @@ fn a_cluster_of_the_last_release_is_upgraded_under_load() {
     under_load(|cluster, goes_on| {
         let nodes = cluster.nodes();
         drop_units(&cluster.folder().join("genesis/chain.toml"));
-        // Earlier releases do not know this section.
+        // Earlier releases do not know the `followers` section.
         for config in nodes.iter().map(|node| cluster.node_config(node)) {
             let mut table: toml::Table = std::fs::read_to_string(&config).unwrap().parse().unwrap();
             table.remove("followers");
@@ -183,7 +186,7 @@ fn a_cluster_of_the_last_release_is_upgraded_under_load() {
 #[test]
 fn releases_run_side_by_side_until_the_upgrade_is_finalized() {
     let cluster = under_load(|cluster, _| {
-        // The earlier release is put back everywhere, one process at a time, and replaced again.
+        // Roll each node back to the earlier release and upgrade it again, one at a time.
         for node in ["metadata-1", "metadata-2", "metadata-3", "data-1", "data-2", "data-3", "data-4"] {
             cluster.devnet("stop", node, &[]);
             let older = OlderNode::spawn(cluster, node);
@@ -223,7 +226,7 @@ fn releases_run_side_by_side_until_the_upgrade_is_finalized() {
     cluster.run(&["upgrade", "finalize"]);
     assert_eq!(cluster.json(&["upgrade", "status"])["feature_level"], NEWEST);
     assert!(!skew(cluster.json_any(&["health"])));
-    // The level brings an operator who looks, and changes nothing.
+    // The new feature level enables the read-only viewer role.
     let (config, dir) = (cluster.user("viewer", "eve", &[]), cluster.path("eve"));
     let as_viewer = |args: &[&str]| wmall(&[&["--config", &config], args].concat());
     for seen in [&["status"][..], &["capacity"], &["events"], &["job", "ls"], &["node", "ls"]] {
@@ -233,7 +236,7 @@ fn releases_run_side_by_side_until_the_upgrade_is_finalized() {
     for denied in [&["bucket", "create", "c"][..], &["get", "b/0", "-O", &dir], &["user", "ls"]] {
         assert_eq!(as_viewer(denied).status.code(), Some(77), "{denied:?}");
     }
-    // No way back, for any role.
+    // After finalizing, no role can be rolled back.
     for node in ["validator-1", "data-1", "metadata-1"] {
         cluster.devnet("stop", node, &[]);
         let why = OlderNode::spawn(&cluster, node).ended();

@@ -1,5 +1,5 @@
-//! Restores, rollbacks and deleted files. Every block that a client was told is final stays readable with the
-//! same hash, or the chain has stopped and `wmall health` says why.
+//! Tests metadata restores, validator rollbacks and deleted archive files. Every block that was reported to a
+//! client as final stays readable with the same hash, or the chain stops and `wmall health` explains why.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -16,7 +16,7 @@ struct Net {
     members: Vec<String>,
     long: String,
     short: String,
-    /// The hash of each block that a client was told is final.
+    /// The hash of each block that was reported to a client as final, by height.
     told: BTreeMap<u64, Value>,
 }
 
@@ -52,7 +52,8 @@ impl Net {
         assert_eq!(self.told.insert(at, hash), None, "a second block {at} is final");
     }
 
-    /// Pays until the chain is past this block, and waits until the archive has all blocks.
+    /// Submits transactions until the chain is past height `blocks`, then waits until all blocks are
+    /// archived.
     fn grow_past(&mut self, blocks: u64) {
         while self.top() <= blocks {
             self.pay();
@@ -114,18 +115,20 @@ impl Net {
         self.each("start", &self.members);
     }
 
-    /// Succeeds once the validators have rewritten what the restore lost.
+    /// Retries `meta allow-deletion`, which succeeds once the validators have rewritten what the restore
+    /// lost.
     fn allow_deletion(&self) {
         let allow = ["--config", &self.cluster.config(), "meta", "allow-deletion"];
         wait_until("deletion may go on", LONG, || wmall(&allow).status.success());
     }
 
-    /// Deletes the newest file of a kind. A validator that starts notices, and the file or a newer one is back.
+    /// Deletes the newest archive file of a kind and restarts a validator, which must notice the gap. Waits
+    /// until that file, or a newer one, is in the store again.
     fn delete_newest(&self, kind: Kind, restarted: &str) {
         let Some(name) = files(&self.cluster, &self.short, kind).pop() else { return };
         let removed =
             wmall(&["--config", &self.cluster.config(), "rm", "--purge", &format!("{}/{name}", self.short)]);
-        // Validators remove a file themselves once a newer one has replaced it.
+        // The file may be gone already, since validators delete files that a newer one supersedes.
         assert!(
             removed.status.success() || String::from_utf8_lossy(&removed.stderr).contains("not_found"),
             "{removed:?}"
@@ -142,7 +145,7 @@ impl Net {
         });
     }
 
-    /// The runbook's steps for CHAIN_STOPPED.
+    /// Follows the runbook's steps for CHAIN_STOPPED.
     fn resume(&self) {
         let height = height(&self.cluster, "final_height");
         self.wait_all(|v| v["final_height"] == height);
@@ -185,7 +188,7 @@ fn segments_lost_by_a_metadata_restore_come_back_even_if_pruned() {
     net.restore_metadata();
     net.wait_finding("ARCHIVE_GAP");
     assert!(!net.findings()["DELETION_HELD"]["advice"].as_str().unwrap().contains("allow-deletion"));
-    // The missing snapshot may raise the finding before the scan of the segments has ended.
+    // The missing snapshot may raise the finding before the segment scan has finished.
     wait_until("no validator counts the lost segments as archived", LONG, || {
         height(&net.cluster, "persisted_height") < 20
     });
@@ -202,7 +205,7 @@ fn segments_lost_by_a_metadata_restore_come_back_even_if_pruned() {
     net.wait_archived();
     net.assert_final_blocks_are_readable();
     net.delete_newest(Kind::Snapshot, "validator-2");
-    // An index that is rebuilt reads the pruned blocks from the archive.
+    // Rebuilding the transaction index reads the pruned blocks from the archive.
     net.each("stop", &VALIDATORS[..1]);
     std::fs::remove_dir_all(net.data(VALIDATORS[0]).join("transactions")).unwrap();
     net.each("start", &VALIDATORS[..1]);
@@ -222,7 +225,7 @@ fn segments_lost_by_a_metadata_restore_come_back_even_if_pruned() {
 #[ignore = "test-all: takes a minute or more"]
 fn rolled_back_validators_adopt_the_archive_and_resume_from_its_last_block() {
     let mut net = Net::up(1, &["--data", "3"]);
-    // The backups are of a later view than the first.
+    // Force a view change, so that the backups are not from the first view.
     let first = [primary(&net.cluster).0];
     net.each("stop", &first);
     net.pay();
@@ -237,7 +240,7 @@ fn rolled_back_validators_adopt_the_archive_and_resume_from_its_last_block() {
     net.assert_final_blocks_are_readable();
     net.resume();
     net.grow_past(net.top());
-    // A backup from before the resume does not disturb the others.
+    // Rolling one validator back to before the resume does not disturb the others.
     net.roll_back(&VALIDATORS[..1]);
     net.wait_all(|v| v["state"] == "active" && v["epoch"] == 1);
     net.grow_past(net.top());
@@ -251,7 +254,7 @@ fn fork_made_while_the_store_was_unreachable_stops_the_chain() {
     net.grow_past(0);
     net.back_up_validators();
     net.grow_past(60);
-    // A single copy is no reason to prune.
+    // Validators do not prune while the archive has only one replica.
     assert!(net.wait_finding("ARCHIVE_WEAK")["what"].as_str().unwrap().contains("node"));
     net.wait_all(|v| v["first_block"].as_u64() <= Some(1));
     net.each("stop", &net.members);
@@ -265,7 +268,7 @@ fn fork_made_while_the_store_was_unreachable_stops_the_chain() {
     net.each("stop", &VALIDATORS[..1]);
     net.each("start", &VALIDATORS[..1]);
     wait_for(&net.cluster, VALIDATORS[0], |v| v["state"] == "forked");
-    // The runbook's steps for keeping the history in the archive.
+    // Follow the runbook's steps for keeping the archived history.
     net.each("stop", &VALIDATORS);
     net.each("start", &net.members);
     VALIDATORS.iter().for_each(|validator| net.cluster.devnet("start", validator, &["--wipe"]));
@@ -296,7 +299,8 @@ fn final_blocks_survive_random_incidents() {
         match fault {
             "kill" => {
                 let node = &nodes[random.roll(nodes.len() as u64) as usize];
-                // A validator that waits to rejoin does not vote, so the next loss may halt the chain.
+                // A validator that is waiting to rejoin does not vote, so one more failure may halt the
+                // chain.
                 let is_at_risk = net.findings().contains_key("CHAIN_AT_RISK");
                 net.cluster.devnet("kill", node, &[]);
                 if !is_at_risk {

@@ -1,14 +1,14 @@
-//! All validators are gone, and one comes back with nothing: by the store alone, through many epochs, past
-//! false names, and although its process ends at each step. Then beside a validator that lies.
+//! With all validators down, a wiped one recovers from the store alone: across many epochs, despite misnamed
+//! files, and with a crash at each step. Finally it recovers while its only peer is a lying validator.
 
 use super::*;
 
-/// More than consensus remembers the validators of.
+/// More epochs than consensus keeps validator sets for.
 const EPOCHS: u64 = 12;
 const LONE: &str = "validator-4";
 const FAULTY: &str = env!("CARGO_BIN_EXE_byzantine_node");
 
-/// Has the council end one epoch after the other.
+/// Advances the chain through `EPOCHS` epochs by council decisions.
 fn pass_epochs(cluster: &Cluster) {
     let council = cluster.folder().join("accounts/operator.key").display().to_string();
     let (users, file) = (ChainUsers::of(cluster), cluster.path("decision"));
@@ -18,7 +18,7 @@ fn pass_epochs(cluster: &Cluster) {
         std::thread::scope(|scope| {
             scope.spawn(|| cluster.run(&["--timeout", "120s", "chain", "submit", &file]));
             wait_until("all are in the next epoch", LONG, || {
-                // Blocks with transactions come faster than empty ones.
+                // Submit transactions, because empty blocks are produced more slowly.
                 (0..8).for_each(|_| users.submit());
                 status(cluster)["validators"]
                     .as_array()
@@ -29,7 +29,8 @@ fn pass_epochs(cluster: &Cluster) {
     users.act();
 }
 
-/// The leader of the metadata nodes and a data node are killed with it. Another validator finishes.
+/// Crashes the archive writer during an upload, then kills the metadata leader and a data node. Another
+/// validator must finish the upload.
 fn a_writer_ends_in_mid_put(cluster: &Cluster, tails: &str) {
     let (users, writer, leader) = (ChainUsers::of(cluster), next_writer(cluster), cluster.leader());
     cluster.devnet("stop", &writer, &[]);
@@ -37,7 +38,7 @@ fn a_writer_ends_in_mid_put(cluster: &Cluster, tails: &str) {
     wait_for(cluster, &writer, |v| v["state"] == "active" && v["connected"] == 4);
     let mut at = 0;
     wait_until("the writer has ended", LONG, || {
-        // A slow one is overtaken, and has its turn again.
+        // If another validator archived the block first, submit more until it is the writer's turn again.
         if height(cluster, "persisted_height") >= at {
             at = users.act();
         }
@@ -57,7 +58,7 @@ fn wipe(cluster: &Cluster) {
     assert!(made.status.success(), "{made:?}");
 }
 
-/// Gives a file of the archive a second name.
+/// Stores an archive file under a second name.
 fn alias(cluster: &Cluster, bucket: &str, name: ArchiveName) {
     let path = cluster.path("alias");
     cluster.run(&["get", &name.file.to_string(), "-O", &path]);
@@ -77,7 +78,7 @@ fn a_validator_comes_back_by_the_store_alone_however_often_it_ends() {
         .map(|name| name.unwrap().to_string());
     a_writer_ends_in_mid_put(&cluster, &short);
     pass_epochs(&cluster);
-    // The chain ends with a snapshot, a segment and a tail.
+    // Make the archive end with a snapshot, then a segment, then a tail segment.
     let base = (height(&cluster, "height") + 1).next_multiple_of(SNAPSHOT);
     let (_, end) = grow_to(&cluster, base + SEGMENT + 1);
     let newest = |bucket: &str, kind| files(&cluster, bucket, kind).pop();
@@ -87,7 +88,7 @@ fn a_validator_comes_back_by_the_store_alone_however_often_it_ends() {
     });
     (1..=4).for_each(|n| cluster.devnet("kill", &format!("validator-{n}"), &[]));
 
-    // True files get false names that are tried first. A tail passes for a segment that is cut elsewhere.
+    // Give valid files false names that are tried first. A tail poses as a segment with different boundaries.
     let (snapshot, segments) =
         (newest(&short, Kind::Snapshot).unwrap(), files(&cluster, &long, Kind::Segment));
     let (last, later) = (*segments.last().unwrap(), Sequence(base + SNAPSHOT));
@@ -96,7 +97,8 @@ fn a_validator_comes_back_by_the_store_alone_however_often_it_ends() {
     alias(&cluster, &long, ArchiveName { first: Sequence(1), last: Sequence(10), ..segments[1] });
     alias(&cluster, &long, ArchiveName { kind: Kind::Segment, ..newest(&short, Kind::Tail).unwrap() });
 
-    // A start finishes a snapshot that is kept, so each later step of it takes an empty folder.
+    // A restart completes a snapshot that is already stored locally, so each later step needs a wiped
+    // directory.
     let ways: [(&[&str], u64); 4] = [
         (&["SnapshotFileKept", "SnapshotKept"], base),
         (&["StateBuilt"], base),
@@ -114,7 +116,7 @@ fn a_validator_comes_back_by_the_store_alone_however_often_it_ends() {
         cluster.devnet("start", LONE, &[]);
         wait_for(&cluster, LONE, |v| v["final_height"].as_u64() >= Some(reached) && v["epoch"] == EPOCHS);
         if reached == end {
-            // No other validator tells it where segments end.
+            // It must derive the segment boundaries without help from another validator.
             wait_until("it derives the true segments", LONG, || {
                 said(&cluster, LONE, &last.to_string()) > seen
             });
@@ -125,7 +127,7 @@ fn a_validator_comes_back_by_the_store_alone_however_often_it_ends() {
 
     // The store has lost a file of the snapshot, and the only other validator forges it.
     cluster.run(&["rm", "--purge", &format!("{short}/{}", newest(&short, Kind::History).unwrap())]);
-    // Either of them would put a snapshot again, if it could.
+    // Make both read-only, or they would upload the snapshot again.
     for name in ["validator-1", LONE] {
         cluster.run(&["user", "set", name, &format!("{long}:read"), &format!("{short}:read")]);
     }
@@ -135,7 +137,7 @@ fn a_validator_comes_back_by_the_store_alone_however_often_it_ends() {
     wait_until("the lie is reported", LONG, || {
         said(&cluster, LONE, "the history of the snapshot is not that of the chain") > 0
     });
-    // Its second answer is true.
+    // The liar forges only its first response, so the second attempt succeeds.
     cluster.devnet("stop", LONE, &[]);
     cluster.devnet("start", LONE, &["--wipe"]);
     wait_for(&cluster, LONE, |v| v["final_height"].as_u64() >= Some(end));

@@ -1,4 +1,4 @@
-//! A validator on a real file system that fills up.
+//! Tests a validator on a real file system that fills up.
 
 use std::io::Write;
 
@@ -7,7 +7,7 @@ use wmall_tests::power::{LoopDisk, is_root};
 
 use super::*;
 
-/// Has a file grow until so many bytes of its volume are left.
+/// Grows `filler` until at most `left` bytes are free on its file system.
 fn fill(filler: &Path, left: u64) {
     let mut file = std::fs::File::options().create(true).append(true).open(filler).unwrap();
     while free_bytes(filler).unwrap() > left {
@@ -15,7 +15,8 @@ fn fill(filler: &Path, left: u64) {
     }
 }
 
-/// Runs a validator for which the next segment of batches would take the votes' room, until it stops.
+/// Runs a validator under load until it exits, because its next batch segment would use the space reserved
+/// for votes.
 fn run_out_of_room(cluster: &Cluster, config: &Path, filler: &Path) {
     fill(filler, 120 << 20);
     let (mut victim, key) = (Beside::run(config), cluster.folder().join("accounts/operator.key"));
@@ -32,8 +33,8 @@ fn run_out_of_room(cluster: &Cluster, config: &Path, filler: &Path) {
     assert!(free_bytes(filler).unwrap() > 64 << 20, "the room for votes is taken");
 }
 
-/// A disk that is nearly full costs its validator the transactions of its own users, and nobody else
-/// anything. One that is full stops it, with room for votes left.
+/// With a nearly full disk, a validator rejects its own users' transactions but keeps voting, so nobody else
+/// is affected. With a full disk it exits, leaving the space reserved for votes intact.
 #[test]
 #[ignore = "test-all: needs root"]
 fn a_validator_votes_on_with_a_full_disk_and_then_stops_alone() {
@@ -49,7 +50,7 @@ fn a_validator_votes_on_with_a_full_disk_and_then_stops_alone() {
     std::fs::write(&config, format!("data_dir = '{}'\n{text}", data.display())).unwrap();
     cluster.devnet("start", victim, &[]);
     wait_for(&cluster, "it is back", is_active);
-    // Room for the first segments of batches and blocks, and for votes.
+    // Leave enough space for the first batch and block segments, and for votes.
     let filler = disk.path().join("filler");
     fill(&filler, 320 << 20);
 
@@ -61,7 +62,7 @@ fn a_validator_votes_on_with_a_full_disk_and_then_stops_alone() {
     let key = KeyFile::generate().unwrap();
     let refused = runtime.block_on(client.act(&key, body.clone())).unwrap_err().to_string();
     assert!(refused.contains("disk is nearly full"), "{refused}");
-    // Without another one the chain goes on only if it votes.
+    // With another validator down, the chain continues only if this one votes.
     cluster.devnet("kill", VALIDATORS[0], &[]);
     let load = Load::begin(&cluster, 2);
     let height = |validator: usize| {

@@ -1,22 +1,23 @@
-//! Users who write to a chain without pause, and remember each acknowledgement.
+//! Background writers that submit transactions continuously and record every acknowledgement.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use super::*;
 
-/// Writers, each with an account of its own, until they are told to stop.
+/// Writer threads, each with its own account, that run until `end` is called.
 pub(super) struct Load {
     stop: Arc<AtomicBool>,
     writers: Vec<std::thread::JoinHandle<(KeyFile, BTreeSet<Hex>)>>,
 }
 
-/// Returns the writer's key and its acknowledged transactions, all in final blocks.
+/// Writes until `stop` is set. Returns the writer's key and its acknowledged transactions, which are all
+/// final.
 async fn write_until(stop: &AtomicBool, client: &ChainClient, least: Stage) -> (KeyFile, BTreeSet<Hex>) {
     let (key, mut done) = (KeyFile::generate().unwrap(), BTreeSet::new());
     let body = |n: u64| Record { topic: "load".into(), data: n.to_le_bytes().to_vec() }.body();
     for n in (0..).take_while(|_| !stop.load(Ordering::Relaxed)) {
-        // Each has a sender of its own: a block passes over a transaction whose nonce another one has used.
+        // Use a new sender each time, because a block skips a transaction whose nonce is already used.
         if least == Stage::Ordered
             && let Ok(transaction) = client.sign(&KeyFile::generate().unwrap(), body(n)).await
             && client.send_until(&transaction, least).await.is_ok()
@@ -29,7 +30,7 @@ async fn write_until(stop: &AtomicBool, client: &ChainClient, least: Stage) -> (
         }
     }
     if least == Stage::Ordered {
-        // All that was ordered before it is final with it.
+        // Once this transaction is final, so is everything ordered before it.
         client.act(&KeyFile::generate().unwrap(), body(0)).await.unwrap();
     }
     (key, done)
@@ -40,7 +41,8 @@ impl Load {
         Self::from_stage(cluster, writers, Stage::Final)
     }
 
-    /// Acknowledgements count from this stage on. The rest may or may not have happened.
+    /// Starts writers that treat stage `least` as an acknowledgement. Other transactions may or may not
+    /// execute.
     pub(super) fn from_stage(cluster: &Cluster, writers: usize, least: Stage) -> Self {
         let stop = Arc::new(AtomicBool::new(false));
         let write = |_| {

@@ -1,4 +1,4 @@
-//! Payments by the command line: each is made once, and its state is reported truthfully.
+//! Tests payments through the CLI: each executes exactly once, and its state is reported accurately.
 
 use super::*;
 
@@ -38,7 +38,7 @@ fn payments_are_made_once_and_reported_truthfully() {
     cluster.run(&["chain", "council", "sign", "--key", &key, &decision]);
     cluster.fails(&["chain", "submit", &decision]).expect(5, "unsafe");
 
-    // A payment that times out on a halted chain is pending, and is made when the chain goes on.
+    // A payment that times out on a halted chain stays pending, and executes when the chain resumes.
     cluster.devnet("stop", VALIDATORS[2], &[]);
     let late = cluster.fails(&transfer("4s"));
     assert!(late.expect(6, "timeout").stderr.contains("can still execute until 20"), "{}", late.stderr);

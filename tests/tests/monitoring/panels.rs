@@ -1,4 +1,4 @@
-//! Grafana's panels show an outage as a fault, and each figure of the cluster once.
+//! Tests that Grafana's panels show an outage as a fault, and show each cluster-wide figure once.
 
 use super::*;
 
@@ -7,13 +7,13 @@ fn panels_of(dashboard: &str) -> Vec<Value> {
     serde_json::from_str::<Value>(&text).unwrap()["panels"].as_array().unwrap().clone()
 }
 
-/// The panels of all dashboards.
+/// Returns the panels of all dashboards.
 pub(super) fn panels() -> Vec<Value> {
     let files = files_below(&rules().join("../grafana"));
     files.iter().flat_map(|file| panels_of(file.file_name().unwrap().to_str().unwrap())).collect()
 }
 
-/// The queries of a panel, for the test's cluster.
+/// Returns a panel's queries, with the variables filled in for the test cluster.
 pub(super) fn expressions(panel: &Value) -> Vec<String> {
     let fill = |target: &Value| {
         let expression = target["expr"].as_str().unwrap();

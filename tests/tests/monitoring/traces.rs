@@ -1,12 +1,12 @@
-//! Traces of all roles, settings that change while they run, and secrets that stay so.
+//! Tests tracing in all roles, runtime setting changes, and that diagnostics leak no secrets.
 
 use wmall_tests::collector::{Collector, Span};
 use wmall_tests::reader::Reader;
 
 use super::*;
 
-/// Whether there is a trace of a put that leads over the metadata leader and down to the disks of all copies,
-/// with no step missing between.
+/// Returns whether there is a complete trace of a put: through the metadata leader and down to the disks of
+/// all three replicas, with no span missing in between.
 fn has_whole_put(all: &[Span]) -> bool {
     let Some(first) = all.iter().find(|span| span.name == "put" && span.parent.is_empty()) else {
         return false;
@@ -19,7 +19,7 @@ fn has_whole_put(all: &[Span]) -> bool {
     is_tree && disks.len() == 3 && spans().any(|span| span.name == "agree on it and sync")
 }
 
-/// All that is secret in the files of a cluster: lines of keys, and the keys by which disks sign.
+/// Collects the secrets in a cluster's files: the lines of private keys, and the disks' signing keys.
 fn secrets(folder: &Path) -> Vec<String> {
     let mut all = Vec::new();
     for path in files_below(folder) {
@@ -38,7 +38,7 @@ fn secrets(folder: &Path) -> Vec<String> {
     all
 }
 
-/// Everything that a cluster tells to those who look, by where it stands.
+/// Collects all of a cluster's diagnostic output, each text paired with its source.
 fn told(cluster: &Cluster, collector: &Collector) -> Vec<(String, String)> {
     let bundle = cluster.path("bundle.tar");
     cluster.run(&["support", "bundle", &bundle]);
@@ -112,7 +112,7 @@ fn a_trace_follows_a_put_down_to_the_disks_and_no_secret_is_told() {
             assert!(!text.contains(secret.as_str()), "{place} has the secret {secret}");
         }
     }
-    // A node sends its spans elsewhere while it runs, also those of what it does by itself.
+    // A running node can switch to another collector, which also receives the spans of its background tasks.
     let second = Collector::start();
     cluster.run(&["node", "set", "metadata-1", &format!("traces.collector={}", second.address())]);
     let is_there = |name: &str| second.spans().iter().any(|s| s.process == "metadata-1" && s.name == name);
@@ -130,8 +130,8 @@ fn a_trace_follows_a_put_down_to_the_disks_and_no_secret_is_told() {
     wait_until("archiving is traced", LONG, || second.spans().iter().any(is_archiving));
     assert!(cluster.fails(&["node", "set", "validator-1", "listen=x"]).stderr.contains("start it again"));
     cluster.fails(&["node", "set", "validator-9", "log=info"]).expect(1, "not_found");
-    // The request that an error names is in the log of the node that refused it, whose lines are as
-    // documented.
+    // The request ID in an error appears in the log of the node that rejected it, and the JSON log matches
+    // its schema.
     cluster.reconfigure("metadata-1", |config| {
         let log = wmall_tests::section(config, "log");
         log.insert("format".into(), "json".into());
@@ -146,9 +146,9 @@ fn a_trace_follows_a_put_down_to_the_disks_and_no_secret_is_told() {
     let names = |line: &Value| !request.is_null() && line["request"] == request;
     wait_until("the log has the request", LONG, || lines().iter().any(names));
     lines().iter().for_each(|line| wmall_tests::schemas::check(&["log"], line));
-    // A collector that is away is in the way of no command.
+    // An unreachable collector does not block commands.
     assert!(put(&format!("http://{}", wmall_runtime::ports::free().unwrap())).status.success());
-    // Nor is one that takes connections of the nodes and never answers.
+    // Nor does one that accepts the nodes' connections and never responds.
     let mute = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let setting = format!("traces.collector=http://{}", mute.local_addr().unwrap());
     cluster.nodes().iter().for_each(|node| drop(cluster.run(&["node", "set", node, &setting])));
