@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Puts together what is handed out: `deploy/dist.sh PROGRAM FOLDER` makes an archive, a package for Debian, the list of
-# parts with their licences, and the hashes of all.
+# Builds the release artifacts: `deploy/dist.sh PROGRAM DIRECTORY` writes a tarball, a Debian package, a software
+# bill of materials (SBOM) and their checksums.
 set -euo pipefail
 program=$(realpath "$1")
 mkdir -p "$2"
@@ -12,7 +12,7 @@ machine=$(uname -m)
 tree=$(mktemp -d)
 trap 'rm -rf "$tree"' EXIT
 
-# The files of an installation, in their places.
+# Stage the installed file tree.
 install -D -m 755 "$program" "$tree/usr/bin/wmall"
 strip --strip-unneeded "$tree/usr/bin/wmall"
 install -D -m 644 -t "$tree/usr/lib/systemd/system" deploy/systemd/*.service
@@ -21,7 +21,7 @@ install -D -m 644 deploy/systemd/wmall.tmpfiles "$tree/usr/lib/tmpfiles.d/wmall.
 install -D -m 644 -t "$tree/usr/share/doc/wmall-store/prometheus" deploy/prometheus/*.yml
 install -D -m 644 -t "$tree/usr/share/doc/wmall-store/grafana" deploy/grafana/*.json
 install -D -m 644 -t "$tree/usr/share/doc/wmall-store/guides" docs/guides/*.md
-install -D -m 644 -t "$tree/usr/share/doc/wmall-store" docs/{configuration,health,alerts,runbook,metrics}.md
+install -D -m 644 -t "$tree/usr/share/doc/wmall-store" docs/*.md
 "$program" man "$tree/usr/share/man/man1"
 gzip -9n "$tree"/usr/share/man/man1/*
 for shell in bash:bash-completion/completions/wmall zsh:zsh/vendor-completions/_wmall fish:fish/vendor_completions.d/wmall.fish; do
@@ -33,7 +33,7 @@ done
 name="wmall-$version-$machine-linux"
 tar -C "$tree" --owner=0 --group=0 --sort=name --transform "s,^\.,$name," -czf "$out/$name.tar.gz" .
 
-# The package, by Debian's own tools.
+# Build the Debian package.
 install -D -m 644 deploy/debian/copyright "$tree/usr/share/doc/wmall-store/copyright"
 gzip -9nc CHANGELOG.md >"$tree/usr/share/doc/wmall-store/changelog.gz"
 install -D -m 755 -t "$tree/DEBIAN" deploy/debian/postinst deploy/debian/prerm deploy/debian/postrm
@@ -43,7 +43,7 @@ sed -e "s/@VERSION@/$version/" -e "s/@ARCHITECTURE@/$architecture/" -e "s/@SIZE@
 chmod -R u=rwX,go=rX "$tree"
 dpkg-deb --root-owner-group --build "$tree" "$out/wmall-store_${version}_$architecture.deb" >/dev/null
 
-# The parts with their licences, as CycloneDX (https://cyclonedx.org/docs/1.5/json/).
+# List the dependencies and their licences as CycloneDX (https://cyclonedx.org/docs/1.5/json/).
 cargo tree --locked --offline -p wmall-cli -e normal --prefix none --format '{p}|{l}' | sed 's/ (\*)$//' | grep -v '^wmall-' | sort -u \
   | awk -F '[ |]' -v version="$version" '
     BEGIN {

@@ -1,7 +1,7 @@
-# Alerts for a cluster and its validators. The metrics of a cluster come from the metadata node that leads.
+# Alerts for a storage cluster and its validators. Cluster-wide metrics come from the metadata leader.
 #
-# Severities: `error` wakes somebody, `warning` waits for the morning, `none` is the alarm that always fires. A
-# series has the label `cluster` from the scrape configuration, so that one Prometheus can watch several.
+# Severities: `error` pages, `warning` can wait until morning, and `none` is the always-firing watchdog. The scrape
+# configuration adds the label `cluster`, so that one Prometheus can monitor several clusters.
 groups:
   - name: wmall-watching
     rules:
@@ -10,25 +10,25 @@ groups:
         labels:
           severity: none
         annotations:
-          summary: This alert always fires. Its silence means that alerts do not arrive.
-          runbook: docs/alerts.md#wmallwatchdog
+          summary: This alert always fires. If it stops arriving, alert delivery is broken.
+          runbook: docs/runbook.md#wmallwatchdog
       - alert: WmallProcessDown
         expr: up{job="wmall"} == 0
         for: 2m
         labels:
           severity: warning
         annotations:
-          summary: '{{ $labels.instance }} does not answer Prometheus.'
-          runbook: docs/alerts.md#wmallprocessdown
+          summary: 'Prometheus cannot scrape {{ $labels.instance }}.'
+          runbook: docs/runbook.md#wmallprocessdown
       - alert: WmallUnwatched
         expr: absent(up{job="wmall"})
         for: 2m
         labels:
           severity: error
         annotations:
-          summary: Prometheus scrapes no process of the store.
-          runbook: docs/alerts.md#wmallunwatched
-      # When all processes of a role are gone, no series is left that could say so.
+          summary: Prometheus has no targets in the job wmall.
+          runbook: docs/runbook.md#wmallunwatched
+      # When every process of a role is down, its series disappear, so compare with the roles seen in the last day.
       - alert: WmallRoleGone
         expr: >
           count by (cluster, role) (last_over_time(wmall_build_info[1d]))
@@ -37,31 +37,31 @@ groups:
         labels:
           severity: error
         annotations:
-          summary: 'No {{ $labels.role }} of the cluster answers any more.'
-          runbook: docs/alerts.md#wmallrolegone
+          summary: 'Every {{ $labels.role }} process of the cluster is down or unreachable.'
+          runbook: docs/runbook.md#wmallrolegone
       - alert: WmallProcessFlapping
         expr: changes(process_start_time_seconds{job="wmall"}[1h]) > 3
         labels:
           severity: warning
         annotations:
-          summary: '{{ $labels.instance }} was started {{ $value }} times in an hour.'
-          runbook: docs/alerts.md#wmallprocessflapping
+          summary: '{{ $labels.instance }} restarted {{ $value }} times in the last hour.'
+          runbook: docs/runbook.md#wmallprocessflapping
       - alert: WmallVersionSkew
         expr: count by (cluster) (count by (cluster, version) (wmall_build_info)) > 1
         for: 1d
         labels:
           severity: warning
         annotations:
-          summary: Processes of {{ $value }} versions have run side by side for a day.
-          runbook: docs/alerts.md#wmallversionskew
+          summary: 'The cluster has been running {{ $value }} different versions for a day.'
+          runbook: docs/runbook.md#version_skew
       - alert: WmallCertificateEnds
         expr: wmall_certificate_seconds < 86400
         for: 10m
         labels:
           severity: error
         annotations:
-          summary: The certificate of {{ $labels.instance }} ends in {{ humanizeDuration $value }}, and was not renewed.
-          runbook: docs/alerts.md#wmallcertificateends
+          summary: 'The certificate of {{ $labels.instance }} has not been renewed and expires in {{ humanizeDuration $value }}.'
+          runbook: docs/runbook.md#certificate_ends
 
   - name: wmall-store
     rules:
@@ -71,17 +71,17 @@ groups:
         labels:
           severity: error
         annotations:
-          summary: No metadata node leads. Nothing is written, and repairs rest.
-          runbook: docs/alerts.md#wmallnoleader
+          summary: There is no metadata leader. Writes and repairs have stopped.
+          runbook: docs/runbook.md#wmallnoleader
       - alert: WmallLeaderChanges
         expr: max by (cluster) (increase(wmall_raft_term[15m])) > 5
         labels:
           severity: warning
         annotations:
-          summary: The metadata nodes have held more than five elections in a quarter of an hour.
-          runbook: docs/alerts.md#wmallleaderchanges
-      # All findings of `wmall health`, by their codes. Another leader tells of the same ones, so its name is left out.
-      # The excluded codes have alerts by the validators' own series below, which need no metadata node.
+          summary: The metadata nodes held more than five elections in 15 minutes.
+          runbook: docs/runbook.md#wmallleaderchanges
+      # One alert per finding of `wmall health`. `instance` is dropped so that alerts survive a leader change.
+      # The excluded codes have their own alerts below, which use validator metrics and need no metadata node.
       - alert: WmallPromiseBroken
         expr: >
           max by (cluster, code) (wmall_health{severity="error",code!~"CHAIN_AT_RISK|CHAIN_STOPPED|CHAIN_WAITS|VALIDATOR_DIVERGED|CHAIN_FORKED|ARCHIVE_GAP|VALIDATOR_DISK_FULL"}) == 1
@@ -90,7 +90,7 @@ groups:
         labels:
           severity: error
         annotations:
-          summary: '`wmall health` says {{ $labels.code }}.'
+          summary: '`wmall health` reports the error {{ $labels.code }}.'
           runbook: 'docs/runbook.md#{{ $labels.code | toLower }}'
       - alert: WmallPromiseAtRisk
         expr: >
@@ -100,7 +100,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: '`wmall health` says {{ $labels.code }}.'
+          summary: '`wmall health` reports the warning {{ $labels.code }}.'
           runbook: 'docs/runbook.md#{{ $labels.code | toLower }}'
       - alert: WmallRepairDoesNotConverge
         expr: >
@@ -110,25 +110,25 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: '{{ $value }} pieces are missing, and for two hours they have not become fewer.'
-          runbook: docs/alerts.md#wmallrepairdoesnotconverge
+          summary: '{{ $value }} pieces are missing, and the number has not fallen for two hours.'
+          runbook: docs/runbook.md#wmallrepairdoesnotconverge
       - alert: WmallNoBackup
         expr: min by (cluster) (wmall_backup_age_seconds) == Inf
         for: 1d
         labels:
           severity: warning
         annotations:
-          summary: No metadata node writes backups of what is stored where.
-          runbook: docs/alerts.md#wmallnobackup
+          summary: No metadata node has a backup.
+          runbook: docs/runbook.md#wmallnobackup
       - alert: WmallRot
         expr: increase(wmall_scrub_bad_pieces_total[1d]) > 0
         labels:
           severity: warning
         annotations:
-          summary: A scrub has found rotten pieces on {{ $labels.instance }}. They are made anew.
-          runbook: docs/alerts.md#wmallrot
+          summary: 'A scrub found corrupt pieces on {{ $labels.instance }}. They are rebuilt automatically.'
+          runbook: docs/runbook.md#wmallrot
 
-      # Of data nodes, metadata nodes and validators alike: all of them wait for their logs.
+      # Covers data nodes, metadata nodes and validators, since all of them wait for log syncs.
       - record: wmall:sync_seconds:p99
         expr: >
           histogram_quantile(0.99,
@@ -141,14 +141,14 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: '{{ $labels.disk }} of {{ $labels.instance }} takes {{ humanizeDuration $value }} to sync, five times as long as others.'
-          runbook: docs/alerts.md#wmalldisklags
+          summary: 'Disk {{ $labels.disk }} of {{ $labels.instance }} takes {{ humanizeDuration $value }} to sync (p99), over five times the median.'
+          runbook: docs/runbook.md#disk_slow
 
   - name: wmall-chain
     rules:
       - record: wmall:chain_voters
         expr: max by (cluster) (wmall_chain_validators_connected) - sum by (cluster) (wmall_chain_abstains)
-      # A mute for the loss of one validator must not hide that of the quorum.
+      # Muting CHAIN_AT_RISK must not hide the loss of the quorum.
       - alert: WmallChainAtRisk
         expr: >
           (wmall:chain_voters == max by (cluster) (wmall_chain_quorum)
@@ -159,8 +159,8 @@ groups:
         labels:
           severity: error
         annotations:
-          summary: '{{ $value }} validators vote, and consensus has none to spare.'
-          runbook: docs/alerts.md#wmallchainatrisk
+          summary: 'Only {{ $value }} validators are voting. The chain has stopped, or one more failure will stop it.'
+          runbook: docs/runbook.md#chain_at_risk
       - alert: WmallChainStopped
         expr: >
           (max by (cluster) (wmall_chain_block_wanted) > 0 or max by (cluster) (wmall_chain_stalled_seconds) > 0)
@@ -169,15 +169,15 @@ groups:
         labels:
           severity: error
         annotations:
-          summary: Transactions wait, and the chain has had no block for five minutes.
-          runbook: docs/alerts.md#wmallchainstopped
+          summary: Transactions are pending, but the chain has produced no block for five minutes.
+          runbook: docs/runbook.md#chain_stopped
       - alert: WmallViewChanges
         expr: max by (cluster) (changes(wmall_chain_view[15m])) > 5
         labels:
           severity: warning
         annotations:
-          summary: The validators have changed the primary more than five times in a quarter of an hour.
-          runbook: docs/alerts.md#wmallviewchanges
+          summary: The validators changed the primary more than five times in 15 minutes.
+          runbook: docs/runbook.md#wmallviewchanges
       - alert: WmallChainNotArchived
         expr: >
           max by (cluster) (wmall_chain_final_height) - max by (cluster) (wmall_chain_persisted_height) > 0
@@ -186,8 +186,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: '{{ $value }} final blocks wait for the archive, which has taken none for ten minutes.'
-          runbook: docs/alerts.md#wmallchainnotarchived
+          summary: '{{ $value }} final blocks are not archived, and archiving has made no progress for ten minutes.'
+          runbook: docs/runbook.md#archive_fails
       - alert: WmallChainWaits
         expr: >
           max by (cluster) (wmall_chain_waiting_for_archive) == 1
@@ -196,8 +196,8 @@ groups:
         labels:
           severity: error
         annotations:
-          summary: The chain has stopped until the store takes its blocks again.
-          runbook: docs/alerts.md#wmallchainwaits
+          summary: The chain has paused until more blocks are archived in the store.
+          runbook: docs/runbook.md#chain_waits
       - alert: WmallValidatorDiverged
         expr: >
           wmall_chain_diverged == 1
@@ -206,8 +206,8 @@ groups:
         labels:
           severity: error
         annotations:
-          summary: '{{ $labels.instance }} has another state than a quorum, and votes no more.'
-          runbook: docs/alerts.md#wmallvalidatordiverged
+          summary: 'The state of {{ $labels.instance }} differs from the quorum, and it has stopped voting.'
+          runbook: docs/runbook.md#validator_diverged
       - alert: WmallChainForked
         expr: >
           wmall_chain_forked == 1
@@ -217,7 +217,7 @@ groups:
           severity: error
         annotations:
           summary: '{{ $labels.instance }} has found two certified histories and has stopped.'
-          runbook: docs/alerts.md#wmallchainforked
+          runbook: docs/runbook.md#chain_forked
       - alert: WmallArchiveGap
         expr: >
           wmall_chain_archive_gap == 1
@@ -227,7 +227,7 @@ groups:
           severity: error
         annotations:
           summary: '{{ $labels.instance }} reports files missing from the archive.'
-          runbook: docs/alerts.md#wmallarchivegap
+          runbook: docs/runbook.md#archive_gap
       - alert: WmallArchiveWeak
         expr: >
           wmall_chain_archive_weak == 1
@@ -237,7 +237,7 @@ groups:
           severity: warning
         annotations:
           summary: '{{ $labels.instance }} does not prune, because the archive is not durable enough.'
-          runbook: docs/alerts.md#wmallarchiveweak
+          runbook: docs/runbook.md#archive_weak
       - alert: WmallValidatorDiskFull
         expr: >
           wmall_chain_disk_free_bytes < 384 * 1024 * 1024
@@ -246,8 +246,8 @@ groups:
         labels:
           severity: error
         annotations:
-          summary: 'The disk of {{ $labels.instance }} is nearly full, and it rejects transactions.'
-          runbook: docs/alerts.md#wmallvalidatordiskfull
+          summary: '{{ $labels.instance }} is nearly out of disk space and rejects transactions.'
+          runbook: docs/runbook.md#validator_disk_full
       - alert: WmallValidatorDiskLow
         expr: >
           wmall_chain_disk_free_bytes >= 384 * 1024 * 1024 < 2 * 1024 * 1024 * 1024
@@ -257,7 +257,7 @@ groups:
           severity: warning
         annotations:
           summary: '{{ $labels.instance }} has too little disk space for snapshots.'
-          runbook: docs/alerts.md#wmallvalidatordisklow
+          runbook: docs/runbook.md#validator_disk_low
       - alert: WmallChainTimeAhead
         expr: >
           wmall_chain_time_ahead_seconds > 10
@@ -267,7 +267,7 @@ groups:
           severity: warning
         annotations:
           summary: 'Chain time is {{ $value | humanizeDuration }} ahead of the clock of {{ $labels.instance }}.'
-          runbook: docs/alerts.md#wmallchaintimeahead
+          runbook: docs/runbook.md#chain_time_ahead
       - alert: WmallValidatorRejoining
         expr: >
           (wmall_chain_rejoin_wait_seconds and wmall_chain_rejoining == 1)
@@ -276,8 +276,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: '{{ $labels.instance }} has lost its votes; its turn to rejoin comes in {{ $value | humanizeDuration }}.'
-          runbook: docs/alerts.md#wmallvalidatorrejoining
+          summary: '{{ $labels.instance }} has lost its vote log and can ask to rejoin in {{ $value | humanizeDuration }}.'
+          runbook: docs/runbook.md#validator_rejoining
       - alert: WmallFollowersOpen
         expr: >
           wmall_chain_followers_open == 1
@@ -287,4 +287,4 @@ groups:
           severity: warning
         annotations:
           summary: 'Any peer that has the genesis can read the chain from {{ $labels.instance }}.'
-          runbook: docs/alerts.md#wmallfollowersopen
+          runbook: docs/runbook.md#followers_open
