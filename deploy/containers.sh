@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# Runs nodes in real containers: `deploy/containers.sh PROGRAM PACKAGE DEBIAN`. First by the commands that
-# deploy/docker/compose.yaml begins with; then in a machine with systemd, to which Ansible brings the package.
-# Images can't be had from a registry everywhere, so the base is DEBIAN, a folder with a clean one, and the program is
-# not built once more.
+# Runs nodes in real containers: `deploy/containers.sh PROGRAM PACKAGE DEBIAN`. First runs the commands in the
+# header of deploy/docker/compose.yaml, then installs the package with Ansible in a container that runs systemd.
+# A registry may be unreachable, so the base image is imported from DEBIAN, a clean Debian root directory. PROGRAM is
+# copied into the image instead of being rebuilt.
 set -euo pipefail
 program=$(realpath "$1") package=$(realpath "$2") debian=$(realpath "$3")
 source=$(realpath "$(dirname "$0")/..")
@@ -22,7 +22,7 @@ clean() {
 trap clean EXIT
 compose() { docker-compose --project-directory "$work" -f "$source/deploy/docker/compose.yaml" "$@"; }
 
-# A container may have at most what this process may have. All images go with the folder.
+# Container ulimits cannot exceed this process's. Images are stored in the work directory and removed with it.
 cat >"$work/storage.conf" <<END
 [storage]
 driver = "overlay"
@@ -41,22 +41,22 @@ cp "$program" "$work/image/wmall"
 sed -n '/^FROM debian/,$p' "$source/deploy/docker/Dockerfile" | sed 's,--from=build /source/target/dist/,,' \
   >"$work/image/Dockerfile"
 if ! podman run --rm debian:bookworm-slim true; then
-  echo "this machine runs no containers; the images and deploy/docker/compose.yaml are NOT tested" >&2
+  echo "cannot run containers on this host; the images and deploy/docker/compose.yaml are NOT tested" >&2
   exit 0
 fi
 (cd / && exec podman system service --time=0 "$DOCKER_HOST") &
 service=$!
 podman build --quiet -t wmall-store "$work/image" >/dev/null
 
-# The build context leaves out a cluster's directory, whatever its name.
+# The build context must exclude a cluster's directory, whatever its name.
 mkdir -p "$work/context/proto" "$work/context/net/ca"
 cp "$source/.dockerignore" "$work/context/"
 touch "$work/context/proto/Cargo.toml" "$work/context/net/ca/secret"
 printf '%s\n' 'FROM debian:bookworm-slim' 'COPY . /source' 'RUN test -f /source/proto/Cargo.toml && ! test -e /source/net' \
   | podman build --quiet -f - "$work/context" >/dev/null
 
-# The commands as they are written, but for `docker build`, and without a terminal. Nodes that have just been started
-# take a moment.
+# Run the documented commands, except `docker build`, without a terminal. Retry each one, because nodes take a moment
+# to start.
 sudo() { "$@"; }
 docker() {
   local words=()
@@ -73,7 +73,7 @@ docker() {
     esac
     sleep 1
   done
-  echo "not within 30 tries: docker $*" >&2
+  echo "failed after 30 attempts: docker $*" >&2
   return 1
 }
 mkdir "$work/deploy"
@@ -81,13 +81,13 @@ cp -r "$source/deploy/docker" "$work/deploy/"
 cd "$work"
 sed -n 's/^#   //p' deploy/docker/compose.yaml >commands
 grep -q 'chain status' commands
-# shellcheck disable=SC1091 # The file is made above.
+# shellcheck disable=SC1091 # The file is generated above.
 source ./commands
 # Docker restarts containers with this policy after a reboot.
 test "$(compose ps -q | xargs podman inspect --format '{{.HostConfig.RestartPolicy.Name}}' | sort -u)" = unless-stopped
 compose --profile chain down --timeout 5 >/dev/null 2>&1
 
-# All nodes of an inventory on one machine: `local` in the place of SSH.
+# Install all nodes of the inventory in one container, with Ansible's `local` connection instead of SSH.
 mkdir "$work/machine"
 cat >"$work/machine/Dockerfile" <<END
 FROM debian:bookworm-slim
@@ -105,7 +105,7 @@ cat >"$work/machine/test.sh" <<'END'
 set -euo pipefail
 cd /machine
 play() { ansible-playbook -i inventory.ini "$@" >>ansible.log || { tail -50 ansible.log; journalctl --no-pager -n 50; exit 1; }; }
-# Credentials of units are mounts.
+# systemd passes credentials to units through mounts.
 mount --make-rshared /
 dpkg -i package.deb >/dev/null
 nodes=() validators=()
@@ -122,7 +122,7 @@ sha256sum package.deb >package.deb.hash
 record
 play ansible/upgrade.yml --limit meta-1.example,store-1.example,chain-1.example
 record
-# Reloading needs no program that the package does not depend on.
+# Reloading must work without /bin/kill, which the package does not depend on.
 rm -f /bin/kill
 systemctl reload wmall-metadata-node@metadata-1 wmall-data-node@data-1 wmall-validator@validator-1
 wmall health

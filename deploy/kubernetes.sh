@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Holds manifests against a real API server, and has its controllers make the pods: `deploy/kubernetes.sh FILE PODS`.
-# There is no machine that would run the pods.
+# Validates manifests against a real API server and lets controllers create the pods: `deploy/kubernetes.sh FILE PODS`.
+# PODS is the expected number of pods. There is no kubelet, so they never run.
 set -euo pipefail
 manifests=$(realpath "$1")
 work=$(mktemp -d)
@@ -49,7 +49,7 @@ for _ in $(seq 120); do
   if [ "$pods" = "$2" ]; then break; fi
   sleep 0.5
 done
-echo "$pods pods of $2"
+echo "$pods of $2 pods created"
 test "$pods" = "$2"
 
 # Without a kubelet, the test reports the pods as running itself.

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Checks releases and how they are installed: `deploy/test.sh PROGRAM`. Takes root, for a clean Debian to
-# install the package in; `make test-deploy` brings the tools.
+# Tests the release artifacts and deployment files: `deploy/test.sh PROGRAM`. Needs root to install the package
+# in a Debian chroot. `make test-deploy` installs the required tools.
 set -euo pipefail
 program=$(realpath "$1")
 cd "$(dirname "$0")/.."
@@ -10,7 +10,7 @@ node=
 clean() {
   status=$?
   if [ -n "$node" ]; then kill -9 "$node" 2>/dev/null || true; fi
-  # Any other processes of the clean Debian hold its folders.
+  # Processes left in the chroot would keep its directories busy.
   for pid in $(lsof -t +D "$root" 2>/dev/null); do kill -9 "$pid" 2>/dev/null || true; done
   umount "$root/proc" 2>/dev/null || true
   rm -rf "$work"
@@ -19,13 +19,13 @@ clean() {
 trap clean EXIT
 says() { printf '\n== %s\n' "$*"; }
 
-# Waits until a command succeeds, a minute at most.
+# Retries a command until it succeeds, for up to a minute.
 await() {
   for _ in $(seq 120); do
     if "$@" >/dev/null 2>&1; then return; fi
     sleep 0.5
   done
-  echo "not within a minute: $*" >&2
+  echo "timed out after a minute: $*" >&2
   return 1
 }
 
@@ -35,7 +35,7 @@ shellcheck "${scripts[@]}"
 hadolint deploy/docker/Dockerfile
 ansible-playbook -i deploy/ansible/inventory.example.ini --syntax-check deploy/ansible/*.yml >/dev/null
 
-says the chart for Kubernetes
+says Helm chart
 helm lint --quiet --strict deploy/helm
 chmod 755 "$work"
 mkdir "$work/bin" "$work/volume" "$work/secret"
@@ -50,11 +50,11 @@ promtool check rules deploy/helm/files/wmall.rules.yml >/dev/null
 size=$(sed -n 's/.*WMALL__DISKS__0__MAX_BYTES, value: "\(.*\)".*/\1/p' "$work/chart.yaml" | sort -u)
 WMALL__DISKS__0__MAX_BYTES=$size "$program" --config "$work/net/nodes/data-1/data-node.toml" config show >"$work/shown"
 grep -q 'max_bytes = "100GiB"' "$work/shown"
-# The command by which the chart starts a metadata node starts one here.
+# Run the chart's start script for a metadata node locally.
 awk '/^ +- \|$/ { found = 1; next } found && /workingDir/ { exit } found' "$work/chart.yaml" \
   | sed -e "s,/secret/,$work/secret/," >"$work/start"
 cp "$program" "$work/bin/wmall"
-# As Kubernetes mounts a volume: it belongs to root, and the node's group may write.
+# Mimic a Kubernetes volume: owned by root and writable by the node's group.
 chgrp 7400 "$work/volume"
 chmod 2775 "$work/volume"
 for _ in first second; do
@@ -66,21 +66,21 @@ for _ in first second; do
   wait $node
 done
 
-says archive and package
+says tarball and Debian package
 ./deploy/dist.sh "$program" "$work/out"
 (cd "$work/out" && sha256sum --quiet -c SHA256SUMS)
 package=$(echo "$work"/out/*.deb)
 lintian --fail-on error "$package"
 
-says a clean Debian
-# From where this machine has its packages.
+says Debian chroot
+# Use the host's package mirror.
 mirror=$(grep -rhoE 'https?://[^ ]+/debian/?( |$)' /etc/apt/sources.list* | head -1 || true)
 codename=$(sed -n 's/^VERSION_CODENAME=//p' /etc/os-release)
 debootstrap --variant=minbase --include=systemd "$codename" "$root" "${mirror:-}" >"$work/debootstrap.log" \
   || { tail "$work/debootstrap.log"; exit 1; }
 says containers
 ./deploy/containers.sh "$program" "$package" "$root"
-says the package in that Debian
+says package installation
 cp "$package" "$root/package.deb"
 mount -t proc proc "$root/proc"
 inside() { chroot "$root" "$@"; }
@@ -95,7 +95,7 @@ as_wmall=(chroot "$root" setpriv --reuid wmall --regid wmall --clear-groups sh -
   2>"$work/installed.log" &
 node=$!
 await inside wmall --config /tmp/net/client.toml status || { cat "$work/installed.log"; exit 1; }
-# The next version, while the node runs: it goes on until it is started anew.
+# Upgrading the package must leave the node running.
 dpkg-deb -R "$package" "$work/next"
 sed -i 's/^Version: .*/Version: 99.0.0/' "$work/next/DEBIAN/control"
 dpkg-deb --root-owner-group -b "$work/next" "$root/next.deb" >/dev/null
@@ -105,6 +105,6 @@ inside wmall --config /tmp/net/client.toml status >/dev/null
 kill $node
 wait $node
 inside dpkg --purge wmall-store
-if inside test -e /usr/bin/wmall; then echo "the program is still there" >&2; exit 1; fi
+if inside test -e /usr/bin/wmall; then echo "/usr/bin/wmall still exists after the purge" >&2; exit 1; fi
 inside test -d /var/lib/wmall/metadata-1
-says "all is well"
+says "all deployment tests passed"

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Builds the program of an earlier release: `tests/older.sh COMMIT FILE`.
+# Builds the `wmall` binary of an earlier release: `tests/older.sh COMMIT FILE`.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 source=$(mktemp -d)

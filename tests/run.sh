@@ -2,7 +2,7 @@
 # Runs one tier of tests: `tests/run.sh test|test-all|soak [PATTERN]`. WMALL_BIN names the program under test.
 #
 # A test belongs to `test` unless it has `#[ignore = "TIER: reason"]`. Each cluster test is a job, and so is each
-# crate's set of unit tests. Cluster tests mostly wait, so WMALL_LANES jobs (default 3) run at once.
+# crate's set of unit tests. Cluster tests mostly wait, so WMALL_LANES jobs (default 3) run concurrently.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 # As in the Makefile; another value would rebuild most crates.
@@ -60,13 +60,13 @@ export -f run
 in_lanes() { xargs -r -d '\n' -n 1 -P "$1" bash -c 'run "$1"' run; }
 
 binaries >"$logs/binaries"
-# The longest jobs start first, so that the lanes end together.
+# The longest jobs start first, so that the workers finish at about the same time.
 list_jobs | awk -F '\t' -v pattern="$pattern" '$1 ~ pattern { print ($1 ~ /^(monitoring|readme|archive|crash|upgrade|capacity|wmall_chain$)/ ? 0 : 1) "\t" $0 }' \
   | sort -s -k1,1n | cut -f2- >"$logs/jobs"
 test -s "$logs/jobs" || { echo "no test of the tier $tier matches '$pattern'" >&2; exit 2; }
 
-# Tests that need root take turns: a new namespace copies all mounts, and would keep a file system alive whose
-# power is cut (tests/src/power.rs).
+# Tests that need root run one at a time: a new namespace copies all mounts, and would keep a file system mounted
+# during another test's simulated power loss (tests/src/power.rs).
 sed -n '/\tneeds root/p' "$logs/jobs" | in_lanes 1 &
 sed '/\tneeds root/d' "$logs/jobs" | in_lanes "${WMALL_LANES:-3}"
 wait $!

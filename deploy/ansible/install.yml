@@ -1,14 +1,14 @@
-# Brings the nodes of a new cluster to their machines and starts them:
+# Installs and starts the nodes of a new cluster:
 #
-#   wmall cluster init --dir mycluster --metadata … --data …        (docs/guides/node-operator.md)
+#   wmall cluster init --dir mycluster --metadata … --data …        (docs/guides/install.md)
 #   ansible-playbook -i inventory.ini deploy/ansible/install.yml --limit metadata:data
 #
-# Validators come once there is a store with a pool, by the same command again:
+# Once the store is running and has a pool, install the validators with the same playbook:
 #
 #   wmall --config mycluster/client.toml chain init --dir mycluster --validator …        (docs/guides/validator.md)
 #   ansible-playbook -i inventory.ini deploy/ansible/install.yml --limit validators
 #
-# It can be run again: a node that has its folder keeps it.
+# The playbook is safe to rerun: it does not overwrite an existing node directory.
 - name: Install the nodes
   hosts: metadata:data:validators
   become: true
@@ -28,12 +28,12 @@
       ansible.builtin.apt:
         deb: "/var/cache/{{ package | basename }}"
 
-    - name: Look for the node's folder
+    - name: Check whether the node's directory exists
       ansible.builtin.stat:
         path: "{{ home }}"
       register: folder
 
-    - name: Copy its configuration and its identity
+    - name: Copy the node's configuration and identity
       ansible.builtin.copy:
         src: "{{ cluster }}/nodes/{{ node }}/"
         dest: "{{ home }}/"
@@ -43,8 +43,8 @@
         directory_mode: "0700"
       when: not folder.stat.exists
 
-    # `data` says that the key has never voted. That is true once.
-    - name: Forget here that a validator is new
+    # A fresh `data` directory records that the key has never voted, so it must be deployed only once.
+    - name: Remove the local copy of the validator's data directory
       ansible.builtin.file:
         path: "{{ cluster }}/nodes/{{ node }}/data"
         state: absent
@@ -52,15 +52,15 @@
       become: false
       when: role == 'validator' and not folder.stat.exists
 
-    - name: Make its folders
+    - name: Initialise the node
       ansible.builtin.command:
         cmd: "runuser -u wmall -- wmall --config {{ role }}.toml {{ role }} init"
         chdir: "{{ home }}"
-        # `chain init` has made a validator's. One that is copied a second time is silent until its old votes are void.
+        # `chain init` creates a validator's `data`. A validator that is deployed again has none, and must rejoin to vote.
         creates: "{{ home ~ '/data' if role == 'validator' else omit }}"
       when: not folder.stat.exists
 
-    - name: Leave a validator's key to systemd, which hands it to the process
+    - name: Restrict the validator's key to root; systemd passes it as a credential
       ansible.builtin.file:
         path: "{{ home }}/validator.key"
         owner: root
@@ -68,7 +68,7 @@
         mode: "0600"
       when: role == 'validator' and not folder.stat.exists
 
-    - name: Start it, now and with the machine
+    - name: Enable and start the service
       ansible.builtin.systemd_service:
         name: "wmall-{{ role }}@{{ node }}"
         enabled: true

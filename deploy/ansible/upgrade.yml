@@ -1,10 +1,10 @@
-# Brings another release to the nodes of a running cluster, one after another, and waits for each:
+# Upgrades a running cluster one node at a time, waiting for each node to return:
 #
 #   wmall upgrade preflight
 #   ansible-playbook -i inventory.ini -e package=wmall-store_0.2.0_amd64.deb deploy/ansible/upgrade.yml
-#   wmall upgrade finalize        (once you are content; before that the old package can be put back)
+#   wmall upgrade finalize        (after checking the cluster; until then you can reinstall the old package)
 #
-# `wmall` on this machine is to have a client's configuration of the cluster.
+# `wmall` on the control machine needs a client configuration for the cluster.
 - name: Upgrade the nodes
   hosts: metadata:data:validators
   become: true
@@ -21,12 +21,12 @@
         dest: "/var/cache/{{ package | basename }}"
         mode: "0644"
 
-    - name: Install the package, which restarts nothing
+    - name: Install the package without restarting the node
       ansible.builtin.apt:
         deb: "/var/cache/{{ package | basename }}"
         allow_downgrade: true
 
-    - name: Wait until the cluster can do without the node
+    - name: Wait until the node is safe to stop
       ansible.builtin.command: "wmall node ok-to-stop {{ node }}"
       delegate_to: localhost
       become: false
@@ -37,7 +37,7 @@
       changed_when: false
       when: role != 'validator'
 
-    - name: Wait until the other validators can do without one
+    - name: Wait until all validators are connected
       ansible.builtin.command: &status
         cmd: runuser -u wmall -- wmall --config client.toml chain status -o json
         chdir: "/var/lib/wmall/{{ node }}"
@@ -48,12 +48,12 @@
       changed_when: false
       when: role == 'validator'
 
-    - name: Restart it; a node's service counts as started once the node takes part
+    - name: Restart the service and wait until the node is ready
       ansible.builtin.systemd_service:
         name: "wmall-{{ role }}@{{ node }}"
         state: restarted
 
-    - name: Wait until a validator takes part again
+    - name: Wait until the validator is active
       ansible.builtin.command: *status
       register: chain
       until: chain.rc == 0 and (chain.stdout | from_json).validators[0].state == 'active'

@@ -1,5 +1,5 @@
-# Three metadata nodes and three data nodes on one machine, each in a container of its own; and, if you like, four
-# validators whose chain is archived there.
+# Three metadata nodes and three data nodes on one machine, one container each. The `chain` profile adds four
+# validators that archive their chain in this cluster.
 #
 #   docker build -f deploy/docker/Dockerfile -t wmall-store .
 #   mkdir cluster && sudo chown 7400:7400 cluster

@@ -1,6 +1,6 @@
 apiVersion: v2
 name: wmall-store
-description: A storage cluster for chain data, and the validators of a chain that is archived in it
+description: A distributed storage cluster, with optional validators for a BFT ledger that archives to it
 type: application
 version: 0.2.0
 appVersion: 0.2.0

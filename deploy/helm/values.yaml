@@ -1,15 +1,15 @@
-# The name of the cluster in metrics and alerts.
+# Value of the `cluster` label in metrics and alerts.
 cluster: wmall
 
 image:
   repository: wmall-store
-  # The chart's appVersion, if empty.
+  # Defaults to the chart's appVersion.
   tag: ""
   pullPolicy: IfNotPresent
 imagePullSecrets: []
 
-# Each node has a secret of its name with the folder that `wmall cluster init` wrote for it, and a volume.
-# README.md of this folder has the commands. `nodeSelector` keeps nodes of one zone where that zone is.
+# Each node gets a volume, and needs a Secret of the same name with its directory from `wmall cluster init`.
+# See the chart's README.md for the commands. Use `nodeSelector` to pin each node to its zone.
 metadata:
   - name: metadata-1
     size: 20Gi
@@ -29,8 +29,8 @@ data:
     nodeSelector: {}
 validators: []
 
-# The storage class of the volumes; the cluster's default if empty. Local disks are best: the nodes keep
-# copies themselves.
+# Storage class of the volumes; empty selects the Kubernetes default. Prefer local disks, because the nodes
+# already replicate the data.
 storageClass: ""
 
 resources:
@@ -38,10 +38,10 @@ resources:
   data: { requests: { cpu: 500m, memory: 1Gi }, limits: { memory: 4Gi } }
   validator: { requests: { cpu: "1", memory: 1Gi }, limits: { memory: 4Gi } }
 
-# For the Prometheus operator.
+# Resources for the Prometheus Operator.
 monitoring:
   serviceMonitor: false
   rules: false
   interval: 15s
-  # Labels by which the operator finds them.
+  # Extra labels, to match the Prometheus Operator's selectors.
   labels: {}

@@ -1,5 +1,5 @@
-# An example: errors go to the pager at once, warnings by the hour, and the watchdog to a service that complains
-# when it falls silent. Put your receivers in.
+# Example routing: errors page and repeat hourly, warnings go to a low-priority receiver and repeat every 12 hours,
+# and the watchdog goes to a dead man's switch. Fill in your own receivers.
 route:
   receiver: morning
   group_by: [cluster]
@@ -14,7 +14,7 @@ route:
       repeat_interval: 1h
 
 inhibit_rules:
-  # A warning says nothing new where there is an error of its own kind. All others still arrive: an error may last
+  # An error suppresses only warnings of the same kind. Other warnings must still arrive, because an error can last
   # for weeks while disks are on order.
   - source_matchers: [severity="error", code=~"CHUNKS_.*"]
     target_matchers: [severity="warning", code=~"CHUNKS_.*"]

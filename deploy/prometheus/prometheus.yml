@@ -1,4 +1,4 @@
-# Scrapes the operations endpoints ([ops] listen) of every process of one cluster.
+# Example: scrapes the `[ops] listen` endpoint of every process in one cluster.
 global:
   scrape_interval: 15s
   evaluation_interval: 15s

@@ -1,4 +1,4 @@
-# Each alert stays silent, fires and clears: `promtool test rules wmall.test.yml`.
+# Checks that each alert is inactive, fires and then clears: `promtool test rules wmall.test.yml`.
 rule_files:
   - wmall.rules.yml
 evaluation_interval: 1m
@@ -474,7 +474,7 @@ tests:
       - expr: count(ALERTS{alertname="WmallFollowersOpen",alertstate="firing"}) or vector(0)
         eval_time: 25m
         exp_samples: [{ labels: '{}', value: 0 }]
-  # Beyond the greatest number there is infinity, which has no notation here.
+  # The series notation has no infinity, so this series overflows to it.
   - name: WmallNoBackup
     interval: 5m
     input_series:
@@ -490,7 +490,7 @@ tests:
       - expr: count(ALERTS{alertname="WmallNoBackup",alertstate="firing"}) or vector(0)
         eval_time: 40h
         exp_samples: [{ labels: '{}', value: 0 }]
-  # Another leader goes on with what the one before it told.
+  # A leader change must not reset an alert's `for` timer.
   - name: a finding outlives its leader
     interval: 1m
     input_series:

@@ -1,4 +1,4 @@
-{{/* The nodes of all roles. `folder` is there once a node has been initialised. */}}
+{{/* Lists the nodes of all roles. `folder` is a directory that exists once the node is initialised. */}}
 {{- define "wmall.nodes" -}}
 {{- $all := list -}}
 {{- range .Values.metadata }}{{ $all = append $all (merge (dict "role" "metadata-node" "kind" "metadata" "folder" "data" "port" 7400) .) }}{{ end -}}
@@ -13,8 +13,8 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 {{- end -}}
 
 {{/*
-The start of a node. Its certificate is renewed on its volume, so the secret is unpacked once: into a folder of its own,
-since the volume's belongs to root. Keys are refused that others may read, and mounting gives the group that right.
+Start script of a node. Renewed certificates are stored on the volume, so the Secret is unpacked only once. It goes
+into a subdirectory, because root owns the mount point. Mounting makes keys group-readable, which wmall rejects.
 */}}
 {{- define "wmall.start" -}}
 set -eu

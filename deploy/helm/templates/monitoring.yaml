@@ -11,7 +11,7 @@ spec:
     - port: ops
       interval: {{ .Values.monitoring.interval }}
       relabelings:
-        # The rules and dashboards go by these.
+        # The alert rules and dashboards select on these labels.
         - { targetLabel: job, replacement: wmall }
         - { targetLabel: cluster, replacement: {{ .Values.cluster | quote }} }
 {{- end }}

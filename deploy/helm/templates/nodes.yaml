@@ -8,7 +8,7 @@ metadata:
     wmall/role: {{ $node.role }}
 spec:
   clusterIP: None
-  # The others have to reach a node for it to become ready.
+  # A node becomes ready only after its peers can reach it.
   publishNotReadyAddresses: true
   selector: {{- include "wmall.labels" $ | nindent 4 }}
     wmall/node: {{ $node.name }}
@@ -28,7 +28,7 @@ metadata:
 spec:
   replicas: 1
   serviceName: {{ $node.name }}
-  # An upgrade goes one node at a time, each when `wmall node ok-to-stop` says so: `kubectl delete pod`.
+  # Upgrade one node at a time: run `wmall node ok-to-stop`, then `kubectl delete pod`.
   updateStrategy: { type: OnDelete }
   selector:
     matchLabels: {{- include "wmall.labels" $ | nindent 6 }}
@@ -68,13 +68,13 @@ spec:
           env:
             - { name: WMALL__OPS__LISTEN, value: "0.0.0.0:7401" }
             {{- if eq $node.role "data-node" }}
-            # The node may fill its volume, whatever size its configuration file names.
+            # Use the whole volume, overriding `max_bytes` in the configuration file.
             - { name: WMALL__DISKS__0__MAX_BYTES, value: "{{ $node.size }}B" }
             {{- end }}
           ports:
             - { name: calls, containerPort: {{ $node.port }}, protocol: UDP }
             - { name: ops, containerPort: 7401 }
-          # It answers as long as the process can, whatever the others do. A start may read logs for long.
+          # /livez does not depend on other nodes. Log replay at startup can take a long time.
           startupProbe: { httpGet: { path: /livez, port: ops }, periodSeconds: 5, failureThreshold: 720 }
           livenessProbe: { httpGet: { path: /livez, port: ops }, periodSeconds: 10, timeoutSeconds: 5, failureThreshold: 6 }
           readinessProbe: { httpGet: { path: /readyz, port: ops }, periodSeconds: 5, timeoutSeconds: 5 }
