@@ -15,9 +15,9 @@ use wmall_devnet::{Devnet, UpOptions};
 use wmall_rbft::ChainId;
 
 use crate::ledger::{ACCOUNTS, Load, RECORD, chain_of, connect, genesis_of, load, validators};
-use crate::recovery::{LIMIT, come_back, prove_segments, segments, status, wait_until_archived};
+use crate::recovery::{LIMIT, prove_segments, segments, status, wait_until_archived, wipe_and_recover};
 use crate::report::{Calls, Report};
-use crate::{RUNS, asked, median};
+use crate::{RUNS, env_or, median};
 
 /// Number of reads in each latency measurement.
 const READS: u64 = 200;
@@ -105,7 +105,7 @@ pub(crate) async fn run(
     report: &mut Report,
 ) -> Result<()> {
     let chain = chain_of(devnet)?;
-    let transactions = asked("WMALL_TRANSACTIONS", 60_000) as usize;
+    let transactions = env_or("WMALL_TRANSACTIONS", 60_000) as usize;
     let work = Load { accounts: ACCOUNTS, count: transactions, bytes: RECORD };
     let (stop, behind) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
     let watching = tokio::spawn({
@@ -121,7 +121,7 @@ pub(crate) async fn run(
         }
     });
     let begun = Instant::now();
-    while begun.elapsed().as_secs() < asked("WMALL_SECONDS", 1) {
+    while begun.elapsed().as_secs() < env_or("WMALL_SECONDS", 1) {
         load(devnet, &chain, work).await?;
     }
     let what = format!("maximum archive lag in blocks, over {} s", begun.elapsed().as_secs());
@@ -135,7 +135,7 @@ pub(crate) async fn run(
     read_archived(devnet, report).await?;
     prove_segments(devnet, folder, report).await?;
     execute_segments(devnet, &chain, report).await?;
-    let seconds = come_back(devnet, end).await?;
+    let seconds = wipe_and_recover(devnet, end).await?;
     let beside = format!("archive holds {end} blocks and their latest snapshot");
     report.plain("recovery time of a wiped validator", &format!("{seconds:.1} s"), &beside);
 

@@ -47,7 +47,7 @@ fn slots(status: &ClusterStatus, node: &str) -> u64 {
 }
 
 /// Returns whether every chunk is fully redundant and no move is in progress or queued.
-pub(crate) fn is_whole(status: &ClusterStatus) -> bool {
+pub(crate) fn is_fully_redundant(status: &ClusterStatus) -> bool {
     let c = &status.chunks;
     c.warning + c.danger + c.unavailable + c.lost == 0
         && status.repair.moving == 0
@@ -135,13 +135,13 @@ pub(crate) async fn run(devnet: &mut Devnet) -> Result<Backfill> {
     }
     store.put(&mut Generated::new(600, LAST / 3), &options).await?;
     let files = put_small(&store).await?;
-    let status = wait(&store, "full redundancy", is_whole).await?;
+    let status = wait(&store, "full redundancy", is_fully_redundant).await?;
     let node = status.nodes.iter().find(|n| n.name.as_str() == "data-1").context("node data-1 is missing")?;
     let bytes = node.disks.iter().map(|d| d.used_bytes).sum();
     devnet.kill("data-1")?;
     wait(&store, "the backfill to start", |s| s.repair.moving > 0).await?;
     let begun = Instant::now();
-    wait(&store, "the backfill to finish", |s| slots(s, "data-1") == 0 && is_whole(s)).await?;
+    wait(&store, "the backfill to finish", |s| slots(s, "data-1") == 0 && is_fully_redundant(s)).await?;
     let rate = bytes as f64 / begun.elapsed().as_secs_f64();
     // Measure read latency before a second node is killed, and during its backfill.
     let over = Arc::new(AtomicBool::new(false));
@@ -150,8 +150,10 @@ pub(crate) async fn run(devnet: &mut Devnet) -> Result<Backfill> {
     devnet.kill("data-2")?;
     wait(&store, "the second backfill to start", |s| s.repair.moving > 0).await?;
     let ending = async {
-        let end =
-            wait(&store, "the second backfill to finish", |s| slots(s, "data-2") == 0 && is_whole(s)).await;
+        let end = wait(&store, "the second backfill to finish", |s| {
+            slots(s, "data-2") == 0 && is_fully_redundant(s)
+        })
+        .await;
         over.store(true, Ordering::Relaxed);
         end
     };

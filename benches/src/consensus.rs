@@ -44,12 +44,12 @@ impl Signer for Unsigned {
 
 /// A signature checker that caches valid signatures, as a real validator does.
 #[derive(Default)]
-struct Remembering {
+struct CachingChecker {
     good: Mutex<HashSet<[u8; 32]>>,
     checked: AtomicU64,
 }
 
-impl Checker for Remembering {
+impl Checker for CachingChecker {
     fn check(&self, key: &PublicKey, bytes: &[u8], signature: &Signature) -> bool {
         let mut hasher = blake3::Hasher::new();
         hasher.update(key).update(signature).update(bytes);
@@ -279,7 +279,7 @@ fn cost_of_a_batch(size: usize) -> Result<[f64; 3]> {
 /// is executed, and the highest number of signatures that one validator checked.
 fn view_change() -> Result<(Duration, Duration, u64)> {
     let size = 21;
-    let checkers: Vec<Remembering> = (0..size).map(|_| Remembering::default()).collect();
+    let checkers: Vec<CachingChecker> = (0..size).map(|_| CachingChecker::default()).collect();
     let mut net = Net::new(size, true, checkers.iter().map(|c| c as &dyn Checker).collect())?;
     let window = net.config.window();
     net.hushed = true;
@@ -287,7 +287,7 @@ fn view_change() -> Result<(Duration, Duration, u64)> {
         net.submit(1, number, &*Keys::Real.signer(1))?;
     }
     ensure!(net.executed == 0, "a block was committed before the view change");
-    let checked = |n: &Remembering| n.checked.load(Ordering::Relaxed);
+    let checked = |n: &CachingChecker| n.checked.load(Ordering::Relaxed);
     let before: Vec<u64> = checkers.iter().map(checked).collect();
     net.busy.fill(Duration::ZERO);
     net.dead = Some(0);

@@ -18,7 +18,7 @@ use wmall_state::{Entry, LogId, State, UnavailableDisks};
 
 use crate::child::{Child, answer};
 use crate::report::Report;
-use crate::{asked, memory, mib};
+use crate::{env_or, memory, mib};
 
 /// Argument that starts this program as the child process that applies the commits.
 pub(crate) const ROLE: &str = "files-view";
@@ -30,7 +30,7 @@ const LENGTH: u32 = 64;
 const DISKS: [u8; 3] = [1, 2, 3];
 
 fn count() -> u64 {
-    asked("WMALL_FILES", 10_000_000).next_multiple_of(STEPS * AT_ONCE)
+    env_or("WMALL_FILES", 10_000_000).next_multiple_of(STEPS * AT_ONCE)
 }
 
 fn apply(state: &State, commands: impl IntoIterator<Item = Result<Command>>) -> Result<()> {

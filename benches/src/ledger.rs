@@ -20,9 +20,9 @@ use wmall_ledger::{Genesis, Unsigned, encode};
 use wmall_proto::NodeName;
 use wmall_rbft::ChainId;
 
-use crate::processor::seconds_of;
+use crate::processor::cpu_seconds_of;
 use crate::report::Report;
-use crate::{asked, median, memory};
+use crate::{env_or, median, memory};
 
 pub(crate) const ACCOUNTS: usize = 10_000;
 pub(crate) const RECORD: usize = 512;
@@ -78,10 +78,10 @@ fn checks_per_second() -> Result<f64> {
 fn used(validators: impl Iterator<Item = u32>) -> Result<[f64; PARTS.len()]> {
     let [mut rest, mut execution, mut logs, mut kernel] = [0.0; 4];
     for process in validators.map(|pid| Path::new("/proc").join(pid.to_string())) {
-        let [user, system] = seconds_of(&process).context("a validator has exited")?;
+        let [user, system] = cpu_seconds_of(&process).context("a validator has exited")?;
         (rest, kernel) = (rest + user, kernel + system);
         for thread in std::fs::read_dir(process.join("task"))?.flatten().map(|entry| entry.path()) {
-            let [user, _] = seconds_of(&thread).unwrap_or_default();
+            let [user, _] = cpu_seconds_of(&thread).unwrap_or_default();
             match std::fs::read_to_string(thread.join("comm")).unwrap_or_default().trim() {
                 "executor" => execution += user,
                 name if name.ends_with("-log") || name.starts_with("view") => logs += user,
@@ -90,7 +90,7 @@ fn used(validators: impl Iterator<Item = u32>) -> Result<[f64; PARTS.len()]> {
         }
     }
     let client =
-        seconds_of(Path::new("/proc/self")).context("cannot read this process's CPU time")?.iter().sum();
+        cpu_seconds_of(Path::new("/proc/self")).context("cannot read this process's CPU time")?.iter().sum();
     Ok([rest - execution - logs, execution, logs, kernel, client])
 }
 
@@ -191,7 +191,11 @@ struct Probes {
 
 /// Submits probe transactions one at a time until stopped. Returns the milliseconds that each took to be
 /// ordered.
-async fn meanwhile(address: std::net::SocketAddr, chain: ChainId, probes: Arc<Probes>) -> Result<Vec<f64>> {
+async fn probe_latency(
+    address: std::net::SocketAddr,
+    chain: ChainId,
+    probes: Arc<Probes>,
+) -> Result<Vec<f64>> {
     let (client, key, mut all) = (connect(address).await?, KeyFile::generate()?, Vec::new());
     while !probes.stop.load(Ordering::Relaxed) {
         let (transaction, started) = (Bytes(record(&chain, &key, all.len() as u64, RECORD)), Instant::now());
@@ -241,7 +245,7 @@ pub(crate) async fn load(
     let before = used(all.iter().map(|(pid, _)| *pid))?;
     let (started, mut writers) = (Instant::now(), JoinSet::new());
     let probes = Arc::new(Probes::default());
-    let beside = tokio::spawn(meanwhile(all[0].1, *chain, probes.clone()));
+    let beside = tokio::spawn(probe_latency(all[0].1, *chain, probes.clone()));
     for ((_, address), calls) in all.iter().cycle().zip(calls) {
         let address = *address;
         writers.spawn(async move { submit(&connect(address).await?, calls).await });
@@ -295,7 +299,7 @@ pub(crate) async fn run(devnet: &mut Devnet, report: &mut Report) -> Result<()> 
     report.at_most("time until a transaction is ordered, idle chain (p50)", ordered, 150.0, "ms");
     report.at_most("time until a transaction is final, idle chain (p50)", last, 3000.0, "ms");
     let (checks, count) = (checks_per_second()?, validators(devnet).len());
-    let transactions = asked("WMALL_TRANSACTIONS", 60_000) as usize;
+    let transactions = env_or("WMALL_TRANSACTIONS", 60_000) as usize;
     let Loaded { rate, busy, ordered } =
         load(devnet, &chain, Load { accounts: ACCOUNTS, count: transactions, bytes: RECORD }).await?;
     let cores = std::thread::available_parallelism()?.get() as f64;

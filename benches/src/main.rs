@@ -66,7 +66,7 @@ impl Selection {
             Some("records") => options.settings.max_bytes = records::DISK_BYTES,
             Some("striped") => options.data = 6,
             Some("ledger" | "opaque") => {
-                options.validators = asked("WMALL_VALIDATORS", 4) as u32;
+                options.validators = env_or("WMALL_VALIDATORS", 4) as u32;
                 options.settings.segment_blocks = 0;
                 // Match the validators that `wmall chain init` creates.
                 options.settings.index_blocks = 0;
@@ -281,7 +281,7 @@ fn measure_long(
 }
 
 /// Returns the number in environment variable `name`, or `usual` if it is unset or invalid.
-fn asked(name: &str, usual: u64) -> u64 {
+fn env_or(name: &str, usual: u64) -> u64 {
     std::env::var(name).ok().and_then(|n| n.parse().ok()).unwrap_or(usual)
 }
 

@@ -15,7 +15,7 @@ use wmall_proto::ChunkId;
 use wmall_proto::rpc::{DataRequest, ReadRequest};
 use wmall_transport::{Endpoint, Identity, Target};
 
-use crate::{asked, memory};
+use crate::{env_or, memory};
 
 const CLIENTS: u64 = 8;
 /// Concurrent puts per client.
@@ -62,7 +62,7 @@ async fn fill(devnet: &Devnet, Range { start, end }: Range<u64>) -> Result<()> {
 }
 
 pub(crate) async fn run(devnet: &mut Devnet) -> Result<Million> {
-    let count = asked("WMALL_MILLION", 1_000_000);
+    let count = env_or("WMALL_MILLION", 1_000_000);
     fill(devnet, 0..count / 2).await?;
     let (at_half, _) = memory::of_nodes(devnet)?;
     fill(devnet, count / 2..count).await?;

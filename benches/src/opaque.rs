@@ -12,7 +12,7 @@ use wmall_devnet::{Devnet, NodeKind};
 
 use crate::child::{Child, answer};
 use crate::report::Report;
-use crate::{asked, median, memory, mib};
+use crate::{env_or, median, memory, mib};
 
 /// Argument that starts this program as one of those validators.
 pub(crate) const ROLE: &str = "opaque-validator";
@@ -32,7 +32,7 @@ static ORDERED: Mutex<Vec<f64>> = Mutex::new(Vec::new());
 pub(crate) fn validate(runtime: &Runtime, config: &Path) -> Result<()> {
     wmall_runtime::memory::use_small_pages();
     let config = Config::load(config)?;
-    let under_way = asked("WMALL_ENVELOPES", COPIES / asked("WMALL_VALIDATORS", 4).pow(2)) as usize;
+    let under_way = env_or("WMALL_ENVELOPES", COPIES / env_or("WMALL_VALIDATORS", 4).pow(2)) as usize;
     runtime.spawn(async move {
         let ended = run_with_opaque_load(config, under_way, |took| {
             ORDERED.lock().unwrap().push(took.as_secs_f64() * 1e3)
@@ -66,7 +66,7 @@ pub(crate) fn run(devnet: &mut Devnet, report: &mut Report) -> Result<()> {
         }
     }
     let started = Instant::now();
-    let times = ordered_within(Duration::from_secs(asked("WMALL_SECONDS", MEASURED)))?;
+    let times = ordered_within(Duration::from_secs(env_or("WMALL_SECONDS", MEASURED)))?;
     ensure!(!times.is_empty(), "nothing was ordered");
     let (rate, p50) =
         ((times.len() * OPAQUE_AT_ONCE) as f64 / started.elapsed().as_secs_f64(), median(times));

@@ -23,7 +23,7 @@ use wmall_tests::reader::Reader;
 use wmall_tests::{Cluster, http_get, wmall};
 use wmall_transport::{Endpoint, Identity, Target};
 
-use crate::asked;
+use crate::env_or;
 use crate::report::{Calls, Report};
 use crate::simulated::Simulated;
 
@@ -83,7 +83,7 @@ async fn fill(
     let pool = pools.max_by_key(|(_, table)| table.rows.len()).map(|(id, _)| *id).context("no pool")?;
     let member = Target::metadata(&"metadata-1".parse()?, &cluster.address("metadata-1").parse()?);
     let endpoint = Endpoint::client(&Identity::load(&config.identity_dir)?)?;
-    Simulated { endpoint, member, topology, pool, keys }.commit(asked("WMALL_FILES", 2442)).await?;
+    Simulated { endpoint, member, topology, pool, keys }.commit(env_or("WMALL_FILES", 2442)).await?;
     Ok(store.status().await?.chunks.total())
 }
 

@@ -79,7 +79,7 @@ pub(crate) async fn prove_segments(devnet: &Devnet, folder: &Path, report: &mut 
 }
 
 /// Wipes and restarts a validator. Returns the seconds until it has executed block `end`.
-pub(crate) async fn come_back(devnet: &mut Devnet, end: u64) -> Result<f64> {
+pub(crate) async fn wipe_and_recover(devnet: &mut Devnet, end: u64) -> Result<f64> {
     let name = status(devnet, 1).await?.name;
     devnet.kill(&name)?;
     let started = Instant::now();
@@ -99,7 +99,7 @@ pub(crate) async fn run(devnet: &mut Devnet, folder: &Path, report: &mut Report)
         .await?;
     let end = wait_until_archived(devnet).await?;
     prove_segments(devnet, folder, report).await?;
-    let seconds = come_back(devnet, end).await?;
+    let seconds = wipe_and_recover(devnet, end).await?;
     let beside = format!("{end} blocks executed and written to its block log");
     report.plain("recovery time of a wiped validator", &format!("{seconds:.1} s"), &beside);
     Ok(())

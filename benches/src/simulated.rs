@@ -91,9 +91,9 @@ impl Simulated {
         let mut chunks = Vec::new();
         for some in ids.chunks(MAX_BATCH) {
             let some: Vec<_> = some.iter().map(|id| (*id, MIN_CHUNK_SIZE)).collect();
-            chunks.extend(self.promised(upload, &some)?);
+            chunks.extend(self.with_receipts(upload, &some)?);
         }
-        chunks.extend(self.promised(upload, &[block])?);
+        chunks.extend(self.with_receipts(upload, &[block])?);
         let (pool, chunk_size) = (self.pool, MIN_CHUNK_SIZE);
         let (object, condition, parts, ack) = (None, Condition::None, 0, Ack::All);
         Ok(CommitRequest::File {
@@ -111,7 +111,7 @@ impl Simulated {
     }
 
     /// Signs receipts from every disk of the replica set, for chunks of one placement group.
-    fn promised(&self, upload: UploadId, chunks: &[(ChunkId, u32)]) -> Result<Vec<ChunkCommit>> {
+    fn with_receipts(&self, upload: UploadId, chunks: &[(ChunkId, u32)]) -> Result<Vec<ChunkCommit>> {
         let (_, row) = self.topology.row_of(self.pool, &chunks[0].0).context("no replica set")?;
         let mut receipts: Vec<Vec<ReceiptProof>> = vec![Vec::new(); chunks.len()];
         for (slot, disk) in (0..).zip(&row.slots) {

@@ -12,7 +12,7 @@ use wmall_devnet::Devnet;
 use wmall_proto::{BucketName, ObjectName};
 
 use crate::child::answer;
-use crate::processor::{seconds_of_all, switches};
+use crate::processor::{cpu_seconds_of_all, switches};
 use crate::report::Calls;
 
 const FILES: usize = 2000;
@@ -42,14 +42,14 @@ pub(crate) fn in_turns(runtime: &Runtime, devnet: &Devnet) -> Result<()> {
     let clients = runtime.block_on(clients(devnet, "turns"))?;
     let mut turn = 0;
     answer(|| {
-        let before = seconds_of_all(devnet)?;
+        let before = cpu_seconds_of_all(devnet)?;
         turn += 1;
         let count = match turn {
             1 => runtime.block_on(each(&clients, "warm", WARM, put)).map(|_| WARM)?,
             2 => runtime.block_on(each(&clients, "file", FILES, put)).map(|_| FILES)?,
             _ => runtime.block_on(each(&clients, "file", FILES * GETS, get)).map(|_| FILES * GETS)?,
         };
-        Ok(vec![count as f64 / (seconds_of_all(devnet)? - before)])
+        Ok(vec![count as f64 / (cpu_seconds_of_all(devnet)? - before)])
     })
 }
 

@@ -17,7 +17,7 @@ use wmall_proto::FileId;
 use wmall_proto::rpc::Ack;
 
 use crate::report::Report;
-use crate::{asked, mib};
+use crate::{env_or, mib};
 
 const VALUE: usize = 48;
 /// One in this many leaves changes between the two snapshots. All changes are in the first tenth of the keys.
@@ -52,7 +52,7 @@ fn bytes<'a>(files: impl Iterator<Item = &'a (FileId, PathBuf)>) -> Result<u64> 
 
 /// Runs the `snapshots` benchmark.
 pub(crate) async fn run(devnet: &Devnet, folder: &Path, report: &mut Report) -> Result<()> {
-    let count = asked("WMALL_LEAVES", 1_000_000);
+    let count = env_or("WMALL_LEAVES", 1_000_000);
     let config = ClientConfig::load(&devnet.layout().client())?;
     let genesis =
         GenesisFiles::new(&config.chain.context("the client configuration has no chain")?.genesis).load()?;

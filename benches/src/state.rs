@@ -12,7 +12,7 @@ use wmall_ledger::{Key, PageId, Pages, StateError, Writes, encode, update};
 use wmall_runtime::view::{Buffered, LsmStore, OnDisk};
 
 use crate::report::Report;
-use crate::{asked, memory, mib};
+use crate::{env_or, memory, mib};
 
 /// Keys changed per round.
 const CHANGES: u64 = 10_000;
@@ -180,7 +180,7 @@ fn jellyfish(leaves: u64) -> Result<f64> {
 
 /// Runs the `state` benchmark.
 pub(crate) fn run(folder: &Path, report: &mut Report) -> Result<()> {
-    let leaves = asked("WMALL_LEAVES", 1_000_000);
+    let leaves = env_or("WMALL_LEAVES", 1_000_000);
     let Cost { micros, bytes, written, memory, restart } = pages(&folder.join("state"), leaves, key)?;
     let of_account = pages(&folder.join("accounts"), leaves, key_of_account)?.micros;
     let what = format!("time per changed key, {leaves} keys, 10,000 changes per checkpoint");

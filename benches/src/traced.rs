@@ -12,7 +12,7 @@ use wmall_tests::collector::{Collector, Span};
 
 use crate::child::Child;
 use crate::report::Report;
-use crate::{asked, median};
+use crate::{env_or, median};
 
 /// Argument that starts this program as one of those clients, with its own cluster.
 pub(crate) const ROLE: &str = "small-in-turns";
@@ -40,7 +40,7 @@ fn warm(environment: &[(&str, &str)]) -> Result<Child> {
 pub(crate) fn run(report: &mut Report) -> Result<()> {
     let collector = Collector::start();
     let (mut off, mut few): ([Vec<_>; 2], [Vec<_>; 2]) = Default::default();
-    for _ in 0..asked("WMALL_RUNS", ROUNDS).max(2) {
+    for _ in 0..env_or("WMALL_RUNS", ROUNDS).max(2) {
         let mut clusters = [warm(&[("OTEL_SDK_DISABLED", "true")])?, warm(&[])?, traced("0.01", &collector)?];
         for (off, few) in off.iter_mut().zip(&mut few) {
             let [without, with_off, with_few] = std::thread::scope(|scope| {

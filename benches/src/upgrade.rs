@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use anyhow::Result;
 use wmall_devnet::Devnet;
 
-use crate::backfill::{LIMIT, MEASURED, gets, is_whole, put_small, readers, wait};
+use crate::backfill::{LIMIT, MEASURED, gets, is_fully_redundant, put_small, readers, wait};
 use crate::report::Report;
 
 /// Measures gets before and during a restart of all nodes. Metadata nodes go first, as the upgrade guide
@@ -14,7 +14,7 @@ use crate::report::Report;
 pub(crate) async fn run(devnet: &mut Devnet, report: &mut Report) -> Result<()> {
     let store = devnet.connect().await?;
     let files = put_small(&store).await?;
-    wait(&store, "full redundancy", is_whole).await?;
+    wait(&store, "full redundancy", is_fully_redundant).await?;
     let over = Arc::new(AtomicBool::new(false));
     let before = gets(readers(devnet).await?, &files, (MEASURED, &over)).await?;
     let again = readers(devnet).await?;
@@ -23,7 +23,7 @@ pub(crate) async fn run(devnet: &mut Devnet, report: &mut Report) -> Result<()> 
         for name in &names {
             devnet.stop(name)?;
             devnet.start(name, false).await?;
-            wait(&store, "full redundancy", is_whole).await?;
+            wait(&store, "full redundancy", is_fully_redundant).await?;
         }
         over.store(true, Ordering::Relaxed);
         anyhow::Ok(())

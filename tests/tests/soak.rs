@@ -1,4 +1,4 @@
-//! Long-running versions of the tests. `make soak ROUNDS=n` runs them; docs/soak.md records the latest
+//! Long-running versions of the tests. `make soak ROUNDS=n` runs them; docs/testing.md records the latest
 //! results.
 
 use std::time::Instant;

@@ -70,7 +70,7 @@ pub(super) async fn run(weed: &Path, folder: &Path, fsync: bool, report: &mut Re
             format!("-filer={}", at(filer, filer_grpc)),
         ],
     )?;
-    let own = Own { master, fsync, client: Client::new(), files: Arc::default() };
+    let own = NativeClient { master, fsync, client: Client::new(), files: Arc::default() };
     until(|| own.assign()).await.context("no volume server has joined")?;
     let shell = |command: String| {
         let master = at(master, master_grpc);
@@ -113,7 +113,7 @@ fn run_in_shell(weed: &Path, master: &str, command: &str) -> Result<()> {
 
 /// A client for the native HTTP API: the master assigns a URL, and the file is uploaded to it.
 #[derive(Clone)]
-struct Own {
+struct NativeClient {
     master: u16,
     fsync: bool,
     client: Client,
@@ -121,7 +121,7 @@ struct Own {
     files: Arc<Mutex<HashMap<String, String>>>,
 }
 
-impl Own {
+impl NativeClient {
     async fn assign(&self) -> Result<String> {
         let url = format!("http://127.0.0.1:{}/dir/assign", self.master);
         let answer = self.client.get(url).send().await?.bytes().await?;

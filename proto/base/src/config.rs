@@ -334,7 +334,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_configuration_has_a_line_for_what_is_no_default_only() {
+    fn new_configuration_omits_defaults() {
         let disk = |path: &str, size| Inner { path: path.into(), size };
         let value = Deep {
             name: "a".into(),
@@ -365,7 +365,7 @@ mod tests {
     }
 
     #[test]
-    fn the_environment_lies_over_the_file() {
+    fn environment_overrides_the_file() {
         let sample = load_text(GOOD, &[("WMALL__OPS__PORT", "7"), ("WMALL__NAME", "b")]).unwrap();
         assert_eq!(sample, Sample { name: "b".into(), ops: Section { port: 7 } });
         assert!(matches!(

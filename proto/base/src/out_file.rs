@@ -20,7 +20,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 /// Suffix of temporary file names, after the random number.
 const SUFFIX: &str = ".wmall-part";
 /// Maximum bytes of the target's name to include in a temporary name. File systems allow 255 in total.
-const REPEATED: usize = 200;
+const MAX_NAME_PREFIX_BYTES: usize = 200;
 /// Maximum number of symbolic links followed to reach a target.
 const MAX_LINKS: usize = 40;
 
@@ -55,9 +55,9 @@ fn remove(path: &Path) {
 
 /// A temporary file or directory next to a target. Removed on drop.
 #[derive(Debug)]
-struct Beside(PathBuf);
+struct TempPath(PathBuf);
 
-impl Beside {
+impl TempPath {
     /// Calls `make` with a unique temporary path next to `target`, and registers that path for cleanup.
     fn make<T>(target: &Path, make: impl FnOnce(&Path) -> io::Result<T>) -> io::Result<(Self, T)> {
         let name = target.file_name().ok_or(ErrorKind::IsADirectory)?;
@@ -77,7 +77,7 @@ impl Beside {
     }
 }
 
-impl Drop for Beside {
+impl Drop for TempPath {
     fn drop(&mut self) {
         if unfinished().paths.remove(&self.0) {
             remove(&self.0);
@@ -88,7 +88,7 @@ impl Drop for Beside {
 fn temporary_name(name: &OsStr, random: [u8; 8]) -> OsString {
     let mut out = OsString::from(".");
     let bytes = name.as_bytes();
-    out.push(OsStr::from_bytes(&bytes[..bytes.len().min(REPEATED)]));
+    out.push(OsStr::from_bytes(&bytes[..bytes.len().min(MAX_NAME_PREFIX_BYTES)]));
     out.push(format!(".{:016x}{SUFFIX}", u64::from_be_bytes(random)));
     out
 }
@@ -147,7 +147,7 @@ fn open_special(path: &Path) -> io::Result<File> {
 pub struct OutFile {
     file: File,
     /// The temporary file and the target that it will replace. `None` if the target is written directly.
-    beside: Option<(Beside, PathBuf)>,
+    beside: Option<(TempPath, PathBuf)>,
 }
 
 impl OutFile {
@@ -158,7 +158,7 @@ impl OutFile {
             Kind::Plain(path) => path,
         };
         let new = |path: &Path| OpenOptions::new().read(true).write(true).create_new(true).open(path);
-        let (beside, file) = Beside::make(&target, new)?;
+        let (beside, file) = TempPath::make(&target, new)?;
         // Preserve the permissions of the file being replaced.
         if let Ok(meta) = fs::metadata(&target) {
             file.set_permissions(Permissions::from_mode(meta.permissions().mode() & 0o777))?;
@@ -211,7 +211,7 @@ impl OutFile {
 
 /// A temporary directory next to a command's output. Removed with its contents on drop.
 #[derive(Debug)]
-pub struct ScratchFolder(Beside);
+pub struct ScratchFolder(TempPath);
 
 impl ScratchFolder {
     /// Creates an empty directory next to `target`. If `target` is a special file, uses the system's
@@ -221,7 +221,7 @@ impl ScratchFolder {
             Kind::Plain(path) => path,
             Kind::Special(_) => std::env::temp_dir().join("wmall"),
         };
-        Ok(Self(Beside::make(&target, |path| fs::create_dir(path))?.0))
+        Ok(Self(TempPath::make(&target, |path| fs::create_dir(path))?.0))
     }
 
     /// Returns the path of the directory.
@@ -265,7 +265,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_given_up_leaves_nothing() {
+    fn dropped_output_leaves_no_temporary_files() {
         let folder = tempfile::tempdir().unwrap();
         let target = folder.path().join("name");
         fs::write(&target, "before").unwrap();
@@ -282,7 +282,7 @@ mod tests {
     }
 
     #[test]
-    fn rights_and_links_stay() {
+    fn permissions_and_symlinks_are_preserved() {
         let folder = tempfile::tempdir().unwrap();
         let (target, link) = (folder.path().join("name"), folder.path().join("link"));
         fs::write(&target, "before").unwrap();

@@ -139,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn a_ballast_of_before_is_found_and_given_up_where_too_little_is_free() {
+    fn existing_ballast_is_reused_and_released_when_space_is_low() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().to_path_buf();
         let ballast = Ballast::new(path.clone(), 1 << 20, 0);

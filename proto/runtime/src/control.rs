@@ -19,8 +19,8 @@ use tokio::sync::Semaphore;
 
 const SOCKET: &str = "control";
 /// Maximum number of commands handled concurrently, and maximum length of a command in bytes.
-const AT_ONCE: usize = 4;
-const MOST_BYTES: u64 = 4096;
+const MAX_CONCURRENT_COMMANDS: usize = 4;
+const MAX_COMMAND_BYTES: u64 = 4096;
 /// Time limit for a caller to send its command. Also the delay after a failed `accept`.
 const PATIENCE: Duration = Duration::from_secs(5);
 
@@ -90,7 +90,7 @@ impl Control {
 
     /// Serves commands with `answer` until the returned future is dropped.
     pub async fn serve(self, answer: impl Fn(String) -> Answering + Send + Sync + 'static) {
-        let (places, answer) = (Arc::new(Semaphore::new(AT_ONCE)), Arc::new(answer));
+        let (places, answer) = (Arc::new(Semaphore::new(MAX_CONCURRENT_COMMANDS)), Arc::new(answer));
         let mut answering = tokio::task::JoinSet::new();
         loop {
             let Ok(place) = places.clone().acquire_owned().await else { return };
@@ -107,7 +107,7 @@ impl Control {
             answering.spawn(async move {
                 let (read, mut write) = stream.into_split();
                 let mut line = String::new();
-                let mut lines = BufReader::new(read.take(MOST_BYTES));
+                let mut lines = BufReader::new(read.take(MAX_COMMAND_BYTES));
                 let heard = tokio::time::timeout(PATIENCE, lines.read_line(&mut line)).await;
                 if matches!(heard, Ok(Ok(read)) if read > 0) {
                     let text = match answer(line.trim().to_string()).await {

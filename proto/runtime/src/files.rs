@@ -20,13 +20,13 @@ pub fn raise_limit() -> u64 {
 
 /// File descriptors reserved for everything other than disks: sockets, connections to the operations
 /// endpoint, logs and directories.
-const OF_ITS_OWN: u64 = 512;
+const RESERVED_FDS: u64 = 512;
 
 /// The limit on open files is too low for the configured disks.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the process may need {needed} open files, but the limit is {limit}")]
 pub struct TooFewFiles {
-    /// File descriptors required: those for the disks plus `OF_ITS_OWN`.
+    /// File descriptors required: those for the disks plus `RESERVED_FDS`.
     pub needed: u64,
     /// The hard limit on open files.
     pub limit: u64,
@@ -35,7 +35,7 @@ pub struct TooFewFiles {
 /// Rejects an open-file limit that normal operation would reach, given that the disks need `of_disks`
 /// descriptors. An index that fails to open a file is unusable until the next start.
 pub fn check_limit(limit: u64, of_disks: u64) -> Result<(), TooFewFiles> {
-    let needed = of_disks.saturating_add(OF_ITS_OWN);
+    let needed = of_disks.saturating_add(RESERVED_FDS);
     if limit < needed { Err(TooFewFiles { needed, limit }) } else { Ok(()) }
 }
 
@@ -59,7 +59,7 @@ mod tests {
     }
 
     #[test]
-    fn a_limit_is_held_against_what_the_disks_take() {
+    fn limit_must_cover_disk_and_reserved_descriptors() {
         assert_eq!(check_limit(1024, 512), Ok(()));
         assert_eq!(check_limit(1024, 513), Err(TooFewFiles { needed: 1025, limit: 1024 }));
     }

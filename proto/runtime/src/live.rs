@@ -14,7 +14,7 @@ use wmall_proto::{ErrorCode, RpcError};
 use crate::config::typed;
 
 /// Maximum length of a value passed to `change`, in bytes.
-const MOST_VALUE: usize = 1024;
+const MAX_VALUE_BYTES: usize = 1024;
 
 /// Suffix that marks a manually overridden setting in a process report.
 pub const BY_HAND: &str = " # by hand";
@@ -89,8 +89,8 @@ pub fn offer<T: Serialize + DeserializeOwned>(
 /// Overrides a setting on behalf of operator `by`, until the process exits or reloads its configuration file.
 pub fn change(key: &str, value: &str, by: &str) -> Result<(), RpcError> {
     let refused = |reason: String| RpcError::new(ErrorCode::BadRequest, reason);
-    if value.len() > MOST_VALUE {
-        return Err(refused(format!("a value must not exceed {MOST_VALUE} bytes")));
+    if value.len() > MAX_VALUE_BYTES {
+        return Err(refused(format!("a value must not exceed {MAX_VALUE_BYTES} bytes")));
     }
     let mut sections = sections();
     let Some(section) = sections.iter_mut().find(|section| section.has(key)) else {
@@ -112,7 +112,7 @@ pub fn change(key: &str, value: &str, by: &str) -> Result<(), RpcError> {
 }
 
 /// Applies the live settings of a reloaded configuration file, replacing any operator overrides.
-pub(crate) fn take_file(file: &Table) {
+pub(crate) fn apply_reloaded_file(file: &Table) {
     for section in sections().iter_mut() {
         let Some(Value::Table(new)) = file.get(section.name) else { continue };
         section.file = new.clone();
@@ -149,7 +149,7 @@ pub fn changed() -> u32 {
 }
 
 /// Formats one line for each setting that differs from its value at startup or from the configuration file.
-pub(crate) fn later_lines() -> String {
+pub(crate) fn changed_setting_lines() -> String {
     let of = |section: &Section| -> String {
         let by_hand: Vec<&str> = section.unlike(&section.file).collect();
         let reloaded = section.unlike(&section.first).filter(|key| !by_hand.contains(key));
@@ -199,7 +199,7 @@ mod tests {
         change("sample.name", "b c", "admin a").unwrap();
         assert_eq!(*taken.lock().unwrap(), Sample { depth: 7, name: "b c".into(), fixed: 5 });
         assert_eq!(changed(), 2);
-        assert!(later_lines().contains("sample.depth = 7 # by hand\n"));
+        assert!(changed_setting_lines().contains("sample.depth = 7 # by hand\n"));
 
         let refused = |key, value| change(key, value, "admin a").unwrap_err();
         assert!(refused("sample.depth", "10").reason.contains("too deep"));
@@ -208,7 +208,7 @@ mod tests {
         assert_eq!(taken.lock().unwrap().depth, 7, "what is refused changes nothing");
 
         let file = Table::try_from(Sample { name: "d".into(), ..Sample::default() }).unwrap();
-        take_file(&Table::from_iter([("sample".to_string(), Value::Table(file))]));
+        apply_reloaded_file(&Table::from_iter([("sample".to_string(), Value::Table(file))]));
         assert_eq!(*taken.lock().unwrap(), Sample { name: "d".into(), ..Sample::default() });
         assert_eq!(changed(), 0);
     }

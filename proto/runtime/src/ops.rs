@@ -4,7 +4,7 @@
 //! The liveness probe succeeds whenever the process can respond, and never depends on a peer: a supervisor
 //! that restarts nodes because *others* are down turns a hiccup into an outage.
 //!
-//! At most `CONNECTIONS` connections are open, each for at most `LIFE`. At the limit, a new connection evicts
+//! At most `CONNECTIONS` connections are open, each for at most `MAX_CONNECTION_AGE`. At the limit, a new connection evicts
 //! the oldest.
 
 use std::net::SocketAddr;
@@ -28,7 +28,7 @@ use crate::tls::{Tls, TlsFiles};
 /// Maximum number of concurrent connections.
 const CONNECTIONS: usize = 64;
 /// Maximum lifetime of a connection, idle or not.
-const LIFE: Duration = Duration::from_secs(10);
+const MAX_CONNECTION_AGE: Duration = Duration::from_secs(10);
 
 /// The `[ops]` section.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -142,7 +142,8 @@ impl Telemetry {
 }
 
 async fn serve(config: OpsConfig, telemetry: Arc<Telemetry>, shutdown: Shutdown) -> std::io::Result<()> {
-    let listener = Bounded::bind(config.listen, config.tls.as_ref(), (CONNECTIONS, LIFE)).await?;
+    let listener =
+        Bounded::bind(config.listen, config.tls.as_ref(), (CONNECTIONS, MAX_CONNECTION_AGE)).await?;
     // Fail at startup if the token file is missing, since every later request would be rejected.
     config.token.as_ref().map(std::fs::metadata).transpose()?;
     let token = Arc::new(config.token);

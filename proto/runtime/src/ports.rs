@@ -17,13 +17,13 @@ use std::time::{Duration, SystemTime};
 const FIRST: u16 = 10_000;
 const COUNT: u16 = 20_480;
 /// Number of ports in one block.
-const EACH: u16 = 64;
-const PLACES: u16 = COUNT / EACH;
+const PORTS_PER_BLOCK: u16 = 64;
+const PORT_BLOCKS: u16 = COUNT / PORTS_PER_BLOCK;
 /// Cooldown before a block is reused, unless no other block is available.
-const REST: Duration = Duration::from_secs(600);
+const BLOCK_COOLDOWN: Duration = Duration::from_secs(600);
 
 /// A block of ports reserved by this process. Each port is handed out once.
-struct Place {
+struct PortBlock {
     number: u16,
     next: u16,
     end: u16,
@@ -32,9 +32,9 @@ struct Place {
 }
 
 /// Blocks reserved by this process. Ports are allocated from the last one.
-static KEPT: Mutex<Vec<Place>> = Mutex::new(Vec::new());
+static KEPT: Mutex<Vec<PortBlock>> = Mutex::new(Vec::new());
 
-impl Place {
+impl PortBlock {
     /// Reserves block `number`. Returns `None` if another process holds it or, unless `rest` is zero, if it
     /// was reserved within the last `rest` or one of its ports is in use.
     fn keep(number: u16, rest: Duration) -> Option<Self> {
@@ -49,26 +49,26 @@ impl Place {
         if matches!(lock.as_ref().map(File::try_lock), Some(Err(TryLockError::WouldBlock))) {
             return None;
         }
-        let next = FIRST + number * EACH;
+        let next = FIRST + number * PORTS_PER_BLOCK;
         let is_free = |port| TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok();
-        if !rest.is_zero() && !(next..next + EACH).all(is_free) {
+        if !rest.is_zero() && !(next..next + PORTS_PER_BLOCK).all(is_free) {
             return None;
         }
         if let Some(file) = &lock {
             // This fails on another user's file, which then keeps the time of that user's reservation.
             let _ = file.set_modified(SystemTime::now());
         }
-        Some(Self { number, next, end: next + EACH, _lock: lock })
+        Some(Self { number, next, end: next + PORTS_PER_BLOCK, _lock: lock })
     }
 
     /// Reserves a block that this process does not hold yet.
     fn find(kept: &[Self]) -> io::Result<Self> {
         // Use a large stride, to make an early collision with nodes left by an exited program unlikely.
-        let first = (std::process::id() % u32::from(PLACES)) as u16;
-        let all = (0..PLACES).map(|n| (first + n * 101) % PLACES);
+        let first = (std::process::id() % u32::from(PORT_BLOCKS)) as u16;
+        let all = (0..PORT_BLOCKS).map(|n| (first + n * 101) % PORT_BLOCKS);
         let all = all.filter(|number| kept.iter().all(|place| place.number != *number));
         let any = |rest| all.clone().find_map(|number| Self::keep(number, rest));
-        any(REST).or_else(|| any(Duration::ZERO)).ok_or_else(|| io::ErrorKind::AddrInUse.into())
+        any(BLOCK_COOLDOWN).or_else(|| any(Duration::ZERO)).ok_or_else(|| io::ErrorKind::AddrInUse.into())
     }
 }
 
@@ -76,7 +76,7 @@ impl Place {
 fn next() -> io::Result<u16> {
     let mut kept = KEPT.lock().unwrap_or_else(PoisonError::into_inner);
     if kept.last().is_none_or(|place| place.next == place.end) {
-        let place = Place::find(&kept)?;
+        let place = PortBlock::find(&kept)?;
         kept.push(place);
     }
     let place = kept.last_mut().ok_or(io::ErrorKind::AddrInUse)?;
@@ -130,17 +130,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn programs_that_start_at_once_choose_in_different_places() {
+    fn concurrent_programs_get_different_port_blocks() {
         let mut all = Vec::new();
         for _ in 0..4 {
-            all.push(Place::find(&all).unwrap());
+            all.push(PortBlock::find(&all).unwrap());
         }
         assert_eq!(all.iter().map(|place| place.next).collect::<BTreeSet<u16>>().len(), 4);
     }
 
     #[test]
     fn an_address_is_given_once() {
-        let count = usize::from(EACH) + 1;
+        let count = usize::from(PORTS_PER_BLOCK) + 1;
         let all: BTreeSet<SocketAddr> = (0..count).map(|_| free().unwrap()).collect();
         assert_eq!(all.len(), count);
     }

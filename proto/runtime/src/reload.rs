@@ -28,7 +28,7 @@ pub fn on_hangup<T: Serialize + Send + 'static>(
                     continue;
                 }
             };
-            live::take_file(&new);
+            live::apply_reloaded_file(&new);
             let new = flat(&new);
             for key in changes(&taken, &new).into_iter().filter(|key| !live::is_live(key)) {
                 tracing::warn!(key, "this setting has changed, but takes effect only after a restart");
@@ -55,7 +55,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn changes_name_what_is_new_other_and_gone() {
+    fn changes_lists_added_modified_and_removed_keys() {
         let flat =
             |pairs: &[(&str, &str)]| pairs.iter().map(|(k, v)| (k.to_string(), v.to_string())).collect();
         let (old, new): (Flat, Flat) =

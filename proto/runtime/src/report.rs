@@ -17,7 +17,7 @@ use crate::live;
 use crate::ops::Telemetry;
 
 /// Maximum size of the log tail kept in memory, in bytes.
-const MOST_LOG: usize = 256 << 10;
+const MAX_LOG_BYTES: usize = 256 << 10;
 
 static SETTINGS: OnceLock<String> = OnceLock::new();
 static LOG: Mutex<(VecDeque<String>, usize)> = Mutex::new((VecDeque::new(), 0));
@@ -38,7 +38,7 @@ fn log() -> String {
 /// Builds the diagnostic report of this process, with current metrics.
 pub fn report(telemetry: &Telemetry) -> ProcessReport {
     ProcessReport {
-        settings: SETTINGS.get().cloned().unwrap_or_default() + &live::later_lines(),
+        settings: SETTINGS.get().cloned().unwrap_or_default() + &live::changed_setting_lines(),
         // A bundle without metrics is better than no bundle.
         metrics: telemetry.metrics_text().unwrap_or_else(|error| format!("# {error}\n")),
         log: log() + &wmall_traces::stacks() + &threads(),
@@ -94,7 +94,7 @@ impl Write for KeptLog {
         let mut kept = LOG.lock().unwrap_or_else(PoisonError::into_inner);
         kept.0.push_back(String::from_utf8_lossy(bytes).into_owned());
         kept.1 += bytes.len();
-        while kept.1 > MOST_LOG
+        while kept.1 > MAX_LOG_BYTES
             && let Some(oldest) = kept.0.pop_front()
         {
             kept.1 = kept.1.saturating_sub(oldest.len());
@@ -142,11 +142,11 @@ mod tests {
 
     #[test]
     fn the_end_of_the_log_is_kept_within_its_bound() {
-        let line = "x".repeat(MOST_LOG / 4) + "\n";
+        let line = "x".repeat(MAX_LOG_BYTES / 4) + "\n";
         for number in 0..9 {
             KeptLog::new().write_all(format!("{number}{line}").as_bytes()).unwrap();
         }
         let log = log();
-        assert!(log.len() <= MOST_LOG && log.contains("\n8x") && !log.contains("\n4x"));
+        assert!(log.len() <= MAX_LOG_BYTES && log.contains("\n8x") && !log.contains("\n4x"));
     }
 }

@@ -115,7 +115,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_place_writes_a_burst_and_then_one_line_a_second() {
+    fn call_site_logs_a_burst_then_one_line_per_second() {
         let begun = Instant::now();
         let at = |ms| begun + Duration::from_millis(ms);
         let mut place = CallSite::new(begun);

@@ -16,7 +16,7 @@ use wmall_kv::{Changes, Freeze, Pair, Pairs, Store, StoreError, length};
 use super::OnDisk;
 
 /// Polling interval of a writer that is waiting for buffer space.
-const LOOK: Duration = Duration::from_millis(250);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Size and time limits of the buffer. A key that is overwritten counts once.
 #[derive(Clone, Copy)]
@@ -161,7 +161,7 @@ impl<S: OnDisk> Buffered<S> {
     }
 
     /// Blocks until the buffer has free space. Returns an error if a flush has failed.
-    fn wait_for_room(&self) -> Result<(), StoreError> {
+    fn wait_for_buffer_space(&self) -> Result<(), StoreError> {
         loop {
             let signal = self.shared.signal();
             if let Some(error) = &signal.failed {
@@ -172,7 +172,7 @@ impl<S: OnDisk> Buffered<S> {
                 return Ok(());
             }
             drop(tables);
-            let waited = self.shared.changed.wait_timeout(signal, LOOK);
+            let waited = self.shared.changed.wait_timeout(signal, POLL_INTERVAL);
             drop(waited.unwrap_or_else(PoisonError::into_inner));
             if self.thread.is_none() {
                 self.shared.drain()?;
@@ -232,7 +232,7 @@ impl<S: OnDisk> Store for Buffered<S> {
     }
 
     fn apply_owned(&self, changes: Changes) -> Result<(), StoreError> {
-        self.wait_for_room()?;
+        self.wait_for_buffer_space()?;
         let mut tables = self.shared.write();
         tables.add(changes);
         let enough = tables.bytes >= self.shared.bounds.enough;

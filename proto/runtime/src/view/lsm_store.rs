@@ -19,7 +19,7 @@ use crate::boot::boot_id;
 /// Size of the cache for blocks, indexes and filters, in bytes.
 const CACHE_BYTES: u64 = 24 << 20;
 /// Memtable size in bytes that triggers a flush. This bounds the replay after a crash.
-const ENOUGH: u64 = 8 << 20;
+const FLUSH_BYTES: u64 = 8 << 20;
 /// A write flushes the memtable if the last flush is this old, so that a lightly used view stays near the end
 /// of its log.
 const WRITTEN_EVERY: Duration = Duration::from_secs(60);
@@ -98,7 +98,7 @@ impl Tree {
         let mut written = self.written.lock().unwrap_or_else(PoisonError::into_inner);
         let bytes = changes.values().flatten().map(|value| value.len() as u64).sum();
         self.merger.expect(bytes);
-        if bytes >= ENOUGH {
+        if bytes >= FLUSH_BYTES {
             self.ingest(changes)?;
             return self.write_out(&mut written);
         }
@@ -110,7 +110,7 @@ impl Tree {
                 None => self.tree.remove(key.as_slice(), seqno),
             };
         }
-        if unwritten >= ENOUGH || written.elapsed() >= WRITTEN_EVERY {
+        if unwritten >= FLUSH_BYTES || written.elapsed() >= WRITTEN_EVERY {
             self.write_out(&mut written)?;
         }
         Ok(())
@@ -352,7 +352,7 @@ mod tests {
 
     /// Keys that are repeatedly overwritten and then deleted leave nothing behind, in tables or in memory.
     #[test]
-    fn former_values_go() {
+    fn compaction_drops_overwritten_and_deleted_values() {
         let folder = tempfile::tempdir().unwrap();
         let store = LsmStore::create_anew(&folder.path().join("view")).unwrap();
         for round in 0..40u8 {
@@ -375,7 +375,7 @@ mod tests {
         let (path, model) = (folder.path().join("view"), wmall_kv::MemoryStore::default());
         let mut store = LsmStore::create_anew(&path).unwrap();
         for round in 0..12usize {
-            let (length, step) = if round % 3 == 1 { (9, 2) } else { (ENOUGH as usize / 50, 1) };
+            let (length, step) = if round % 3 == 1 { (9, 2) } else { (FLUSH_BYTES as usize / 50, 1) };
             let value = |n: usize| (n % 5 != round % 5).then(|| vec![round as u8; length]);
             let keys = changes(80).into_keys().enumerate().skip(round).step_by(step);
             let batch: Changes = keys.map(|(n, key)| (key, value(n))).collect();

@@ -17,7 +17,7 @@ const TREES: [&str; 2] = ["view", "view-2"];
 const CURRENT: &[u8] = b"current";
 
 /// Keys deleted per batch when a tree is removed.
-const REMOVED_AT_ONCE: usize = 1000;
+const REMOVAL_BATCH_KEYS: usize = 1000;
 
 /// How long to wait for the lock of a recently closed database, and the delay between attempts.
 const RELEASE: Duration = Duration::from_secs(2);
@@ -88,7 +88,7 @@ impl SledStore {
         loop {
             let (mut batch, mut removed, mut last) = (sled::Batch::default(), 0, None);
             let rest = tree.range::<sled::IVec, _>((start, Bound::Unbounded));
-            for key in rest.keys().take(REMOVED_AT_ONCE) {
+            for key in rest.keys().take(REMOVAL_BATCH_KEYS) {
                 let key = key?;
                 batch.remove(key.clone());
                 (removed, last) = (removed + 1, Some(key));
@@ -212,7 +212,7 @@ mod tests {
         let store = SledStore::create_anew(&folder.path().join("view")).unwrap();
         let changes =
             |keys: usize| (0..keys).map(|n| (format!("k{n:05}").into(), Some(vec![1; 9]))).collect();
-        store.apply(&changes(2 * REMOVED_AT_ONCE + 500)).unwrap();
+        store.apply(&changes(2 * REMOVAL_BATCH_KEYS + 500)).unwrap();
         let beside = store.beside().unwrap();
         beside.apply(&changes(3)).unwrap();
         drop(beside);
