@@ -218,6 +218,8 @@ mod tests {
         let ops = load("[ops]\nlisten = '127.0.0.1:7601'\ntoken = 'token'").unwrap().raw.ops.unwrap();
         assert_eq!(ops.token, Some(directory.path().join("token")));
         assert!(load("advertise = 'v.example:7600'").is_ok());
-        assert!(load("advertise = '[::]:7600'").unwrap_err().to_string().contains("no validator reaches"));
+        assert!(
+            load("advertise = '[::]:7600'").unwrap_err().to_string().contains("no validator can connect to")
+        );
     }
 }

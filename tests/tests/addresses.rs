@@ -252,10 +252,7 @@ fn names_lead_to_nodes_wherever_they_are_by_now() {
     cluster.wait_up();
     cluster.works(4);
     let log = std::fs::read_to_string(cluster.folder.path().join("data-1.log")).unwrap();
-    assert!(
-        log.contains("is not what the metadata nodes have agreed on"),
-        "its file has the old port: {log}"
-    );
+    assert!(log.contains("does not match the cluster's member list"), "its file has the old port: {log}");
     // Each name also resolves to a dead address, which is tried first.
     let dead = |name: &&'static str| format!("{} {name}.wmall.test\n", cluster.bridge.v6(200));
     cluster.write_hosts(&all.iter().map(dead).collect::<String>());
@@ -309,7 +306,7 @@ fn a_network_that_was_renumbered_while_it_was_off_comes_up_by_its_files() {
         MEMBERS.iter().zip(&after).all(|(member, now)| address_of(&cluster, member) == *now)
     });
     let log = std::fs::read_to_string(cluster.folder().join("logs/metadata-1.log")).unwrap();
-    assert!(log.contains("another address than the members have agreed on"));
+    assert!(log.contains("differs from the Raft membership"));
     files.iter().for_each(|(cid, content)| cluster.assert_content(cid, content));
     cluster.put(&cluster.write("in", &bytes(5, 300_000)), &["--ack", "all"]);
     // One correct member address in the client configuration is enough, whichever member leads.

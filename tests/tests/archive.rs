@@ -133,8 +133,8 @@ fn every_block_is_in_the_store_once_and_proves_itself() {
     // The writer is too little behind to need a snapshot. It fetches blocks from the archive and skips the
     // invalid files.
     wait_for(&cluster, &writer, |v| v["height"].as_u64() >= Some(at));
-    assert!(said(&cluster, &writer, "blocks came from the archive") > 0);
-    assert_eq!(said(&cluster, &writer, "a segment of the archive is passed over"), 2, "each name once");
+    assert!(said(&cluster, &writer, "replayed blocks from the archive") > 0);
+    assert_eq!(said(&cluster, &writer, "skipping an invalid segment in the archive"), 2, "each name once");
 
     // The writer of a segment is killed while it cannot upload the file. Another validator takes over.
     let down = ["data-1", "data-2", "data-3", "data-4"];
@@ -222,12 +222,12 @@ fn every_block_is_in_the_store_once_and_proves_itself() {
     wait_for(&cluster, "validator-3", |v| v["height"].as_u64() >= Some(at));
     // A validator that had not yet seen the file in the store may have uploaded it again.
     let is_back = files(&cluster, short.as_str(), Kind::History).contains(&history);
-    assert!(is_back || said(&cluster, "validator-3", "another validator had it") > 0);
-    assert!(said(&cluster, "validator-3", "the state came from the archive") > 0);
-    assert!(said(&cluster, "validator-3", "wrong bytes; asking another node") > 0);
+    assert!(is_back || said(&cluster, "validator-3", "fetched it from a peer") > 0);
+    assert!(said(&cluster, "validator-3", "restored the state from a snapshot in the archive") > 0);
+    assert!(said(&cluster, "validator-3", "fails its hash check; trying another node") > 0);
     drop(liar);
     cluster.devnet("start", &liar_name, &[]);
-    assert!(said(&cluster, "validator-3", "a snapshot of the archive is passed over") > 0);
+    assert!(said(&cluster, "validator-3", "skipping an unusable snapshot in the archive") > 0);
     // The rejoin starts a new epoch in the middle of a segment, which must still be identical on all
     // validators.
     wait_for(&cluster, "validator-3", |v| v["state"] == "active" && v["epoch"].as_u64() >= Some(1));
@@ -344,7 +344,7 @@ fn a_chain_waits_for_its_archive_and_goes_on_by_itself() {
     cluster.devnet("kill", wiped, &[]);
     cluster.devnet("start", wiped, &["--wipe"]);
     wait_for(&cluster, wiped, |v| v["height"] == stands_at);
-    assert_eq!(said(&cluster, wiped, "the state came from another validator"), 1);
+    assert_eq!(said(&cluster, wiped, "restored the state from a peer's snapshot"), 1);
     // Outlast both the timeout of calls to the store and the backoff after a failure.
     wait_until("the store has been away for long", LONG, || since.elapsed() > OUTAGE);
     for node in ["metadata-1", "metadata-2", "metadata-3"] {
@@ -401,7 +401,9 @@ fn assert_a_bucket_must_keep_its_files(cluster: &Cluster) {
         let changes = [("genesis", &genesis), ("key", &keys[0]), ("data_dir", &data), ("archive", &store)];
         changes.into_iter().for_each(|(name, value)| drop(raw.insert(name.into(), value.as_str().into())));
     });
-    wait_until("it says what is wrong", LONG, || validator.log().contains("keeps nothing for a year"));
+    wait_until("it says what is wrong", LONG, || {
+        validator.log().contains("has a retention period of less than one year")
+    });
     cluster.run(&["bucket", "set", &long, "--retain", "10years"]);
-    wait_until("it archives", LONG, || validator.log().contains("archiving goes on"));
+    wait_until("it archives", LONG, || validator.log().contains("archiving has resumed"));
 }

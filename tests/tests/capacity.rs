@@ -67,7 +67,7 @@ fn the_alarm_is_raised_writes_stop_in_turn_and_deletes_lead_back() {
     let first = |level: &str| seen.iter().find(|(_, l)| l == level).map_or(9.0, |(r, _)| *r);
     assert!(first("warning") >= 0.70 && first("danger") >= 0.85 && levels[0] == "safe", "{seen:?}");
     let summary = cluster.json(&["status"])["summary"].as_str().unwrap().to_string();
-    assert!(summary.contains("only validators may write"), "{summary}");
+    assert!(summary.contains("only validators can write"), "{summary}");
     // Validators may write a little longer.
     let mut more = 0;
     loop {

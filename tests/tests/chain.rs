@@ -310,7 +310,7 @@ fn the_council_replaces_a_machine_under_load() {
     // A user's token gives no access to process diagnostics, and the support bundle reports what is missing.
     let bundle = cluster.path("bundle.tar");
     let told = wmall_tests::wmall(&["--config", &remote, "support", "bundle", &bundle]);
-    assert!(String::from_utf8_lossy(&told.stderr).contains("an operator's token is needed"), "{told:?}");
+    assert!(String::from_utf8_lossy(&told.stderr).contains("requires an operator token"), "{told:?}");
     std::fs::write(home.join("tokens"), "").unwrap();
     wmall_tests::wmall_fails(&record).expect(77, "denied");
 

@@ -21,7 +21,7 @@ fn wrong_names_and_numbers() {
         assert_eq!(cluster.fails(&["get", malformed]).exit, 2, "{malformed}");
     }
     let chunk_cid = cluster.fails(&["get", "bafkr4ifpcne3t5pzugtkaqcn5i3nzskjtpfslsnnyejlpte2spfoihzsmi"]);
-    assert!(chunk_cid.stderr.contains("names a chunk, not a file"), "{}", chunk_cid.stderr);
+    assert!(chunk_cid.stderr.contains("identifies a chunk, not a file"), "{}", chunk_cid.stderr);
     for size in ["1K", "65535", "17M", "99G"] {
         cluster.fails(&["put", &file, "--chunk-size", size]).expect(1, "out_of_bounds");
     }

@@ -26,7 +26,7 @@ fn a_node_that_is_gone_for_good_is_replaced_and_then_another_one() {
     }
     wait_until("the events tell of it", LONG, || {
         let events = cluster.run(&["events"]);
-        ["disk_down", "slots_move", "their disks do not answer", "moves_arrived"]
+        ["disk_down", "slots_move", "their disks are not responding", "moves_arrived"]
             .iter()
             .all(|e| events.contains(e))
     });

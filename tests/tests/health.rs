@@ -155,7 +155,7 @@ fn settings_are_changed_and_taken_back(cluster: &Cluster) {
     hang_up("data-2");
     let log = cluster.folder().join("logs/data-2.log");
     wait_until("it says what is wrong", LONG, || {
-        fs::read_to_string(&log).unwrap().contains("the configuration is refused")
+        fs::read_to_string(&log).unwrap().contains("the reloaded configuration is invalid")
     });
     assert!(finding(cluster, "SETTINGS_CHANGED").is_some());
     change(cluster, "data-2", |config| drop(config.remove("nonsense")));

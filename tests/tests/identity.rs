@@ -66,7 +66,7 @@ fn a_token_lets_one_node_in_once() {
     cluster.wait_status("the new node is heard of", Duration::from_secs(20), up("data-4"));
     // Rejected: reuse by another node, a name that is taken, and a name that the token was not issued for.
     let again = join_data_node(&cluster, &good, "data-5").unwrap_err();
-    assert!(again.contains("error[bad_token]") && again.contains("used, by data-4"), "{again}");
+    assert!(again.contains("error[bad_token]") && again.contains("already used by data-4"), "{again}");
     let taken = join_data_node(&cluster, &token(&cluster, &["--role", "data"]), "data-1").unwrap_err();
     assert!(taken.contains("error[already_exists]"), "{taken}");
     let bound = token(&cluster, &["--role", "data", "--name", "data-7"]);
@@ -162,7 +162,7 @@ fn users_do_what_their_scopes_say_until_they_are_revoked() {
     assert_eq!(find("node revoke client alice")["by"]["name"], "admin");
     assert_eq!(find("bucket create hers")["by"]["name"], "alice");
     assert_eq!(find("bucket rm points")["refused"], "not_empty");
-    assert_eq!(find("refused: commit, since this would take the scope")["by"]["name"], "alice");
+    assert_eq!(find("refused: commit, since this request requires the scope")["by"]["name"], "alice");
     let tail = cluster.json(&["audit", "--first", "3", "--limit", "2"]);
     assert_eq!(tail.as_array().unwrap().len(), 2);
     assert_eq!(tail[0]["number"], 3);

@@ -415,7 +415,7 @@ impl Subject {
         self.start(&member);
         // Most rolled-back members exit before they join.
         wait_until("the member is up, or ends", LONG, || {
-            !self.runs(&member) || self.said(&member)[said..].contains("metadata node up")
+            !self.runs(&member) || self.said(&member)[said..].contains("metadata node started")
         });
         if self.runs(&member) && self.takes_part(&member) {
             self.signal(&member, Signal::TERM);

@@ -168,7 +168,7 @@ fn who_claims_to_be_full_and_heavy_stops_nobody_and_draws_nothing() {
         (&node(&before, "data-3")["zone"], &"elsewhere".into())
     );
     let findings = cluster.json_any(&["health"]).to_string();
-    assert!(findings.contains("LAYOUT_WAITING") && findings.contains("asks for 1000000"), "{findings}");
+    assert!(findings.contains("LAYOUT_WAITING") && findings.contains("requests 1000000"), "{findings}");
     // Accepting the request only stages it, so the operator sees the effect first.
     let staged = cluster.json(&["layout", "accept", "data-3"]);
     let of_liar = staged["disks"].as_array().unwrap().iter().find(|d| d["node"] == "data-3").unwrap();

@@ -222,7 +222,7 @@ fn a_majority_that_is_lost_for_good_is_recovered_from_the_member_that_is_left() 
     let told = on_folder(&config, &["meta", "recover", "--from-survivor", "--dry-run"]);
     assert_eq!((told["members"].as_array().unwrap().len(), &told["last"]), (3, &saved["index"]), "{told}");
     let refused = wmall_fails(&recover);
-    assert!(refused.expect(5, "unsafe").stderr.contains("Lost for good"), "{}", refused.stderr);
+    assert!(refused.expect(5, "unsafe").stderr.contains("would be lost permanently"), "{}", refused.stderr);
     let recovered = on_folder(&config, &["meta", "recover", "--from-survivor", "--yes"]);
     let kept = PathBuf::from(recovered["kept"].as_str().unwrap());
     assert!(kept.join("born.json").exists(), "the folder of before is kept: {recovered}");

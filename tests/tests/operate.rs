@@ -133,7 +133,10 @@ fn a_disk_is_added_the_old_one_replaced_by_it_and_forgotten() {
     // Declining the confirmation prompt changes nothing either.
     let (exit, told) =
         cluster.at_a_terminal(&["disk", "replace", "data-1/disk-1", "--with", "data-1/disk-2"], "n");
-    assert!(exit == 1 && told.contains("Go on? [y/N]") && told.contains("error[declined]"), "{exit} {told}");
+    assert!(
+        exit == 1 && told.contains("Continue? [y/N]") && told.contains("error[declined]"),
+        "{exit} {told}"
+    );
     assert_eq!(cluster.json(&["job", "ls"]).as_array().unwrap().len(), 0);
     cluster.wait_status("everything is quiet", LONG, is_at_rest);
     let before = disk(&cluster.json(&["status"]), "data-1", "disk-1")["slots"].as_u64().unwrap();
@@ -284,7 +287,7 @@ fn a_forecast_is_made_from_what_was_stored() {
     let findings = cluster.json_any(&["health"]);
     assert!(findings.as_array().unwrap().iter().any(|f| f["code"] == "CAPACITY_SOON"), "{findings}");
     let summary = cluster.json(&["status"])["summary"].as_str().unwrap().to_string();
-    assert!(summary.contains("reaches 0.70 in 0 days"), "{summary}");
+    assert!(summary.contains("will reach 0.70 in 0 days"), "{summary}");
     assert!(cluster.run(&["capacity", "forecast"]).to_lowercase().contains("expected (50%)"));
 }
 

@@ -144,7 +144,7 @@ fn a_member_whose_folder_was_made_anew_takes_no_part() {
     let init = ["--config", &config, "metadata-node", "init"];
     let refused = wmall_fails(&init);
     refused.expect(5, "unsafe");
-    for part in [knows.as_str(), "runs and knows a cluster", "wmall meta member rm"] {
+    for part in [knows.as_str(), "is already running in a cluster", "wmall meta member rm"] {
         assert!(refused.stderr.contains(part), "{part:?} is not in {}", refused.stderr);
     }
     assert_eq!(all_of(&data), BTreeMap::new());
@@ -156,7 +156,11 @@ fn a_member_whose_folder_was_made_anew_takes_no_part() {
     let forgetful = Node::run(&cluster, &config, "forgetful.log");
     cluster.devnet("start", absent, &[]);
     let ended = forgetful.ends();
-    assert!(ended.expect(5, "unsafe").stderr.contains("the folder was made anew"), "{}", ended.stderr);
+    assert!(
+        ended.expect(5, "unsafe").stderr.contains("this data directory was recreated"),
+        "{}",
+        ended.stderr
+    );
     assert_eq!(cluster.metric(absent, "wmall_raft_leader"), 0, "one of three leads");
     let alone = cluster.fails(&["--timeout", "3s", "get", "b/kept", "-O", "-"]);
     assert!(!alone.stderr.contains("error[not_found]"), "what was acknowledged is denied: {}", alone.stderr);
@@ -188,7 +192,8 @@ fn a_member_that_was_put_back_to_an_older_copy_stops_and_the_others_go_on() {
     put_back(&older, &data);
     let ended = Node::run(&cluster, &config_of(&cluster, member), "older.log").ends();
     ended.expect(5, "unsafe");
-    for part in ["this folder ends at entry", "has heard it acknowledge entry", "wmall meta member rm"] {
+    for part in ["the local Raft log ends at entry", "this member acknowledged entry", "wmall meta member rm"]
+    {
         assert!(ended.stderr.contains(part), "{part:?} is not in {}", ended.stderr);
     }
     files.extend(cluster.put_files(3..4, 300_000, &[]));
@@ -278,7 +283,7 @@ fn a_member_that_lost_its_snapshots_and_its_view_fetches_one_and_may_lead_again(
     cluster.devnet("start", member, &[]);
     let log = log_of(&cluster, member);
     for part in
-        ["no snapshot here reaches as far as the log was cut off", "a snapshot of the leader's has come"]
+        ["no local snapshot covers the purged part of the Raft log", "received a snapshot from the leader"]
     {
         assert!(log.contains(part), "{part:?} is not in {log}");
     }
@@ -424,7 +429,7 @@ fn wait_until_refused(cluster: &Cluster, node: &Node, at: &str, elsewhere: &str)
     wait_until("health names both", LONG, || {
         cloned(cluster).is_some_and(|what| what.contains(at) && what.contains(elsewhere))
     });
-    let told = format!("data-1 runs already, at {at}");
+    let told = format!("data-1 is already running at {at}");
     wait_until("it is told so", LONG, || node.said().contains(&told));
 }
 

@@ -43,8 +43,10 @@ fn rot_is_found_and_healed(data: usize, scheme: &str) {
     }
     assert!(rotten >= 4, "{rotten}");
     let log = |node| std::fs::read_to_string(cluster.folder().join(format!("logs/{node}.log"))).unwrap();
-    let at_start: usize =
-        nodes.iter().map(|node| log(node).matches("a damaged place in the disk's journal").count()).sum();
+    let at_start: usize = nodes
+        .iter()
+        .map(|node| log(node).matches("found a damaged region in the disk's journal").count())
+        .sum();
     assert!(at_start < rotten, "the starts have left nothing to the scrub");
     // A challenge may find a corrupt piece before the scrub does, which also gets it repaired.
     let found = || {

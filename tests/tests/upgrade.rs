@@ -193,7 +193,7 @@ fn releases_run_side_by_side_until_the_upgrade_is_finalized() {
             wait_for_level(cluster, node, 1);
             if node == "data-2" {
                 let refused = cluster.fails(&["upgrade", "finalize"]);
-                assert!(refused.expect(5, "unsafe").stderr.contains("data-2 is of release"), "{refused:?}");
+                assert!(refused.expect(5, "unsafe").stderr.contains("data-2 runs release"), "{refused:?}");
             }
             older.stop();
             cluster.devnet("start", node, &[]);
@@ -241,7 +241,7 @@ fn releases_run_side_by_side_until_the_upgrade_is_finalized() {
         cluster.devnet("stop", node, &[]);
         let why = OlderNode::spawn(&cluster, node).ended();
         assert!(
-            why.contains(&format!("{node} is of release")) && why.contains(&format!("at level {NEWEST}")),
+            why.contains(&format!("{node} runs release")) && why.contains(&format!("at level {NEWEST}")),
             "{why}"
         );
         cluster.devnet("start", node, &[]);

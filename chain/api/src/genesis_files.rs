@@ -375,7 +375,7 @@ mod tests {
             assert!(text.contains(written), "{text}");
             assert_eq!(read(&text.replace(written, former)), Ok(file.clone()));
         }
-        assert!(read(&text.replace("256KiB", "4GiB")).unwrap_err().contains("4GiB is too much"));
+        assert!(read(&text.replace("256KiB", "4GiB")).unwrap_err().contains("4GiB is too large"));
         assert!(read(&text.replace("\"1h\"", "3600")).is_err(), "seconds would pass for milliseconds");
     }
 

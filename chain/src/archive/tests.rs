@@ -107,7 +107,7 @@ async fn a_diverged_validator_serves_no_state_archives_nothing_and_says_so() {
         client.transaction(anybody).await.unwrap_err(),
         client.validators().await.unwrap_err(),
     ] {
-        assert!(refused.to_string().contains("not that of the others"), "{refused}");
+        assert!(refused.to_string().contains("has diverged from the other validators"), "{refused}");
     }
     assert_eq!(client.submit(vec![chain.record(1)]).await.unwrap()[0].code, Some(RefusalCode::Unavailable));
     chain.put(0, 1..2).await;

@@ -118,7 +118,7 @@ async fn a_slow_reader_is_cut_off_with_the_height_to_resume_at() {
     let call = r#"{"jsonrpc": "2.0", "id": 1, "method": "chain_subscribeBlocks", "params": [3]}"#;
     let (_, mut messages) = methods.raw_json_request(call, 2).await.unwrap();
     wait_until("it is cut off", || messages.len() == 2 && readers() == 0).await;
-    for wanted in [r#""height":3,"#, r#""height":4,"#, "too slow a reader; go on from block 5"] {
+    for wanted in [r#""height":3,"#, r#""height":4,"#, "reads too slowly; resume from block 5"] {
         let message = messages.recv().await.unwrap();
         assert!(message.get().contains(wanted), "{message}");
     }

@@ -51,7 +51,7 @@ fn a_validator_may_stop_if_a_quorum_votes_without_it() {
         let all: Vec<_> = (1..=4).map(|n| answer(n, if n == 4 { fourth } else { "active" }, 4)).collect();
         harm_of_stop(&all, names)
     };
-    let too_few = Some("2 of 4 validators would vote, and it takes 3".into());
+    let too_few = Some("only 2 of 4 validators would be voting, and a quorum needs 3".into());
     assert_eq!(harm("active", &["validator-1"]), None);
     assert_eq!(harm("active", &["validator-1", "validator-2"]), too_few);
     for state in ["rejoining", "updating"] {
@@ -118,15 +118,15 @@ fn each_condition_of_a_validator_has_a_finding() {
         (found(|s| s.disk = Some(DiskView { free_bytes: 1, low: true, full: true })), "VALIDATOR_DISK_FULL"),
         (found(|s| s.disk = Some(DiskView { free_bytes: 1, low: true, full: false })), "VALIDATOR_DISK_LOW"),
         (found(|s| s.chain_time_ahead_ms = 3_000_400), "CHAIN_TIME_AHEAD: chain time is up to 50m ahead"),
-        (found(|s| s.rejoin = Some(RejoinView { wait_ms: 119_500 })), "turn to rejoin comes in 2m"),
+        (found(|s| s.rejoin = Some(RejoinView { wait_ms: 119_500 })), "can ask to rejoin in 2m"),
         (found(|s| s.followers_open = true), "FOLLOWERS_OPEN"),
-        (found(|s| s.stalled_ms = 31_000), "CHAIN_STOPPED: transactions have waited"),
+        (found(|s| s.stalled_ms = 31_000), "CHAIN_STOPPED: transactions have been pending"),
     ] {
         assert!(found.contains(expected), "{found:?} lacks {expected:?}");
     }
     assert_eq!(found(|s| (s.stalled_ms, s.height) = (31_000, 3)), "", "a lagging validator halts nothing");
     let lost = four(|n, status| status.rejoin = (n > 2).then_some(RejoinView { wait_ms: 0 }));
-    assert!(halt_of(&lost).unwrap().ends_with("votes lost: validator-3, validator-4"));
+    assert!(halt_of(&lost).unwrap().ends_with("vote log lost: validator-3, validator-4"));
     assert_eq!(halt_of(&four(|_, _| {})), None);
     let rejected = four(|_, status| (status.seat, status.connected) = (None, 0));
     assert!(halt_of(&rejected).unwrap().contains("followers.allow"));

@@ -40,7 +40,7 @@ fn overview_shows_the_status_and_loads_nothing_external() {
         "<strong>10</strong> stable",
         "<strong>3</strong> warning",
         "CHUNKS_DEGRADED",
-        "20 slots on their way, 30 waiting.",
+        "20 slots moving, 30 waiting.",
     ] {
         assert!(text.contains(wanted), "{wanted}: {text}");
     }
@@ -73,7 +73,7 @@ fn forecast_line_is_clipped_at_the_top_of_the_chart() {
     };
     let with = |growth| page(&ClusterStatus { forecast: Some(forecast(growth)), ..status() }, &[], 0);
     let slow = with(1);
-    assert!(slow.contains("in 90 days 0.69") && slow.contains(" 720.0,"), "{slow}");
+    assert!(slow.contains("forecast 0.69 in 90 days") && slow.contains(" 720.0,"), "{slow}");
     assert!(slow.contains("reached within 10 d"), "{slow}");
     // The ratio rises by 0.50 to the top of the chart in about 45 days, half of the forecast period.
     let fast = with(11);
@@ -107,7 +107,7 @@ fn validators_are_shown_with_their_seats_and_the_silent_ones_too() {
         })
     };
     let text = show(Some(&validators[..]));
-    for wanted in ["block 120, archived up to 100", "/blocks/110", "3 of 4", "does not answer"] {
+    for wanted in ["block 120, archived up to 100", "/blocks/110", "3 of 4", "not responding"] {
         assert!(text.contains(wanted), "{wanted}: {text}");
     }
     assert!(show(Some(&[])).contains("have not answered yet"));

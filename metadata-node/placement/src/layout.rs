@@ -163,12 +163,12 @@ mod tests {
         let mut c = cluster(&[1, 2, 3, 4], &[&[1, 2, 3]]);
         let why =
             |c: &Snapshot| preview_layout(c, &Drafted::default()).disks[&DiskId(4)].why_nothing.unwrap();
-        assert!(why(&c).contains("less than a group"));
+        assert!(why(&c).contains("less than a placement group"));
         c.disks.get_mut(&DiskId(4)).unwrap().free_bytes = 0;
         assert!(why(&c).contains("full"));
         c.disks.get_mut(&DiskId(4)).unwrap().draining = true;
-        assert!(why(&c).contains("emptied"));
+        assert!(why(&c).contains("drained"));
         c.disks.get_mut(&DiskId(4)).unwrap().state = DiskState::Down;
-        assert!(why(&c).contains("answer"));
+        assert!(why(&c).contains("not responding"));
     }
 }

@@ -153,8 +153,8 @@ mod tests {
         let why = verdict(&[Some(9999), Some(40), Some(255)]).unwrap();
         assert_eq!(
             why,
-            "the metadata volume of meta-2 has 40 MiB free and is to keep 256 MiB; \
-             the metadata volume of meta-3 has 255 MiB free and is to keep 256 MiB"
+            "the metadata volume of meta-2 has 40 MiB free, below the required 256 MiB; \
+             the metadata volume of meta-3 has 255 MiB free, below the required 256 MiB"
         );
         assert!(verdict(&[Some(9999), Some(40), None]).is_some(), "one is down: the low one is needed");
         assert_eq!(verdict(&[Some(9999), None, None]), None, "silence alone is no lack of room");

@@ -123,44 +123,52 @@ type Break = fn(&mut ClusterStatus);
 
 /// For each check: its code, a change that makes it fail, and the expected finding text.
 const BROKEN: &[(&str, Break, &str)] = &[
-    ("CHUNKS_LOST", |s| s.chunks.lost = 1, "1 chunks have too few pieces left"),
-    ("CHUNKS_UNAVAILABLE", |s| s.chunks.unavailable = 2, "2 chunks can't be read until disks come back"),
-    ("CHUNKS_IN_DANGER", |s| s.chunks.danger = 3, "the next loss may lose 3 chunks"),
-    ("CHUNKS_DEGRADED", |s| s.chunks.warning = 4, "4 chunks miss a piece"),
+    ("CHUNKS_LOST", |s| s.chunks.lost = 1, "1 chunks are lost: too few of their pieces remain"),
+    (
+        "CHUNKS_UNAVAILABLE",
+        |s| s.chunks.unavailable = 2,
+        "2 chunks cannot be read until their disks come back",
+    ),
+    ("CHUNKS_IN_DANGER", |s| s.chunks.danger = 3, "3 chunks may be lost if one more disk fails"),
+    ("CHUNKS_DEGRADED", |s| s.chunks.warning = 4, "4 chunks have reduced redundancy"),
     (
         "WRITES_REFUSED",
         |s| {
             let refusing = |pool: &str| RefusingPool { pool: pool.parse().unwrap(), refusing: 3, groups: 64 };
             s.writes.refusing = vec![refusing("a"), refusing("b")];
         },
-        "too few disks take writes for 3 of 64 groups of pool a, 3 of 64 groups of pool b: new chunks there fail",
+        "writes fail in 3 of 64 placement groups of pool a, 3 of 64 placement groups of pool b: too few disks are writable",
     ),
     (
         "WRITES_FENCED",
         |s| s.writes.fenced_before_ms = NOW + 3_600_000,
-        "the fence is 60 min ahead of the cluster's clock: every put is refused",
+        "the upload fence is 60 min ahead of the cluster clock, so every upload is rejected",
     ),
     (
         "WRITES_FENCED",
         |s| s.nodes[1].disks[0].fenced_before_ms = NOW + 365 * 86_400_000,
-        "fenced ahead of the cluster's clock, so that they refuse every put: data-2/disk-1 by 365 d",
+        "disks that reject every upload because their upload fence is ahead of the cluster clock: data-2/disk-1 by 365 d",
     ),
     (
         "WRITES_WAIT",
         |s| s.writes.waiting_ms = Some(WRITES_WAIT_MS + 1000),
-        "commits are told to wait since a restore, for 11 s now",
+        "commits have been blocked for 11 s after a metadata restore",
     ),
-    ("NODES_IN_MAINTENANCE", |s| s.nodes[0].maintenance_until_ms = Some(NOW + 1), "in maintenance: data-1"),
-    ("NODES_DOWN", |s| s.nodes[1].state = NodeState::Suspect, "1 of 2 data nodes do not answer: data-2"),
+    (
+        "NODES_IN_MAINTENANCE",
+        |s| s.nodes[0].maintenance_until_ms = Some(NOW + 1),
+        "nodes in maintenance: data-1",
+    ),
+    ("NODES_DOWN", |s| s.nodes[1].state = NodeState::Suspect, "1 of 2 data nodes are not responding: data-2"),
     (
         "NODE_UNREACHABLE",
         |s| s.nodes[1].failed_calls = UNREACHABLE_CALLS,
-        "heard of, and can't be called: data-2 at 127.0.0.1:7002 (3 calls failed)",
+        "nodes that send heartbeats but are unreachable from the leader: data-2 at 127.0.0.1:7002 (3 calls failed)",
     ),
     (
         "NODE_FLAPPING",
         |s| s.nodes[1].returns = FLAPPING_RETURNS,
-        "silent and back again within the last hour: data-2 5 times",
+        "nodes that repeatedly became unresponsive in the last hour: data-2 (5 times)",
     ),
     (
         "SCRUB_OVERDUE",
@@ -170,40 +178,44 @@ const BROKEN: &[(&str, Break, &str)] = &[
     (
         "BACKUP_UNVERIFIED",
         |s| backup(s).damaged = Some("a.snap: its hash is another".into()),
-        "backups can't be read back: metadata-2: a.snap: its hash is another",
+        "damaged metadata backups: metadata-2: a.snap: its hash is another",
     ),
     (
         "VERSION_SKEW",
         |s| s.nodes[0].release.as_mut().unwrap().version = "0.0.9".into(),
-        concat!("releases run side by side: 1 process of 0.0.9, 3 processes of ", env!("CARGO_PKG_VERSION")),
+        concat!("mixed releases are running: 1 process on 0.0.9, 3 processes on ", env!("CARGO_PKG_VERSION")),
     ),
-    ("VERSION_SKEW", |s| s.feature_level = 1, "every process knows feature level 3, and the cluster is at 1"),
+    (
+        "VERSION_SKEW",
+        |s| s.feature_level = 1,
+        "the upgrade is not finalized: every process supports feature level 3, but the cluster is at level 1",
+    ),
     (
         "CERTIFICATE_ENDS",
         |s| s.members[0].facts.as_mut().unwrap().certificate_ms = 249,
-        "certificates end and were not renewed: metadata-1 in 0 s",
+        "certificates were not renewed: metadata-1 expires in 0 s",
     ),
     (
         "BUFFERS_SMALL",
         |s| s.nodes[0].address = "storage-1:7500".parse().unwrap(),
-        "small UDP buffers: data-1",
+        "UDP buffers are too small on: data-1",
     ),
     (
         "SETTINGS_CHANGED",
         |s| s.nodes[1].facts.as_mut().unwrap().changed_settings = 2,
-        "settings are not those of the file: 2 of data-2",
+        "settings that differ from the configuration file: 2 on data-2",
     ),
     ("DISKS_FAILED", |s| s.nodes[0].disks[0].failed = true, "failed disks: data-1/disk-1"),
     (
         "DISKS_READ_ONLY",
         |s| s.nodes[0].disks[0].writable = false,
-        "they take no writes, for want of room: data-1/disk-1",
+        "disks that are full and reject writes: data-1/disk-1",
     ),
     ("DISK_SLOW", |s| s.nodes[0].disks[0].delay_ms = 20_000, "slow disks: data-1/disk-1 (20000 ms)"),
     (
         "DISKS_QUARANTINED",
         |s| s.nodes[0].disks[0].quarantined = true,
-        "in quarantine, for failing challenges: data-1/disk-1",
+        "disks quarantined for failing storage challenges: data-1/disk-1",
     ),
     (
         "NODE_CLONED",
@@ -213,63 +225,75 @@ const BROKEN: &[(&str, Break, &str)] = &[
             let clone = CloneStatus { name, address: at(1), refused: Some(at(2)), seen_ms: 0 };
             s.clones = vec![clone.clone(), CloneStatus { refused: None, ..clone }];
         },
-        "a second process of data-1 at 127.0.0.1:2, while it ran at 127.0.0.1:1; a second process of data-1, whose place was taken at 127.0.0.1:1",
+        "a second process named data-1 at 127.0.0.1:2 was rejected while the node ran at 127.0.0.1:1; a second process named data-1 was replaced by the one at 127.0.0.1:1",
     ),
     ("JOBS_PAUSED", |s| s.jobs_paused = 1, "1 jobs are paused"),
     ("REPAIR_HALTED", |s| s.repair.halted = Some("x".into()), "x"),
-    ("REPAIR_STUCK", |s| s.repair.stuck = 1, "1 slots should move and have no place"),
-    ("DELETION_HELD", |s| s.deletion_held = true, "nothing is deleted since the metadata were restored"),
-    ("CAPACITY_WARNING", |s| at(s, CapacityLevel::Warning, 700_000), "the completeness ratio is 0.70"),
-    ("CAPACITY_DANGER", |s| at(s, CapacityLevel::Danger, 850_000), "the completeness ratio is 0.85"),
-    ("CAPACITY_FULL", |s| at(s, CapacityLevel::WritesStopped, 900_000), "the completeness ratio is 0.90"),
+    ("REPAIR_STUCK", |s| s.repair.stuck = 1, "1 slots need to move, but no disk can take them"),
+    ("DELETION_HELD", |s| s.deletion_held = true, "deletion is suspended because the metadata was restored"),
+    (
+        "CAPACITY_WARNING",
+        |s| at(s, CapacityLevel::Warning, 700_000),
+        "cluster fullness (completeness ratio) is 0.70",
+    ),
+    (
+        "CAPACITY_DANGER",
+        |s| at(s, CapacityLevel::Danger, 850_000),
+        "cluster fullness (completeness ratio) is 0.85",
+    ),
+    (
+        "CAPACITY_FULL",
+        |s| at(s, CapacityLevel::WritesStopped, 900_000),
+        "cluster fullness (completeness ratio) is 0.90",
+    ),
     (
         "CAPACITY_FULL",
         |s| {
             at(s, CapacityLevel::LedgerStopped, 950_000);
             s.capacity.overall_ppm = CapacityReport::NO_ROOM_PPM;
         },
-        "the schemes of the pools do not fit on the nodes there are",
+        "the available nodes cannot hold the pools' redundancy schemes",
     ),
     (
         "CAPACITY_SOON",
         |s| s.forecast = Some(forecast(SOON_DAYS - 1)),
-        "the completeness ratio may reach 0.70 in 29 days",
+        "cluster fullness (completeness ratio) may reach 0.70 in 29 days",
     ),
     (
         "CAPACITY_AFTER_LOSS",
         |s| s.capacity.without_largest_node = Some(Loss { name: "data-2".into(), ratio_ppm: 900_000 }),
-        "without data-2 the completeness ratio would be 0.90",
+        "losing data-2 would stop writes: cluster fullness (completeness ratio) would be 0.90",
     ),
     (
         "MEMBERS_SILENT",
         |s| s.members[1].silent_ms = 7_400_000,
-        "metadata nodes that the leader does not hear: metadata-2, for 2 h",
+        "metadata nodes not responding to the leader: metadata-2 for 2 h",
     ),
     (
         "MEMBERS_BEHIND",
         |s| s.members[1].behind = Some(MEMBER_BEHIND + 1),
-        "metadata nodes that lag: metadata-2 by 2001 entries",
+        "metadata nodes lagging behind the leader: metadata-2 by 2001 entries",
     ),
     (
         "BACKUP_FAILED",
         |s| backup(s).failed = Some("No space left on device (os error 28)".into()),
-        "backups fail: metadata-2: No space left on device (os error 28)",
+        "metadata backups are failing: metadata-2: No space left on device (os error 28)",
     ),
-    ("BACKUP_STALE", |s| backup(s).age_ms = 200_000, "no new backup: metadata-2 for 3 min"),
+    ("BACKUP_STALE", |s| backup(s).age_ms = 200_000, "no recent metadata backup: metadata-2 for 3 min"),
     (
         "METADATA_FULL",
         |s| s.metadata_full = Some("metadata-1 and metadata-2 have too little room".into()),
-        "metadata-1 and metadata-2 have too little room; until then nothing is taken that makes them grow",
+        "metadata-1 and metadata-2 have too little room; writes that grow the metadata are rejected until space is freed",
     ),
     (
         "METADATA_VOLUME_LOW",
         |s| s.volumes = vec![low(VolumeUse::Metadata)],
-        "volumes are low: metadata-2 has 40 MiB free and is to keep 256 MiB",
+        "low disk space: metadata-2 has 40 MiB free (minimum 256 MiB)",
     ),
     (
         "BACKUP_VOLUME_LOW",
         |s| s.volumes = vec![low(VolumeUse::Backup)],
-        "volumes are low: metadata-2 has 40 MiB free and is to keep 256 MiB",
+        "low disk space: metadata-2 has 40 MiB free (minimum 256 MiB)",
     ),
     (
         "LAYOUT_WAITING",
@@ -277,19 +301,19 @@ const BROKEN: &[(&str, Break, &str)] = &[
             s.nodes[0].waiting_zone = Some("z9".parse().unwrap());
             s.nodes[0].disks[0].waiting_weight = Some(1_000_000);
         },
-        "an operator is to decide: data-1 asks for zone z9; data-1/disk-1 has weight 100 and asks for 1000000",
+        "layout changes await approval: data-1 requests zone z9; data-1/disk-1 has weight 100 and requests 1000000",
     ),
     ("CLOCK_SKEW", |s| s.clocks.push(clock(34_560_000_000)), "clocks are off: data-1 by +400 d"),
     ("CLOCK_SKEW", |s| s.clocks.push(clock(-10_001)), "clocks are off: data-1 by -10 s"),
     (
         "CLOCK_SKEW",
         |s| s.clock_behind_ms = 3_600_001,
-        "clocks are off: the cluster's own by -60 min, which it makes up for at a second a second",
+        "clocks are off: the cluster clock by -60 min (it catches up by one second per second)",
     ),
     (
         "CLOCK_SKEW",
         |s| s.clock_ahead_ms = 3_600_001,
-        "clocks are off: the cluster's own by +60 min, for which it stands still",
+        "clocks are off: the cluster clock by +60 min (it is paused until the nodes' clocks catch up)",
     ),
 ];
 
@@ -322,9 +346,9 @@ fn disk_is_slow_relative_to_the_median() {
         health(status).into_iter().map(|finding| finding.what).collect::<Vec<_>>()
     };
     assert_eq!(told(&mut status, [150, 30, 20]), [""; 0], "five times as long");
-    assert_eq!(told(&mut status, [151, 30, 20]), ["slow disks: data-1/disk-1 (151 ms, others 30 ms)"]);
+    assert_eq!(told(&mut status, [151, 30, 20]), ["slow disks: data-1/disk-1 (151 ms, median 30 ms)"]);
     assert_eq!(told(&mut status, [100, 1, 1]), [""; 0], "disks of two kinds");
-    assert_eq!(told(&mut status, [101, 1, 1]), ["slow disks: data-1/disk-1 (101 ms, others 1 ms)"]);
+    assert_eq!(told(&mut status, [101, 1, 1]), ["slow disks: data-1/disk-1 (101 ms, median 1 ms)"]);
     assert_eq!(told(&mut status, [1999, 0, 1]), [""; 0], "of one nothing is known, and two don't tell");
 }
 

@@ -101,6 +101,6 @@ mod tests {
         assert_eq!(lines, [&format!("task {}", task.id()), "  backfill", "  read_piece with data-2"]);
         task.abort();
         task.await.unwrap_err();
-        assert_eq!(stacks(), "--- tasks: 0 of 0 steps under way\n");
+        assert_eq!(stacks(), "--- tasks: 0 of 0 steps in progress\n");
     }
 }

@@ -215,7 +215,7 @@ mod tests {
         assert_eq!(said(&[DENIED]).error(), error(ErrorCode::Denied, "not valid yet", "the clocks"));
         assert_eq!(
             MemberErrors::default().error(),
-            error(ErrorCode::Unreachable, "no metadata node answers", "")
+            error(ErrorCode::Unreachable, "no metadata node is responding", "")
         );
     }
 
@@ -229,16 +229,15 @@ mod tests {
     #[test]
     fn deadline_error_describes_the_cluster() {
         let majority = "check that a majority of the metadata nodes is up";
-        let expected =
-            "no metadata node leads; metadata-1: no answer within 1.5 s; metadata-2: does not lead";
+        let expected = "the metadata nodes have no leader; metadata-1: no answer within 1.5 s; metadata-2: does not lead";
         assert_eq!(said(&[SILENT, ASTRAY]).deadline_error(), error(ErrorCode::NoQuorum, expected, majority));
         let addresses = "check the addresses in the configuration, and that the metadata nodes are up";
-        let expected = "no metadata node answers; metadata-1, metadata-2: no answer within 1.5 s";
+        let expected = "no metadata node is responding; metadata-1, metadata-2: no answer within 1.5 s";
         assert_eq!(
             said(&[SILENT, SILENT]).deadline_error(),
             error(ErrorCode::Unreachable, expected, addresses)
         );
-        let expected = "no metadata node answers";
+        let expected = "no metadata node is responding";
         assert_eq!(
             MemberErrors::default().deadline_error(),
             error(ErrorCode::Unreachable, expected, addresses)

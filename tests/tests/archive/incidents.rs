@@ -198,7 +198,11 @@ fn segments_lost_by_a_metadata_restore_come_back_even_if_pruned() {
     let without_chain = net.cluster.folder().join("store-only.toml").display().to_string();
     std::fs::write(&without_chain, config.to_string()).unwrap();
     let unchecked = wmall_fails(&["--config", &without_chain, "meta", "allow-deletion"]);
-    assert!(unchecked.expect(5, "unsafe").stderr.contains("holds a chain's archive"), "{}", unchecked.stderr);
+    assert!(
+        unchecked.expect(5, "unsafe").stderr.contains("contains a chain's archive"),
+        "{}",
+        unchecked.stderr
+    );
     net.each("start", &data);
     net.allow_deletion();
     assert_eq!(files(&net.cluster, &net.long, Kind::Segment)[..segments.len()], segments);
@@ -235,7 +239,7 @@ fn rolled_back_validators_adopt_the_archive_and_resume_from_its_last_block() {
     net.grow_past(40);
     net.roll_back(&VALIDATORS);
     net.wait_all(|v| v["final_height"].as_u64() >= Some(net.top()) && v["rejoin"].is_object());
-    assert!(net.wait_finding("CHAIN_STOPPED")["what"].as_str().unwrap().contains("votes lost"));
+    assert!(net.wait_finding("CHAIN_STOPPED")["what"].as_str().unwrap().contains("vote log lost"));
     net.cluster.fails(&["chain", "status"]).expect(4, "chain_halted");
     net.assert_final_blocks_are_readable();
     net.resume();

@@ -135,11 +135,11 @@ fn a_validator_comes_back_by_the_store_alone_however_often_it_ends() {
     wait_for(&cluster, "validator-1", |v| v["height"].is_u64());
     cluster.devnet("start", LONE, &["--wipe"]);
     wait_until("the lie is reported", LONG, || {
-        said(&cluster, LONE, "the history of the snapshot is not that of the chain") > 0
+        said(&cluster, LONE, "the snapshot's block history does not match the checkpoint") > 0
     });
     // The liar forges only its first response, so the second attempt succeeds.
     cluster.devnet("stop", LONE, &[]);
     cluster.devnet("start", LONE, &["--wipe"]);
     wait_for(&cluster, LONE, |v| v["final_height"].as_u64() >= Some(end));
-    assert!(said(&cluster, LONE, "another validator had it") > 0);
+    assert!(said(&cluster, LONE, "fetched it from a peer") > 0);
 }

@@ -29,7 +29,7 @@ fn run_out_of_room(cluster: &Cluster, config: &Path, filler: &Path) {
         let file = cluster.write("large", &wmall_tests::bytes(seed, 17 << 20));
         cluster.run(&["chain", "ingest", "--key", &key.display().to_string(), &file]);
     }
-    assert!(victim.code() == 1 && victim.log().contains("a write to the log of b"), "{}", victim.log());
+    assert!(victim.code() == 1 && victim.log().contains("cannot write to the `b"), "{}", victim.log());
     assert!(free_bytes(filler).unwrap() > 64 << 20, "the room for votes is taken");
 }
 

@@ -128,7 +128,9 @@ fn a_trace_follows_a_put_down_to_the_disks_and_no_secret_is_told() {
     wmall_tests::chain::ChainUsers::of(&cluster).act();
     let is_archiving = |span: &Span| span.process == "validator-1" && span.name == "archive";
     wait_until("archiving is traced", LONG, || second.spans().iter().any(is_archiving));
-    assert!(cluster.fails(&["node", "set", "validator-1", "listen=x"]).stderr.contains("start it again"));
+    assert!(
+        cluster.fails(&["node", "set", "validator-1", "listen=x"]).stderr.contains("restart the process")
+    );
     cluster.fails(&["node", "set", "validator-9", "log=info"]).expect(1, "not_found");
     // The request ID in an error appears in the log of the node that rejected it, and the JSON log matches
     // its schema.

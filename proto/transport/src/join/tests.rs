@@ -84,5 +84,5 @@ fn a_joiner_that_gives_up_names_all() {
     }
     let error = join_timeout_error(&said);
     assert_eq!(error.code, ErrorCode::Unreachable);
-    assert_eq!(error.reason, "no metadata node took the token; metadata-1: gone; metadata-2: late");
+    assert_eq!(error.reason, "no metadata node accepted the token; metadata-1: gone; metadata-2: late");
 }

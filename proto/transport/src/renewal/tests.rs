@@ -81,7 +81,7 @@ async fn a_certificate_of_an_issuer_that_is_ahead_waits() {
     let before = setting.shown_at(now);
     let ahead = now + 40 * DAY;
     let error = setting.renew_at(ahead).await.unwrap_err();
-    assert!(error.reason.starts_with("the new certificate begins "), "{error}");
+    assert!(error.reason.starts_with("the new certificate is not valid for another "), "{error}");
     // The current certificate stays in use until the new one becomes valid.
     assert_eq!(setting.shown_at(now), before);
     assert_eq!(setting.shown_at(ahead), ms(ahead));
@@ -111,7 +111,7 @@ async fn a_certificate_that_has_ended_is_not_kept() {
     let now = SystemTime::now();
     let before = setting.shown_at(now);
     let error = setting.renew_at(now - 31 * DAY).await.unwrap_err();
-    assert_eq!(error.reason, "the new certificate has ended by the clock here");
+    assert_eq!(error.reason, "the new certificate has already expired according to the local clock");
     assert_eq!(setting.shown_at(now), before);
     assert_eq!(setting.shown_at(now - 21 * DAY), before);
 }

@@ -289,7 +289,7 @@ mod tests {
             Releases { feature_level: 1, known_by_all: None, processes }
         };
         let text = Releases { known_by_all: Some(2), ..known(&[Some(2)]) }.describe();
-        assert!(text.contains("every process knows level 2") && text.contains("viewer"), "{text}");
-        assert!(known(&[None]).describe().contains("has not said its release"));
+        assert!(text.contains("every process supports level 2") && text.contains("viewer"), "{text}");
+        assert!(known(&[None]).describe().contains("has not reported its release"));
     }
 }
