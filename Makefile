@@ -46,6 +46,7 @@ demo: tools ## Start a local cluster, upload files, kill a node, then download a
 
 test: tools check ## Run lints, unit tests, a short simulation and the main cluster tests (no root needed)
 	$(CARGO) build $(PROFILE) $(ALL)
+	$(CARGO) test $(PROFILE) --workspace --doc --quiet
 	$(RUN) test
 
 test-all: test-tools test ## Run `make test`, then the tests that need external programs or root
@@ -148,7 +149,7 @@ tools: # Install the build tools
 
 test-tools: tools # Install the additional tools for `test-all` and `soak`
 	@$(NEED); need promtool prometheus; need amtool prometheus-alertmanager; \
-	need systemd-analyze systemd; need chromium chromium; need node nodejs; need npm npm; need curl curl; \
+	need systemd-analyze systemd; need chromium chromium; need node nodejs; need npm npm; need curl curl; need openssl openssl; \
 	if [ "$$(id -u)" = 0 ]; then need mount mount; need mkfs.ext4 e2fsprogs; need ip iproute2; need faketime faketime; fi
 	@mkdir -p $(TOOLS)/browser && cd $(TOOLS)/browser \
 	  && { cmp -s $(CURDIR)/tests/browser/package-lock.json package-lock.json && test -d node_modules \

@@ -183,8 +183,12 @@ fn rules_fire_and_clear_and_are_explained() {
     let anchors: Vec<String> =
         headings.map(|line| line.trim_start_matches(['#', ' ']).to_lowercase().replace(' ', "-")).collect();
     for link in rules.lines().filter_map(|line| line.trim().strip_prefix("runbook: ")) {
-        let anchor = link.strip_prefix("docs/runbook.md#");
-        assert!(anchors.iter().any(|known| anchor == Some(known)), "{link} leads to no section");
+        let anchor = link.trim_matches(['\'', '"']).strip_prefix("docs/runbook.md#").unwrap();
+        // A template links to the section of the finding's code.
+        assert!(
+            anchor.starts_with("{{") || anchors.iter().any(|known| known == anchor),
+            "{link} leads to no section"
+        );
     }
 }
 
@@ -324,7 +328,7 @@ fn prometheus_sees_the_cluster_once_and_alerts_when_a_node_dies() {
     others.iter().for_each(|other| cluster.devnet("kill", other, &[]));
     let is_alone = || prometheus.firing().contains("WmallNoLeader");
     wait_until("the loss of a majority is known", LONG, is_alone);
-    assert!(http_get(&cluster.ops(&leader), "/readyz").unwrap().contains("no majority"));
+    assert!(http_get(&cluster.ops(&leader), "/readyz").unwrap().contains("cannot reach a majority"));
     wait_until("people hear of the cause alone", LONG, || {
         let told = prometheus.told();
         prometheus.firing().contains("WmallProcessDown")
