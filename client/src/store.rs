@@ -157,7 +157,10 @@ impl Client {
         if identity.peer().is_due(wmall_base::clock::now_ms()) {
             let trying = renew(&renewal, &endpoint);
             if tokio::time::timeout(RENEWAL, trying).await.is_err() {
-                tracing::warn!("the certificate is due for renewal, and the renewal timed out");
+                tracing::warn!(
+                    name: "the_certificate_is_due_for_renewal_and_was_not_renewed_in_time",
+                    "the certificate is due for renewal, and the renewal timed out"
+                );
             }
         }
         let renewal = tokio::spawn(renewal.run(endpoint.clone(), |_| {}));
@@ -414,7 +417,11 @@ async fn renew(renewal: &Renewal, endpoint: &Endpoint) {
     match renewal.renew().await {
         Ok(identity) => {
             if let Err(error) = endpoint.renew(&identity) {
-                tracing::warn!(%error, "cannot switch to the renewed certificate");
+                tracing::warn!(
+                    name: "the_new_certificate_can_t_be_shown",
+                    %error,
+                    "cannot switch to the renewed certificate"
+                );
             }
         }
         Err(error) => tracing::warn!(%error, "the certificate is due for renewal and could not be renewed"),

@@ -28,7 +28,11 @@ pub(crate) async fn report_bad(metadata: Arc<Members>, mut bad: mpsc::Receiver<B
             let looked = tokio::task::spawn_blocking(move || store.discard_if_bad(&key)).await;
             if let Ok(Ok(true)) = looked {
                 let chunk = key.chunk;
-                tracing::error!(disk = %disk.name, %chunk, "discarding a corrupt piece that is not committed yet");
+                tracing::error!(
+                    name: "a_piece_that_is_not_committed_yet_is_rotten_it_goes",
+                    disk = %disk.name, %chunk,
+                    "discarding a corrupt piece that is not committed yet"
+                );
                 continue;
             }
         }
@@ -36,7 +40,11 @@ pub(crate) async fn report_bad(metadata: Arc<Members>, mut bad: mpsc::Receiver<B
         let doubted = doubted.into_iter().collect();
         let report = MetadataRequest::ReportBad { disk: id, chunks, doubted };
         if let Err(error) = metadata.call(&report.into()).await {
-            tracing::warn!(%error, chunk = %key.chunk, "failed to report a bad piece; it will be reported when it is next read");
+            tracing::warn!(
+                name: "a_bad_piece_could_not_be_reported_its_next_reader_will",
+                %error, chunk = %key.chunk,
+                "failed to report a bad piece; it will be reported when it is next read"
+            );
         }
     }
 }

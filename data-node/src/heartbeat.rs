@@ -108,6 +108,7 @@ fn bounded_fence(before_ms: u64, upload_grace_ms: u64, now_ms: u64) -> u64 {
     let latest = now_ms.saturating_add(UPLOAD_SKEW_MS).saturating_sub(upload_grace_ms);
     if before_ms > latest {
         tracing::error!(
+            name: "a_fence_is_later_than_this_node_s_clock_it_is_taken_in_part",
             before_ms,
             latest,
             "the upload fence is too far ahead for this node's clock and was capped; check clock \
@@ -187,11 +188,19 @@ impl HeartbeatLoop {
                         // The node's previous process may still be running. Keep retrying, but log only once.
                         ErrorCode::Busy if !registered && waits => {}
                         ErrorCode::Busy if !registered => {
-                            tracing::info!(%error, "waiting to register; a previous process of this node may still be running");
+                            tracing::info!(
+                                name: "waiting_to_be_registered",
+                                %error,
+                                "waiting to register; a previous process of this node may still be running"
+                            );
                             waits = true;
                         }
                         _ => {
-                            tracing::warn!(%error, "failed to register with or send a heartbeat to the metadata nodes")
+                            tracing::warn!(
+                                name: "the_metadata_nodes_do_not_take_the_heartbeat",
+                                %error,
+                                "failed to register with or send a heartbeat to the metadata nodes"
+                            )
                         }
                     }
                     match error.code {
@@ -361,7 +370,11 @@ impl HeartbeatLoop {
         self.keeping = Some(tokio::task::spawn_blocking(move || {
             for (name, folder) in disks.into_iter().filter(|(_, folder)| Superblock::exists(folder)) {
                 if let Err(error) = topology_file::save(&folder, cluster, &map) {
-                    tracing::warn!(%error, disk = %name, "failed to save the cluster map to disk");
+                    tracing::warn!(
+                        name: "the_copy_of_the_map_could_not_be_written",
+                        %error, disk = %name,
+                        "failed to save the cluster map to disk"
+                    );
                 }
             }
         }));

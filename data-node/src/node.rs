@@ -95,7 +95,7 @@ async fn run_node(config: Config, shutdown: Shutdown) -> Result<(), RunError> {
     );
     let renewal = Renewal { folder: config.raw.identity_dir.clone(), by: RenewBy::Members(metadata.clone()) };
     let renewal = tokio::spawn(renewal.run(endpoint.clone(), |_| {}));
-    let compared_map = map.clone();
+
     let metrics = Metrics::of_process(ROLE)?;
     let filler = Backfiller {
         endpoint: endpoint.clone(),
@@ -113,7 +113,7 @@ async fn run_node(config: Config, shutdown: Shutdown) -> Result<(), RunError> {
     let telemetry = Telemetry::new(ops, metrics);
     let service = Arc::new(Service {
         disks: disks.clone(),
-        puts: PutHandler::new(endpoint.clone(), metadata.clone(), map, disks.clone()),
+        puts: PutHandler::new(endpoint.clone(), metadata.clone(), map.clone(), disks.clone()),
         rooms: ReadRooms::new(),
         calls,
         telemetry: telemetry.clone(),
@@ -131,7 +131,7 @@ async fn run_node(config: Config, shutdown: Shutdown) -> Result<(), RunError> {
     let ranges = Ranges {
         metadata: metadata.clone(),
         disks: disks.clone(),
-        map: compared_map,
+        map,
         every: Duration::from_millis(config.raw.compare_ms.max(1)),
     };
     let ranges = tokio::spawn(ranges.run(shutdown.clone()));
@@ -149,7 +149,10 @@ async fn run_node(config: Config, shutdown: Shutdown) -> Result<(), RunError> {
         () = endpoint.serve(service) => {}
         () = shutdown.requested() => {}
         () = all_disks_failed(&disks) => {
-            tracing::error!("all disks of this node have failed; aborting");
+            tracing::error!(
+                name: "no_disk_of_this_node_is_left_stopping",
+                "all disks of this node have failed; aborting"
+            );
             std::process::abort();
         }
     }
@@ -171,7 +174,13 @@ async fn run_node(config: Config, shutdown: Shutdown) -> Result<(), RunError> {
 /// Fails if no disk opens, or if the process runs out of resources.
 fn open_disks(config: &Config, cluster: ClusterId) -> Result<Vec<Arc<DiskStore>>, RunError> {
     let mut places = KnownFolders::load(&config.raw.identity_dir)
-        .inspect_err(|error| tracing::error!(%error, "cannot read the list of known disks"))
+        .inspect_err(|error| {
+            tracing::error!(
+                name: "which_disks_were_in_use_can_t_be_read",
+                %error,
+                "cannot read the list of known disks"
+            )
+        })
         .ok();
     let (mut disks, mut failed) = (Vec::new(), None);
     for disk in &config.raw.disks {
@@ -179,7 +188,11 @@ fn open_disks(config: &Config, cluster: ClusterId) -> Result<Vec<Arc<DiskStore>>
             Ok(store) => {
                 let noted = places.as_mut().map(|places| places.record(disk, store.superblock.incarnation));
                 if let Some(Err(error)) = noted {
-                    tracing::warn!(%error, disk = %disk.name, "failed to update the list of known disks");
+                    tracing::warn!(
+                        name: "which_disk_is_in_this_folder_could_not_be_noted",
+                        %error, disk = %disk.name,
+                        "failed to update the list of known disks"
+                    );
                 }
                 disks.push(Arc::new(store));
             }
@@ -199,6 +212,7 @@ fn open_disks(config: &Config, cluster: ClusterId) -> Result<Vec<Arc<DiskStore>>
                     return Err(error);
                 }
                 tracing::error!(
+                    name: "a_disk_is_left_out",
                     error = &error as &dyn std::error::Error,
                     "skipping a disk that failed to open"
                 );

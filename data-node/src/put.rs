@@ -307,7 +307,11 @@ async fn write(
     let differs =
         header.shard.is_some() && there.slot == header.slot && there.digest(&header.key()) != header.digest();
     if differs && certain && there.state == PieceState::Staged {
-        tracing::warn!(disk = %disk.name, chunk = %header.chunk, "replacing a staged shard that does not match its chunk");
+        tracing::warn!(
+            name: "a_wrong_shard_that_was_staged_is_replaced",
+            disk = %disk.name, chunk = %header.chunk,
+            "replacing a staged shard that does not match its chunk"
+        );
         disk.record_replaced(header.key());
     } else if differs && let Look::Good(_) = disk.look_in_turn(header.key()).await? {
         let reason =

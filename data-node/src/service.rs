@@ -254,7 +254,11 @@ impl Service {
         let looked = tokio::task::spawn_blocking(checking).await;
         let found = looked.map_err(RpcError::internal)??;
         if found == PieceCheck::Bad {
-            tracing::error!(disk = %disk.name, chunk = %key.chunk, "a requested check found a corrupt piece");
+            tracing::error!(
+                name: "a_piece_is_rotten",
+                disk = %disk.name, chunk = %key.chunk,
+                "a requested check found a corrupt piece"
+            );
             self.report(disk, key, None);
         } else if located.shard.is_some() && digest.is_some_and(|d| d != located.digest(&key)) {
             // The shard matches its own header but not the caller's digest, so it may not be the committed
@@ -338,7 +342,11 @@ impl Service {
             if IoFault::of(&error) == IoFault::Process {
                 return starved(&error);
             }
-            tracing::error!(%error, disk = %disk.name, chunk = %key.chunk, "cannot read a piece");
+            tracing::error!(
+                name: "a_piece_cannot_be_read",
+                %error, disk = %disk.name, chunk = %key.chunk,
+                "cannot read a piece"
+            );
             self.report(disk.clone(), key, None);
             failed(error.to_string())
         })

@@ -50,7 +50,7 @@ fn load(folder: &Path, cluster: ClusterId) -> Option<Topology> {
     let good = head.starts_with(MAGIC) && head[8] == VERSION && head[16..] == cluster.0;
     let whole = wmall_proto::ChunkId::of(body).0 == *check;
     if !good || !whole {
-        tracing::warn!(folder = %folder.display(), "ignoring a saved cluster map that is damaged, has another format version or belongs to \
+        tracing::warn!(name: "the_copy_of_the_map_is_of_no_use", folder = %folder.display(), "ignoring a saved cluster map that is damaged, has another format version or belongs to \
              another cluster");
         return None;
     }

@@ -169,8 +169,16 @@ pub(crate) async fn run(
         let written = written.map_err(|e| e.to_string()).and_then(|w| w.map_err(|e| shown(&e)));
         (tried, failed) = (Instant::now(), written.is_err());
         match &written {
-            Ok(path) => tracing::info!(path = %path.display(), "backup written"),
-            Err(error) => tracing::error!(%error, "cannot write a backup"),
+            Ok(path) => tracing::info!(
+                name: "a_backup_was_written",
+                path = %path.display(),
+                "backup written"
+            ),
+            Err(error) => tracing::error!(
+                name: "no_backup_could_be_written",
+                %error,
+                "cannot write a backup"
+            ),
         }
         watch.wrote(written.map(|_| now_ms));
     }

@@ -80,6 +80,7 @@ pub(crate) async fn begin(
                 said = Instant::now();
                 let silent: Vec<&str> = silent.iter().map(NodeName::as_str).collect();
                 tracing::info!(
+                    name: "the_cluster_begins_once_all_its_first_members_have_answered",
                     members = silent.join(", "),
                     "waiting for all initial members to respond before bootstrapping the cluster"
                 );
@@ -100,7 +101,11 @@ async fn initialize(config: &Config, born: Born, lives: &BTreeMap<NodeName, Inca
     match raft.initialize(members).await {
         // `NotAllowed` means that another initial member bootstrapped the cluster first.
         Ok(()) | Err(RaftError::APIError(InitializeError::NotAllowed(_))) => {}
-        Err(error) => tracing::error!(%error, "cannot bootstrap the cluster"),
+        Err(error) => tracing::error!(
+            name: "the_cluster_could_not_be_begun",
+            %error,
+            "cannot bootstrap the cluster"
+        ),
     }
 }
 

@@ -29,6 +29,7 @@ pub(crate) async fn fetch_snapshot(
     snapshots: &SnapshotFolder,
 ) {
     tracing::error!(
+        name: "no_snapshot_here_reaches_as_far_as_the_log_was_cut_off_one_of_the_leader_s_is_fetched",
         purged,
         "no local snapshot covers the purged part of the Raft log; fetching a snapshot from the leader"
     );
@@ -36,14 +37,21 @@ pub(crate) async fn fetch_snapshot(
     loop {
         let fetched = fetch_once(&members, snapshots).await;
         if fetched.is_ok() && snapshots.published().borrow().is_some_and(|reached| reached >= purged) {
-            tracing::info!("received a snapshot from the leader");
+            tracing::info!(
+                name: "a_snapshot_of_the_leader_s_has_come",
+                "received a snapshot from the leader"
+            );
             return;
         }
         let error = fetched.err().map_or_else(
             || "the snapshot does not cover the purged part of the log".into(),
             |e| e.to_string(),
         );
-        tracing::warn!(error, "cannot fetch a snapshot; retrying");
+        tracing::warn!(
+            name: "no_snapshot_could_be_had_trying_again",
+            error,
+            "cannot fetch a snapshot; retrying"
+        );
         tokio::time::sleep(PAUSE).await;
     }
 }

@@ -62,7 +62,11 @@ impl JoinHandler for Enrollment {
             return Err(bad_token("the token is unknown or has expired".into()));
         };
         self.proposer.propose(None, Command::UseToken { id, name: name.clone(), key }).await?;
-        tracing::info!(token = %id, role = %token.role, %name, "join token redeemed");
+        tracing::info!(
+            name: "a_token_was_used",
+            token = %id, role = %token.role, %name,
+            "join token redeemed"
+        );
         self.issue(token.role, name, &csr, map_version)
     }
 }

@@ -79,7 +79,11 @@ async fn run_node(config: Config, shutdown: Shutdown) -> Result<(), RunError> {
     if let Some(dashboard) = &parts.dashboard {
         dashboard.serve(shutdown.clone()).await.map_err(RunError::Dashboard)?;
     }
-    tracing::info!(name = %config.raw.name, listen = %config.raw.listen, open_files, "metadata node started");
+    tracing::info!(
+        name: "metadata_node_up",
+        name = %config.raw.name, listen = %config.raw.listen, open_files,
+        "metadata node started"
+    );
     let raft = parts.raft.clone();
     tokio::spawn(async move {
         let led = |metrics: &RaftMetrics<u64, Member>| metrics.current_leader.is_some();
@@ -116,7 +120,11 @@ fn start_tasks(
     let mut tasks = vec![tokio::spawn(feed_watchdog(parts.raft.clone()))];
     tasks.push(tokio::spawn(renewal.run(endpoint.clone(), move |identity| {
         if let Some(Err(error)) = shown.as_ref().map(|port| port.renew(identity)) {
-            tracing::error!(%error, "cannot install the renewed certificate on the join port");
+            tracing::error!(
+                name: "the_join_port_can_t_show_the_new_certificate",
+                %error,
+                "cannot install the renewed certificate on the join port"
+            );
         }
     })));
     if let Some(port) = join_port {

@@ -44,7 +44,11 @@ pub(crate) async fn announce(config: Config, members: Members, endpoint: Endpoin
             && let Some(known) = agreed.iter().find(|member| member.name == own.name)
         {
             if *known != own {
-                tracing::info!(from = %known.address, to = %own.address, "this member's address has changed; updating the membership");
+                tracing::info!(
+                    name: "this_member_has_moved",
+                    from = %known.address, to = %own.address,
+                    "this member's address has changed; updating the membership"
+                );
             }
             let command = MemberCommand::SetAddress(own.clone());
             let told = match leads {
@@ -54,7 +58,11 @@ pub(crate) async fn announce(config: Config, members: Members, endpoint: Endpoin
             match told {
                 Ok(_) => break,
                 Err(error) => {
-                    tracing::warn!(%error, "cannot announce this member's address; retrying");
+                    tracing::warn!(
+                        name: "the_members_do_not_know_yet_where_this_one_is_trying_again",
+                        %error,
+                        "cannot announce this member's address; retrying"
+                    );
                 }
             }
         }
@@ -77,6 +85,7 @@ fn compare(config: &Config, agreed: &[MetadataAddress]) {
     for configured in config.raw.members.iter().filter(|m| m.name != config.raw.name) {
         match agreed.iter().find(|member| member.name == configured.name) {
             Some(known) if known.address != configured.address => tracing::warn!(
+                name: "members_in_the_configuration_has_another_address_than_the_members_have_agreed_on",
                 member = %known.name,
                 configured = %configured.address,
                 agreed = %known.address,
@@ -84,12 +93,17 @@ fn compare(config: &Config, agreed: &[MetadataAddress]) {
             ),
             Some(_) => {}
             None => tracing::warn!(
+                name: "members_in_the_configuration_names_a_node_that_is_no_member_any_more",
                 name = %configured.name,
                 "`members` in the configuration lists a node that is no longer a member"
             ),
         }
     }
     for known in agreed.iter().filter(|known| config.raw.members.iter().all(|m| m.name != known.name)) {
-        tracing::warn!(member = %known, "`members` in the configuration is missing a current member");
+        tracing::warn!(
+            name: "members_in_the_configuration_lacks_a_member",
+            member = %known,
+            "`members` in the configuration is missing a current member"
+        );
     }
 }

@@ -365,6 +365,7 @@ async fn avoid_leading_while_skewed(raft: Raft, clock: Arc<ClusterClock>, peers:
         let now = clock.is_too_skewed_to_lead();
         if now != aside {
             tracing::warn!(
+                name: "whether_this_member_s_clock_is_too_far_off_to_lead_has_changed",
                 aside = now,
                 "leader eligibility changed; this member does not lead while its clock is badly skewed \
                  (aside=true)"

@@ -61,7 +61,11 @@ pub async fn rebuild(
         }
     })?;
     for OtherMap { node, version } in &agreed.others {
-        tracing::warn!(%node, version, by = agreed.map.version, "a data node's cluster map differs from the one used for the rebuild");
+        tracing::warn!(
+            name: "a_data_node_has_another_map_than_the_rebuild_s",
+            %node, version, by = agreed.map.version,
+            "a data node's cluster map differs from the one used for the rebuild"
+        );
     }
     let Agreed { map, by: map_of, others: other_maps } = agreed;
     let mut found = Found::default();
@@ -74,7 +78,11 @@ pub async fn rebuild(
                 report.nodes.push(node.name.clone());
             }
             Err(error) => {
-                tracing::warn!(%error, node = %node.name, "cannot list a data node's pieces");
+                tracing::warn!(
+                    name: "a_data_node_does_not_tell_what_it_holds",
+                    %error, node = %node.name,
+                    "cannot list a data node's pieces"
+                );
                 report.silent.push(node.name.clone());
                 last = Some(error);
             }

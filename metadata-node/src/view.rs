@@ -41,6 +41,7 @@ pub fn open(folder: &Path, log: &LogStore, snapshots: &SnapshotFolder) -> Result
             return Ok(state);
         }
         tracing::warn!(
+            name: "the_view_is_older_than_the_log_reaches_rebuilding_it_from_the_newest_snapshot",
             "the state database is older than the start of the Raft log; rebuilding it from the newest \
              snapshot"
         );
@@ -56,7 +57,13 @@ pub(crate) fn anew(path: &Path) -> Result<Box<dyn Store>, StoreError> {
 fn open_trusted(path: &Path) -> Option<State> {
     let store = LsmStore::open_trusted(path)?;
     State::open(Box::new(Buffered::new(store)))
-        .inspect_err(|e| tracing::warn!(%e, "the state database is damaged; rebuilding it"))
+        .inspect_err(|e| {
+            tracing::warn!(
+                name: "the_view_is_damaged",
+                %e,
+                "the state database is damaged; rebuilding it"
+            )
+        })
         .ok()
 }
 

@@ -59,7 +59,11 @@ impl NameSet {
         if !error.is_permanent() {
             return Err(error);
         }
-        tracing::warn!(%name, %error, "skipping an invalid segment in the archive");
+        tracing::warn!(
+            name: "a_segment_of_the_archive_is_passed_over",
+            %name, %error,
+            "skipping an invalid segment in the archive"
+        );
         self.add(*name);
         Ok(())
     }
@@ -82,7 +86,7 @@ impl ReportedNames {
     pub(crate) fn report(&self, name: ObjectName) {
         let mut names = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if names.len() < MAX_NAMES && !names.contains(&name) {
-            tracing::warn!(%name, "ignoring an invalid file in the archive");
+            tracing::warn!(name: "junk_in_the_archive", %name, "ignoring an invalid file in the archive");
             names.insert(name);
         }
     }

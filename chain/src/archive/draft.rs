@@ -60,6 +60,7 @@ impl Draft {
                 start = known;
             } else {
                 tracing::warn!(
+                    name: "the_place_of_the_last_sealed_segment_is_not_known_it_is_searched_from_block_1",
                     "the recorded end of the last sealed segment does not match the block log; recomputing \
                      segment boundaries from block 1"
                 );

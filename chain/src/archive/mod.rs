@@ -262,7 +262,11 @@ impl Archiver {
         self.buckets.check_rules().await?;
         // On timeout, the next round continues the removal. A failure must not hold up archiving.
         if let Ok(Err(error)) = tokio::time::timeout(TAIL_REMOVAL_TIMEOUT, self.remove_outdated()).await {
-            tracing::warn!(%error, "cannot remove outdated tail segments");
+            tracing::warn!(
+                name: "tails_that_have_no_use_any_more_can_t_be_removed",
+                %error,
+                "cannot remove outdated tail segments"
+            );
             self.outdated = None;
         }
         let stable = Sequence(self.context.ledger.heights().stable);
@@ -377,7 +381,11 @@ impl Archiver {
             // A tail that is gone or not durable must not delay this validator's own tail.
             return Ok(self.accept(&theirs).await.is_ok());
         }
-        tracing::warn!(name = %theirs.name, "ignoring a tail segment in the archive whose content does not match the local blocks");
+        tracing::warn!(
+            name: "a_file_in_the_archive_is_not_what_its_name_says",
+            name = %theirs.name,
+            "ignoring a tail segment in the archive whose content does not match the local blocks"
+        );
         self.invalid.add(theirs.name);
         Ok(false)
     }
@@ -399,7 +407,11 @@ impl Archiver {
         }
         if name.kind == Kind::Segment {
             self.catalog.add(&name, &manifest)?;
-            tracing::info!(%name, "segment archived and verified against the local blocks");
+            tracing::info!(
+                name: "a_segment_is_archived_and_its_bytes_are_those_that_this_validator_made",
+                %name,
+                "segment archived and verified against the local blocks"
+            );
         }
         Ok(())
     }

@@ -99,7 +99,11 @@ impl Sealed<'_> {
     async fn store(&self, name: &ArchiveName, path: &Path) -> Result<(), ArchiveError> {
         let placed = self.buckets.put(name, path).await?;
         self.catalog.add(name, &self.buckets.check(&placed).await?)?;
-        tracing::info!(%name, "restored a missing segment to the archive");
+        tracing::info!(
+            name: "a_missing_segment_is_back_in_the_archive",
+            %name,
+            "restored a missing segment to the archive"
+        );
         Ok(())
     }
 }

@@ -49,7 +49,11 @@ pub(crate) async fn archive_snapshots(context: ArchiveContext, store: ClientConf
                     context.status.set_gap(ArchivePart::Snapshot, None);
                 }
                 Err(error) => {
-                    tracing::warn!(%error, height = %sequence, "cannot archive a snapshot; retrying");
+                    tracing::warn!(
+                        name: "a_snapshot_is_not_archived_it_is_tried_again",
+                        %error, height = %sequence,
+                        "cannot archive a snapshot; retrying"
+                    );
                     tokio::time::sleep(PAUSE).await;
                 }
             }
@@ -116,7 +120,11 @@ async fn keep(
     if there < all.len() {
         // Write the index last, so that a reader who finds it also finds the other files.
         buckets.put_bytes((Kind::Snapshot, sequence), bytes, false).await?;
-        tracing::info!(height = %sequence, "archived a state snapshot");
+        tracing::info!(
+            name: "a_snapshot_of_the_state_is_archived",
+            height = %sequence,
+            "archived a state snapshot"
+        );
     }
     // Decide what is old from the local snapshots, because names in the archive may be forged.
     let Some(oldest) = snapshots.oldest() else { return Ok(()) };

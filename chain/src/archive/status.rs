@@ -114,9 +114,13 @@ impl ArchiveStatus {
         let known = &mut self.archive().error;
         match (&*known, &error) {
             (known, Some(error)) if known.as_ref() != Some(error) => {
-                tracing::warn!(error, "archiving failed; retrying");
+                tracing::warn!(
+                    name: "archiving_failed_it_is_tried_again",
+                    error,
+                    "archiving failed; retrying"
+                );
             }
-            (Some(_), None) => tracing::info!("archiving has resumed"),
+            (Some(_), None) => tracing::info!(name: "archiving_goes_on", "archiving has resumed"),
             _ => {}
         }
         *known = error;

@@ -51,10 +51,18 @@ impl Engine {
                 self.submit_evidence()?;
             }
             Output::Diverged { sequence, ours, theirs } => {
-                tracing::error!(%sequence, %ours, %theirs, "the local state differs from a quorum's; this validator has stopped voting");
+                tracing::error!(
+                    name: "a_quorum_has_another_state_this_validator_votes_no_more",
+                    %sequence, %ours, %theirs,
+                    "the local state differs from a quorum's; this validator has stopped voting"
+                );
             }
             Output::Epoch(set) => {
-                tracing::info!(epoch = %set.epoch(), validators = set.size(), "started a new epoch");
+                tracing::info!(
+                    name: "an_epoch_has_begun",
+                    epoch = %set.epoch(), validators = set.size(),
+                    "started a new epoch"
+                );
                 self.parts.metrics.seats(set.size());
                 let mut sets = (*self.parts.peers.rules().sets()).clone();
                 sets.insert(set);
@@ -140,7 +148,11 @@ impl Engine {
         self.bounds = BatchBounds::new(parameters.max_batches as usize, ledger.config.window(), &durable);
         let signer = (key.public(), Box::new(key.signer()) as Box<_>);
         self.replica = Rbft::new(ledger.chain, parameters.config(), signer, durable)?;
-        tracing::info!(height = %self.replica.executed(), %epoch, "restarted consensus from a fetched state");
+        tracing::info!(
+            name: "consensus_goes_on_from_a_state_that_was_fetched",
+            height = %self.replica.executed(), %epoch,
+            "restarted consensus from a fetched state"
+        );
         (self.outbox, self.begun, self.parameters_of) = (Outbox::default(), Instant::now(), epoch);
         (self.written, self.durable, self.syncing, self.to_sync) = (0, 0, None, None);
         self.records.clear();

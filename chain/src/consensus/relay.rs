@@ -19,11 +19,21 @@ pub(crate) async fn relay(peers: Arc<Peers>, transactions: Vec<Transaction>) -> 
         for peer in peers.connected() {
             match peers.ask(&peer, &request).await {
                 Ok(Response::Submitted(again)) if again.iter().all(|waits| *waits) => {
-                    tracing::debug!("a validator cannot accept relayed transactions now")
+                    tracing::debug!(
+                        name: "a_validator_has_no_room_for_transactions",
+                        "a validator cannot accept relayed transactions now"
+                    )
                 }
                 Ok(Response::Submitted(again)) if again.len() == transactions.len() => return Some(again),
-                Ok(_) => tracing::debug!("a validator sent an invalid response to relayed transactions"),
-                Err(why) => tracing::debug!(why, "failed to relay transactions to a validator"),
+                Ok(_) => tracing::debug!(
+                    name: "a_validator_has_not_said_which_transactions_it_takes",
+                    "a validator sent an invalid response to relayed transactions"
+                ),
+                Err(why) => tracing::debug!(
+                    name: "a_validator_does_not_take_transactions",
+                    why,
+                    "failed to relay transactions to a validator"
+                ),
             }
         }
         None

@@ -125,7 +125,11 @@ impl Engine {
         }
         if let Err(why) = outcome {
             // Consensus repeats the request.
-            tracing::info!(checkpoint = %certificate.vote.sequence, why, "failed to catch up");
+            tracing::info!(
+                name: "failed_to_bring_the_state_up_to_date",
+                checkpoint = %certificate.vote.sequence, why,
+                "failed to catch up"
+            );
             return Ok(());
         }
         self.apply_epoch_parameters()?;

@@ -119,7 +119,11 @@ impl Peers {
                 // Disconnect a peer that violates the protocol.
                 Some(ended) = tasks.join_next() => {
                     let Ok(Err::<(), String>(why)) = ended else { continue };
-                    tracing::warn!(from = %connection.remote_address(), why, "disconnecting a peer that sent invalid data");
+                    tracing::warn!(
+                        name: "a_validator_is_cut_off",
+                        from = %connection.remote_address(), why,
+                        "disconnecting a peer that sent invalid data"
+                    );
                     return;
                 }
             }
@@ -159,7 +163,7 @@ impl Peers {
                 Ok(heard) => heard,
                 Err(why) => {
                     rejected += 1;
-                    tracing::debug!(why, "rejected a message from a peer");
+                    tracing::debug!(name: "a_message_is_refused", why, "rejected a message from a peer");
                     if rejected > MAX_INVALID_MESSAGES {
                         return Err(why);
                     }

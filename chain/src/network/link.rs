@@ -101,7 +101,11 @@ impl Link {
                 let connection = match self.dial(&socket, address, &own).await {
                     Ok(connection) => connection,
                     Err(why) => {
-                        tracing::debug!(%address, why, "cannot connect to a validator");
+                        tracing::debug!(
+                            name: "a_validator_is_not_reached",
+                            %address, why,
+                            "cannot connect to a validator"
+                        );
                         continue;
                     }
                 };
@@ -124,7 +128,7 @@ impl Link {
             self.refused_as_twin.notify_one();
         } else if closed.error_code == NOT_ALLOWED {
             let validator = wmall_chain_api::Hex(self.key);
-            tracing::warn!(%validator, "a validator rejected this node; its operator must add this node's key to \
+            tracing::warn!(name: "a_validator_rejects_this_node_its_operator_must_add_this_node_s_key_to_followers_allow", %validator, "a validator rejected this node; its operator must add this node's key to \
                  `followers.allow`");
         }
     }

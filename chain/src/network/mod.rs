@@ -288,7 +288,11 @@ impl Peers {
                 match introduced {
                     Ok(peer) => this.read_from(&connection, peer).await,
                     Err(why) => {
-                        tracing::debug!(from = %connection.remote_address(), why, "peer handshake failed")
+                        tracing::debug!(
+                            name: "a_peer_is_refused",
+                            from = %connection.remote_address(), why,
+                            "peer handshake failed"
+                        )
                     }
                 }
                 connection.close(REFUSED, b"");

@@ -58,8 +58,8 @@ fn problems(status: &StatusView, lacks_quorum: bool) -> [Problem; 7] {
         ("the disk is nearly full; transactions are rejected", free(|disk| disk.full)),
         ("disk space is low; no snapshots are taken", free(|disk| disk.low)),
         ("the chain's time is ahead of the wall clock", ahead),
-        ("this validator is waiting for its turn to rejoin", wait.map(|ms| format!("{} s left", ms / 1000))),
+        ("this validator waits for its turn to rejoin", wait.map(|ms| format!("{} s left", ms / 1000))),
         ("the archive has a gap", archive.gap),
-        ("the archive is not durable enough; blocks are not pruned", archive.weakness),
+        ("the archive is too weak; blocks are not pruned", archive.weakness),
     ]
 }

@@ -80,6 +80,7 @@ pub(crate) fn open(
     let fresh = born.begin(directory, &chain)?;
     if is_empty && !fresh {
         tracing::warn!(
+            name: "this_validator_does_not_know_its_old_votes_it_stays_silent_until_it_has_rejoined",
             "this validator has no record of its earlier votes; it will not vote until it has rejoined"
         );
         let nonce = Nonce(u64::from_le_bytes(wmall_runtime::random::bytes()));
@@ -144,11 +145,17 @@ fn open_votes(
     let open = || VoteLog::open(disk(vote_log::DIRECTORY)?, (chain, born.key()), first);
     match open() {
         Err(RunError::Log { source: wmall_journal::OpenError::Corrupt { position, why }, .. }) => {
-            tracing::error!(?position, why, "the vote log is corrupt");
+            tracing::error!(name: "the_log_of_votes_is_damaged", ?position, why, "the vote log is corrupt");
         }
-        Ok((_, Held::Foreign)) => tracing::error!("the vote log belongs to another validator"),
+        Ok((_, Held::Foreign)) => tracing::error!(
+            name: "the_log_of_votes_is_another_validator_s",
+            "the vote log belongs to another validator"
+        ),
         Ok((_, Held::Own)) if !born.may_have_votes() => {
-            tracing::error!("the vote log is older than the data directory, and may lack the latest votes");
+            tracing::error!(
+                name: "the_log_of_votes_is_older_than_its_folder_and_may_lack_the_last_ones",
+                "the vote log is older than the data directory, and may lack the latest votes"
+            );
         }
         opened => return opened.map(|(log, held)| (log, held == Held::Nothing)),
     }
@@ -173,16 +180,27 @@ fn open_state(
         match LedgerState::open(Box::new(Buffered::write_back(store)), genesis, inherit) {
             // The state directory was empty or missing.
             Ok(state) if state.head().sequence == Sequence(0) && snapshots.newest().is_some() => {
-                tracing::info!("the state database is missing; rebuilding it from a snapshot");
+                tracing::info!(
+                    name: "the_state_is_not_here_it_is_built_anew_from_a_snapshot",
+                    "the state database is missing; rebuilding it from a snapshot"
+                );
             }
             Ok(state) if state.head().sequence.next() < blocks.first() => {
                 tracing::info!(
+                    name: "the_state_is_older_than_the_blocks_here_it_is_built_anew_from_a_snapshot",
                     "the state database is older than the block log; rebuilding it from a snapshot"
                 );
             }
             Ok(state) if state.head().sequence <= durable.low() || state.is_certified() => return Ok(state),
-            Ok(_) => tracing::info!("the state database is ahead of the vote log; rebuilding it"),
-            Err(error) => tracing::warn!(%error, "cannot open the state database; rebuilding it"),
+            Ok(_) => tracing::info!(
+                name: "the_state_is_ahead_of_the_votes_it_is_built_anew_from_the_blocks",
+                "the state database is ahead of the vote log; rebuilding it"
+            ),
+            Err(error) => tracing::warn!(
+                name: "the_state_is_built_anew_from_the_blocks",
+                %error,
+                "cannot open the state database; rebuilding it"
+            ),
         }
     }
     let store = Box::new(Buffered::write_back(LsmStore::create_anew(&path)?));

@@ -49,7 +49,7 @@ impl Access {
         let hash = shown.trim().parse::<Token>().ok()?.hash();
         let known = tokio::fs::read(&self.tokens).await;
         let known =
-            known.inspect_err(|error| tracing::error!(%error, "cannot read the RPC token file")).ok()?;
+            known.inspect_err(|error| tracing::error!(name: "the_tokens_can_t_be_read", %error, "cannot read the RPC token file")).ok()?;
         let known = wmall_runtime::text::decode(&known)?;
         let mut lines = known.lines().map(|line| line.split_whitespace().collect::<Vec<_>>());
         // Token hashes are not secret, so the comparison need not take constant time.

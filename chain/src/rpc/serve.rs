@@ -96,7 +96,7 @@ async fn accept(listener: &TcpListener, endpoint: &Endpoint) {
         let stream = match listener.accept().await {
             Ok((stream, _)) => stream,
             Err(error) => {
-                tracing::warn!(%error, "cannot accept an RPC connection");
+                tracing::warn!(name: "a_user_can_t_be_let_in", %error, "cannot accept an RPC connection");
                 tokio::time::sleep(PAUSE).await;
                 continue;
             }
@@ -115,7 +115,11 @@ impl Endpoint {
         let Some(access) = self.access.clone() else { return self.answer(stream, place).await };
         match tokio::time::timeout(HANDSHAKE, access.tls().accept(stream)).await {
             Ok(Ok(stream)) => self.answer(stream, place).await,
-            Ok(Err(why)) => tracing::debug!(%why, "TLS handshake with an RPC client failed"),
+            Ok(Err(why)) => tracing::debug!(
+                name: "a_user_speaks_no_tls",
+                %why,
+                "TLS handshake with an RPC client failed"
+            ),
             Err(_) => {}
         }
     }

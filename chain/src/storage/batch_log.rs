@@ -189,7 +189,11 @@ impl BatchLog {
                     // The consensus engine inspects the batch next, and then decides whether it stays cached.
                     lock(&table).insert(digest, Stored::new(place, Some(Arc::new(held))));
                 }
-                Err(error) => tracing::error!(%error, "cannot decode a batch that was already verified"),
+                Err(error) => tracing::error!(
+                    name: "a_batch_that_was_checked_can_t_be_read",
+                    %error,
+                    "cannot decode a batch that was already verified"
+                ),
             });
             lock(&table).finish_write(newest);
             done(outcome);
@@ -250,9 +254,13 @@ impl BatchLog {
             false => Err("the stored batch does not match its digest".into()),
         });
         batch
-            .inspect_err(
-                |error| tracing::error!(error, batch = %digest, "cannot read a batch from the batch log"),
-            )
+            .inspect_err(|error| {
+                tracing::error!(
+                    name: "a_batch_can_t_be_read",
+                    error, batch = %digest,
+                    "cannot read a batch from the batch log"
+                )
+            })
             .ok()
     }
 
@@ -310,7 +318,11 @@ impl BatchLog {
         let empty = table.segments.extract_if(.., |segment, wanted| *wanted == 0 && *segment < newest);
         for (segment, _) in empty.collect::<Vec<_>>() {
             if let Err(error) = self.journal.retire(segment) {
-                tracing::warn!(%error, "cannot delete an old segment of the batch log");
+                tracing::warn!(
+                    name: "old_batches_can_t_be_removed",
+                    %error,
+                    "cannot delete an old segment of the batch log"
+                );
             }
         }
     }

@@ -172,7 +172,11 @@ impl VoteLog {
                 if let Some(journal) = journal.upgrade()
                     && let Err(error) = journal.retire_below(first.segment)
                 {
-                    tracing::warn!(%error, "cannot delete old segments of the vote log");
+                    tracing::warn!(
+                        name: "old_votes_can_t_be_removed",
+                        %error,
+                        "cannot delete old segments of the vote log"
+                    );
                 }
             });
         });

@@ -110,7 +110,11 @@ impl Recovery {
         }
         let buckets = Buckets::open(&self.store, &syncer.ledger.chain).await?;
         if let Err(error) = self.restore(&buckets, &mut known, wanted, syncer).await {
-            tracing::warn!(%error, "cannot restore a snapshot from the archive; replaying blocks instead");
+            tracing::warn!(
+                name: "no_snapshot_of_the_archive_is_of_use_all_blocks_are_executed",
+                %error,
+                "cannot restore a snapshot from the archive; replaying blocks instead"
+            );
         }
         let advanced = self.replay_segments(&buckets, &mut known, wanted, syncer).await;
         known.asked_from = advanced.is_err().then(|| Instant::now() + ARCHIVE_BACKOFF);
@@ -225,14 +229,22 @@ impl Recovery {
             }
             match self.restore_from(name, buckets, syncer).await {
                 Ok(client) => {
-                    tracing::info!(height = %name.last, "restored the state from a snapshot in the archive");
+                    tracing::info!(
+                        name: "the_state_came_from_the_archive",
+                        height = %name.last,
+                        "restored the state from a snapshot in the archive"
+                    );
                     syncer.status.record_from_archive(name.last);
                     known.client = client;
                     return true;
                 }
                 // Whatever is wrong with this snapshot, an older one may be intact.
                 Err(error) => {
-                    tracing::warn!(%name, %error, "skipping an unusable snapshot in the archive");
+                    tracing::warn!(
+                        name: "a_snapshot_of_the_archive_is_passed_over",
+                        %name, %error,
+                        "skipping an unusable snapshot in the archive"
+                    );
                     if error.is_permanent() {
                         known.invalid.add(*name);
                     }
@@ -265,7 +277,11 @@ impl Recovery {
                 // Fetch a lost file from a peer instead of abandoning the whole snapshot.
                 let other = fetch_from_any(&syncer.peers, (&next, &mut fetching)).await;
                 other.map_err(|_| error)?;
-                tracing::warn!(file = %next.file, "a snapshot file is unavailable in the archive; fetched it from a peer");
+                tracing::warn!(
+                    name: "a_file_of_a_snapshot_is_not_in_the_archive_another_validator_had_it",
+                    file = %next.file,
+                    "a snapshot file is unavailable in the archive; fetched it from a peer"
+                );
             }
         }
         let snapshot = fetching.finish().await.map_err(judged)?;

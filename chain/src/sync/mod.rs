@@ -47,7 +47,11 @@ impl Syncer {
         if let Some(archive) = archive
             && let Err(error) = archive.advance((certificate.vote.sequence, least), self).await
         {
-            tracing::warn!(%error, "cannot catch up from the archive; requesting all blocks from peers");
+            tracing::warn!(
+                name: "the_archive_is_of_no_help_the_other_validators_are_asked_for_all_blocks",
+                %error,
+                "cannot catch up from the archive; requesting all blocks from peers"
+            );
         }
         peers::sync_to(certificate, self).await?;
         // Consensus may discard its votes for these blocks, so the last of them must be durable first.

@@ -62,7 +62,11 @@ pub(crate) async fn sync_to(certificate: &Certificate, syncer: &Syncer) -> Resul
         connected.sort_by_key(|peer| failures.get(peer).copied());
         for peer in connected {
             if let Err(why) = restore_from(&peer, syncer).await {
-                tracing::warn!(peer = %Hex(peer), why, "cannot fetch a snapshot from a peer");
+                tracing::warn!(
+                    name: "failed_to_fetch_a_snapshot_from_another_validator",
+                    peer = %Hex(peer), why,
+                    "cannot fetch a snapshot from a peer"
+                );
                 *failures.entry(peer).or_default() += 1;
             }
             if ledger.restored() > wanted {
@@ -72,7 +76,11 @@ pub(crate) async fn sync_to(certificate: &Certificate, syncer: &Syncer) -> Resul
                 Ok(()) if ledger.state().head().sequence >= wanted => return Ok(()),
                 Ok(()) => {}
                 Err(why) => {
-                    tracing::warn!(peer = %Hex(peer), why, "cannot fetch blocks from a peer");
+                    tracing::warn!(
+                        name: "failed_to_fetch_blocks_from_another_validator",
+                        peer = %Hex(peer), why,
+                        "cannot fetch blocks from a peer"
+                    );
                     last = why;
                     *failures.entry(peer).or_default() += 1;
                 }
@@ -138,7 +146,11 @@ pub(crate) async fn fetch_from_any(
         match fetch_next(&peer, peers, (next, fetching), &mut Pace::default()).await {
             Ok(()) => return Ok(()),
             Err(why) => {
-                tracing::warn!(peer = %Hex(peer), why, "cannot fetch a snapshot file from a peer");
+                tracing::warn!(
+                    name: "failed_to_fetch_a_file_of_a_snapshot_from_another_validator",
+                    peer = %Hex(peer), why,
+                    "cannot fetch a snapshot file from a peer"
+                );
                 fetching.set_aside.insert(peer);
                 last = why;
             }
@@ -165,7 +177,11 @@ async fn restore_from(peer: &PublicKey, syncer: &Syncer) -> Result<(), String> {
         fetch_next(peer, peers, (&next, &mut fetching), &mut pace).await?;
     }
     executor.restore(fetching.finish().await?).await?;
-    tracing::info!(height = %sequence, "restored the state from a peer's snapshot");
+    tracing::info!(
+        name: "the_state_came_from_another_validator",
+        height = %sequence,
+        "restored the state from a peer's snapshot"
+    );
     Ok(())
 }
 

@@ -92,7 +92,11 @@ impl Recovery {
             }));
             match taken {
                 Ok(()) => {
-                    tracing::info!(%height, %wanted, "replayed blocks from the archive");
+                    tracing::info!(
+                        name: "blocks_came_from_the_archive",
+                        %height, %wanted,
+                        "replayed blocks from the archive"
+                    );
                 }
                 Err(error) => {
                     // The prefetched segment may no longer start at the right block.

@@ -38,7 +38,11 @@ impl Server {
             }
             Request::Blocks { from, checkpoint } => {
                 blocks(&self.ledger, from, checkpoint).unwrap_or_else(|error| {
-                    tracing::warn!(%error, "cannot read the blocks that a peer requested");
+                    tracing::warn!(
+                        name: "blocks_can_t_be_handed_out",
+                        %error,
+                        "cannot read the blocks that a peer requested"
+                    );
                     Response::Nothing
                 })
             }

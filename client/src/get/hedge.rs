@@ -163,7 +163,11 @@ impl ClientInner {
         if digest.is_none_or(|digest| hasher.finish() == digest) {
             return Ok(parts);
         }
-        tracing::warn!(node = %slot.target.node, %chunk, "received data that fails its hash check; trying another node");
+        tracing::warn!(
+            name: "wrong_bytes_asking_another_node",
+            node = %slot.target.node, %chunk,
+            "received data that fails its hash check; trying another node"
+        );
         let reason = format!("{} sent data that does not match the hash of chunk {chunk}", slot.target.node);
         Err(RpcError::new(ErrorCode::HashMismatch, reason))
     }

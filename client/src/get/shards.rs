@@ -172,7 +172,11 @@ impl ClientInner {
             None => self.digests(gathering.pool, gathering.chunk).await?,
         };
         for slot in gathering.drop_wrong(&digests) {
-            tracing::warn!(slot, chunk = %gathering.chunk, "a shard does not match its digest; fetching another shard");
+            tracing::warn!(
+                name: "a_wrong_piece_asking_for_another_one",
+                slot, chunk = %gathering.chunk,
+                "a shard does not match its digest; fetching another shard"
+            );
             let from = gathering.from.get(usize::from(slot)).copied().flatten();
             if let Some(target) = slots.iter().find(|s| s.slot == slot && Some(s.disk) == from) {
                 let digest = digests.get(usize::from(slot)).copied().filter(|d| *d != UNKNOWN_DIGEST);

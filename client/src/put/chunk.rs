@@ -164,7 +164,11 @@ impl ChunkPut {
                     if digest == *right && fits {
                         receipts.insert(slot, signed.into_proof());
                     } else {
-                        tracing::warn!(slot, chunk = %id, "ignoring a receipt with the wrong digest or signature format");
+                        tracing::warn!(
+                            name: "a_receipt_for_other_bytes_or_of_another_form",
+                            slot, chunk = %id,
+                            "ignoring a receipt with the wrong digest or signature format"
+                        );
                     }
                 }
                 for failure in outcome.failures.iter().filter(|_| !stopped) {

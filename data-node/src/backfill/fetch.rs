@@ -168,7 +168,11 @@ impl Backfiller {
                 }
                 Ok((parts, _)) => shards[usize::from(slot)] = Some(parts.concat()),
                 Err(error) => {
-                    tracing::debug!(%error, chunk = %piece.chunk, "cannot read the shard from the slot's previous disk")
+                    tracing::debug!(
+                        name: "not_where_the_slot_comes_from",
+                        %error, chunk = %piece.chunk,
+                        "cannot read the shard from the slot's previous disk"
+                    )
                 }
             }
         }

@@ -147,7 +147,11 @@ impl Backfiller {
                 }
             }
             if crowded {
-                tracing::warn!(disk = %disk.name, "too many placement groups have unfetchable pieces; pausing backfill on this disk");
+                tracing::warn!(
+                    name: "more_groups_have_pieces_that_can_t_be_had_than_are_left_out_at_once",
+                    disk = %disk.name,
+                    "too many placement groups have unfetchable pieces; pausing backfill on this disk"
+                );
                 tokio::time::sleep(FIRST_PAUSE).await;
                 return Ok(());
             }
@@ -257,6 +261,7 @@ impl Backfiller {
             let few = |failed: &&Failed| failed.pieces.len() <= MAX_TICKETED_FAILURES && !failed.moved;
             let Some(Failed { pieces, .. }) = failed.get(group).filter(few) else { continue };
             tracing::warn!(
+                name: "pieces_that_can_t_be_had_are_set_aside",
                 pieces = pieces.len(),
                 "some pieces could not be fetched; reporting them for a later retry"
             );

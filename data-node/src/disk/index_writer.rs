@@ -174,7 +174,11 @@ impl IndexWriter {
         let outcome =
             std::panic::catch_unwind(taking).unwrap_or_else(|_| Err(StoreError("the index panicked".into())));
         if let Err(error) = &outcome {
-            tracing::error!(%error, "the index failed; it will be rebuilt at the next start");
+            tracing::error!(
+                name: "the_index_failed_it_is_built_anew_at_the_next_start",
+                %error,
+                "the index failed; it will be rebuilt at the next start"
+            );
             self.stats.fail();
             self.index.reader().distrust();
             self.tombstones.clear();
@@ -255,7 +259,11 @@ impl IndexWriter {
             FeedItem::Committed { chunk, counted } => {
                 let there = self.index.mark_committed(&mut self.batch, chunk)?;
                 if !there && counted.contains(&own) && is_honest() {
-                    tracing::error!(chunk = %chunk.chunk, "a committed piece is missing from the disk that signed its receipt");
+                    tracing::error!(
+                        name: "a_piece_that_a_commit_counts_on_is_not_here",
+                        chunk = %chunk.chunk,
+                        "a committed piece is missing from the disk that signed its receipt"
+                    );
                     self.stats.add_corrupt(*chunk);
                 }
                 if there && self.stats.take_replaced(chunk) {
@@ -399,7 +407,11 @@ impl IndexWriter {
                 match outcome {
                     Ok(_) => tombstones.into_iter().for_each(|t| drop(work.send(IndexOp::Tombstoned(t)))),
                     Err(error) => {
-                        tracing::warn!(%error, "failed to write tombstones; will retry");
+                        tracing::warn!(
+                            name: "tombstones_could_not_be_written_they_are_tried_again",
+                            %error,
+                            "failed to write tombstones; will retry"
+                        );
                         let _ = work.send(IndexOp::TombstonesFailed(tombstones));
                     }
                 }

@@ -27,7 +27,11 @@ pub(super) fn replay(
     let mut waiting = 0;
     let (mut corrupt, mut lost) = (Vec::new(), false);
     let damaged = |damage: Damage<'_>| {
-        tracing::error!(?damage, "found a damaged region in the disk's journal");
+        tracing::error!(
+            name: "a_damaged_place_in_the_disk_s_journal",
+            ?damage,
+            "found a damaged region in the disk's journal"
+        );
         match damage {
             Damage::Payload(found) => match Entry::decode(found.kind, found.meta) {
                 Some(Entry::Piece(header) | Entry::Copy(header)) => {

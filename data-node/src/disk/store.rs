@@ -271,7 +271,11 @@ impl DiskStore {
     /// next start.
     fn indexed<T>(&self, outcome: Result<T, StoreError>) -> Result<T, StoreError> {
         outcome.inspect_err(|error| {
-            tracing::error!(%error, disk = %self.name, "cannot read the index; restart the node to rebuild it");
+            tracing::error!(
+                name: "the_index_can_t_be_read_restart_the_node_to_have_it_built_anew",
+                %error, disk = %self.name,
+                "cannot read the index; restart the node to rebuild it"
+            );
             self.reader.distrust();
             self.stats.fail();
         })

@@ -117,7 +117,11 @@ impl Ranges {
             let Some((range, slot)) = next_group(&topology, id, at.as_ref()) else { continue };
             at = Some(range.clone());
             if let Err(error) = self.compare(disk, (id, slot), range).await {
-                tracing::debug!(%error, disk = %disk.name, "failed to compare a placement group with the metadata");
+                tracing::debug!(
+                    name: "a_group_was_not_compared",
+                    %error, disk = %disk.name,
+                    "failed to compare a placement group with the metadata"
+                );
             }
         }
     }
@@ -137,7 +141,11 @@ impl Ranges {
         while let Some((range, slot)) = pass.next().cloned().filter(|_| !disk.usage().failed) {
             let asked = Instant::now();
             let compared = self.compare(disk, (id, slot), range).await.unwrap_or_else(|error| {
-                tracing::debug!(%error, disk = %disk.name, "failed to compare a placement group with the metadata");
+                tracing::debug!(
+                    name: "a_group_was_not_compared",
+                    %error, disk = %disk.name,
+                    "failed to compare a placement group with the metadata"
+                );
                 Compared::Unready
             });
             pass.record(compared);
@@ -147,7 +155,11 @@ impl Ranges {
             };
             tokio::time::sleep(rest.min(self.every)).await;
         }
-        tracing::info!(disk = %disk.name, groups, took = ?begun.elapsed(), "finished the startup comparison of placement groups with the metadata");
+        tracing::info!(
+            name: "compared_after_the_start",
+            disk = %disk.name, groups, took = ?begun.elapsed(),
+            "finished the startup comparison of placement groups with the metadata"
+        );
     }
 
     async fn compare(
@@ -193,7 +205,11 @@ impl Ranges {
     ) -> Result<(), RpcError> {
         let missing: Vec<_> = wanted.iter().filter(|c| !live.contains(c)).map(|c| (range.pool, *c)).collect();
         if !missing.is_empty() {
-            tracing::error!(disk = %disk.name, pieces = missing.len(), "comparison with the metadata found missing pieces; reporting them for repair");
+            tracing::error!(
+                name: "pieces_are_missing_that_nobody_had_missed",
+                disk = %disk.name, pieces = missing.len(),
+                "comparison with the metadata found missing pieces; reporting them for repair"
+            );
             let report = MetadataRequest::ReportBad { disk: id, chunks: missing, doubted: vec![] };
             self.metadata.call(&report.into()).await?;
         }

@@ -82,7 +82,7 @@ impl Scrubber {
                 Some(false) => {
                     let age = Duration::from_millis(now_ms().saturating_sub(place.begun_ms));
                     let left = self.pass.max(SHORTEST_PASS).saturating_sub(age);
-                    tracing::debug!(disk = %disk.name, "finished a scrub pass");
+                    tracing::debug!(name: "a_scrub_has_ended", disk = %disk.name, "finished a scrub pass");
                     self.metrics.passes.inc();
                     place = ScrubCursor {
                         version: VERSION,
@@ -125,7 +125,11 @@ impl Scrubber {
             let looked = tokio::task::spawn_blocking(move || store.look_cold(&key)).await;
             match looked {
                 Ok(Ok(Look::Bad(at))) => {
-                    tracing::error!(disk = %disk.name, chunk = %key.chunk, "scrub found a corrupt piece");
+                    tracing::error!(
+                        name: "a_scrub_found_a_rotten_piece",
+                        disk = %disk.name, chunk = %key.chunk,
+                        "scrub found a corrupt piece"
+                    );
                     self.metrics.bad.inc();
                     disk.found_bad(key, at);
                 }
@@ -163,7 +167,11 @@ fn save(path: &Path, place: &ScrubCursor) {
     let written = serde_json::to_vec(place).map_err(std::io::Error::other);
     let written = written.and_then(|bytes| std::fs::write(&temporary, bytes));
     if let Err(error) = written.and_then(|()| std::fs::rename(&temporary, path)) {
-        tracing::warn!(%error, "failed to save the scrub position");
+        tracing::warn!(
+            name: "the_place_of_the_scrub_could_not_be_noted",
+            %error,
+            "failed to save the scrub position"
+        );
     }
 }
 

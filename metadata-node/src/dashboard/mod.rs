@@ -128,7 +128,7 @@ impl Dashboard {
             // No graceful shutdown: open live-update streams would block it.
             let served = shutdown.or(async { axum::serve(listener, app).await }).await;
             if let Some(Err(error)) = served {
-                tracing::warn!(%error, "the dashboard server failed");
+                tracing::warn!(name: "the_dashboard_stopped", %error, "the dashboard server failed");
             }
         });
         Ok(())

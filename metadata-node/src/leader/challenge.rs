@@ -177,11 +177,19 @@ impl Challenger {
                     continue;
                 }
                 let Some(why) = memory.record((disk.id, disk.incarnation), outcome) else { continue };
-                tracing::error!(disk = %disk.id, node = %disk.node, why, "quarantining a disk");
+                tracing::error!(
+                    name: "a_disk_goes_into_quarantine",
+                    disk = %disk.id, node = %disk.node, why,
+                    "quarantining a disk"
+                );
                 let (id, incarnation) = (disk.id, disk.incarnation);
                 let command = Command::Quarantine { disk: id, incarnation, why };
                 if let Err(error) = this.proposer.propose(None, command).await {
-                    tracing::warn!(%error, "cannot commit the quarantine; retrying after the disk's next failed challenge");
+                    tracing::warn!(
+                        name: "the_quarantine_was_not_agreed_on_it_is_tried_again",
+                        %error,
+                        "cannot commit the quarantine; retrying after the disk's next failed challenge"
+                    );
                 }
             }
         }
@@ -202,7 +210,11 @@ impl Challenger {
         let expected = match tokio::task::spawn_blocking(move || state.sample(id, random)).await {
             Ok(Ok(Some(expected))) => expected,
             Ok(Err(error)) => {
-                tracing::warn!(%error, "cannot choose a piece for a challenge");
+                tracing::warn!(
+                    name: "no_piece_could_be_chosen_for_a_challenge",
+                    %error,
+                    "cannot choose a piece for a challenge"
+                );
                 return Outcome::Unclear;
             }
             _ => return Outcome::Unclear,
@@ -236,12 +248,20 @@ impl Challenger {
         if silent.contains(&disk.id) || !self.state.still_expects(disk.id, &expected).unwrap_or(false) {
             return Outcome::Unclear;
         }
-        tracing::warn!(?outcome, disk = %disk.id, node = %disk.node, chunk = %expected.chunk, "disk failed a challenge");
+        tracing::warn!(
+            name: "a_challenge_failed",
+            ?outcome, disk = %disk.id, node = %disk.node, chunk = %expected.chunk,
+            "disk failed a challenge"
+        );
         let vouched = self.has_vouched(disk, &expected);
         if outcome == Outcome::Failed {
             let bad = Command::ReportBad { disk: disk.id, chunks: vec![(expected.pool, expected.chunk)] };
             if let Err(error) = self.proposer.propose(None, bad).await {
-                tracing::warn!(%error, "cannot record a repair ticket for a piece that failed its challenge");
+                tracing::warn!(
+                    name: "a_piece_that_was_not_proven_was_not_noted",
+                    %error,
+                    "cannot record a repair ticket for a piece that failed its challenge"
+                );
             }
         }
         if vouched { outcome } else { Outcome::Unclear }

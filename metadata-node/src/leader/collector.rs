@@ -70,7 +70,11 @@ impl Collector {
                 Ok(true) => {}
                 Ok(false) => tokio::time::sleep(ROUND).await,
                 Err(error) => {
-                    tracing::info!(%error, "garbage collection round failed; retrying");
+                    tracing::info!(
+                        name: "removal_round_failed_retrying",
+                        %error,
+                        "garbage collection round failed; retrying"
+                    );
                     tokio::time::sleep(ROUND).await;
                 }
             }

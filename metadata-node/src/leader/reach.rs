@@ -107,7 +107,11 @@ impl Reach {
                 tokio::time::sleep(HEARTBEAT_WAIT).await;
                 if self.liveness.heard_after(&node.name, begun) {
                     self.failures.record(node, false);
-                    tracing::debug!(%error, node = %node.name, address = %node.address, "node sends heartbeats but is unreachable at its address");
+                    tracing::debug!(
+                        name: "heard_and_not_reached",
+                        %error, node = %node.name, address = %node.address,
+                        "node sends heartbeats but is unreachable at its address"
+                    );
                 }
             }
             _ => self.failures.record(node, true),

@@ -110,7 +110,11 @@ impl Repairer {
             } else {
                 match self.round(&proposer).instrument(wmall_traces::task("repair", None, None)).await {
                     Ok(so) => goes_on = so,
-                    Err(error) => tracing::info!(%error, "repair planning failed; retrying"),
+                    Err(error) => tracing::info!(
+                        name: "failed_to_plan_repairs_retrying",
+                        %error,
+                        "repair planning failed; retrying"
+                    ),
                 }
             }
             let soon = (begun.elapsed() * BUSY_FACTOR).clamp(BUSY_ROUND, ROUND);
@@ -148,7 +152,7 @@ impl Repairer {
         };
         let (down, back) = changes(&topology, &snapshot, |disk| self.is_reported_healthy(&topology, disk));
         if !(down.is_empty() && back.is_empty()) {
-            tracing::info!(?down, ?back, "disks went down or came back");
+            tracing::info!(name: "disks_changed", ?down, ?back, "disks went down or came back");
             proposer.propose(None, Command::RecordDisks { down, back }).await?;
         }
         for disk in self.failed(&topology) {
@@ -167,6 +171,7 @@ impl Repairer {
         }
         let moves: Vec<SlotMove> = plan.moves.iter().map(SlotMove::from).collect();
         tracing::info!(
+            name: "slots_move",
             slots = moves.len(),
             reason = plan.moves[0].reason.as_str(),
             "moving slots to other disks"
@@ -217,7 +222,11 @@ impl Repairer {
         let before = self.known().level.replace(report.level);
         if before != Some(report.level) {
             let (level, ratio_ppm) = (report.level.as_str(), report.ratio_ppm);
-            tracing::warn!(level, ratio_ppm, "the cluster's capacity level changed");
+            tracing::warn!(
+                name: "the_completeness_ratio_is_at_another_level",
+                level, ratio_ppm,
+                "the cluster's capacity level changed"
+            );
         }
     }
 

@@ -26,8 +26,14 @@ impl CommittedMark {
         let mut options = File::options();
         let file = options.read(true).write(true).create(true).truncate(false).open(folder.join(NAME));
         Self(
-            file.inspect_err(|error| tracing::warn!(%error, "cannot open the Raft commit position file; continuing without it"))
-                .ok(),
+            file.inspect_err(|error| {
+                tracing::warn!(
+                    name: "how_far_the_log_is_committed_is_not_noted",
+                    %error,
+                    "cannot open the Raft commit position file; continuing without it"
+                )
+            })
+            .ok(),
         )
     }
 

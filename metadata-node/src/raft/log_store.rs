@@ -290,7 +290,11 @@ impl LogStore {
 /// process must not continue.
 fn stop_if_fenced(error: AppendError, stop: fn()) -> AppendError {
     if let AppendError::Fenced(why) = &error {
-        tracing::error!(%why, "cannot write the Raft log; aborting");
+        tracing::error!(
+            name: "the_raft_log_cannot_be_written_stopping",
+            %why,
+            "cannot write the Raft log; aborting"
+        );
         stop();
     }
     error

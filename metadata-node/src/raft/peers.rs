@@ -168,7 +168,11 @@ impl Peers {
     }
 
     fn stop(&self, why: NotAMember) -> RpcError {
-        tracing::error!(%why, "this metadata node is not a valid member of the cluster; stopping");
+        tracing::error!(
+            name: "this_metadata_node_is_no_member",
+            %why,
+            "this metadata node is not a valid member of the cluster; stopping"
+        );
         let error = RpcError::new(ErrorCode::Denied, why.to_string());
         self.stopped.send_replace(Some(why));
         error
@@ -359,6 +363,7 @@ fn check_own_state(
         Some((_, life)) if *life != born.incarnation && known.led => Err(NotAMember::Replaced { id, by }),
         Some((_, life)) if *life != born.incarnation => {
             tracing::warn!(
+                name: "a_member_without_a_leader_knows_this_one_in_another_life_is_it_of_a_former_cluster",
                 by,
                 "a member without a leader knows this node under a different incarnation; it may be left \
                  over from before a restore"

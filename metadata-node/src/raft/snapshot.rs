@@ -255,7 +255,11 @@ impl SnapshotFolder {
             match self.check(&path) {
                 Ok(meta) => return Ok(Some((meta, path))),
                 Err(SnapshotError::Io(error)) => return Err(error.into()),
-                Err(error) => tracing::error!(%error, "skipping an unreadable snapshot"),
+                Err(error) => tracing::error!(
+                    name: "failed_to_read_snapshot",
+                    %error,
+                    "skipping an unreadable snapshot"
+                ),
             }
         }
         Ok(None)

@@ -142,8 +142,16 @@ async fn copy(
         let target = target_of(map, &node.name, seeds);
         match read_piece(endpoint, &target, PoolChunk { pool, chunk }, disk, None).await {
             Ok(bytes) if ChunkId::of(&bytes) == chunk => return Some(bytes),
-            Ok(_) => tracing::warn!(%chunk, node = %target.node, "a manifest block on this node is corrupt"),
-            Err(error) => tracing::warn!(%error, %chunk, "cannot read a replica of a manifest block"),
+            Ok(_) => tracing::warn!(
+                name: "a_block_of_a_manifest_is_rotten_there",
+                %chunk, node = %target.node,
+                "a manifest block on this node is corrupt"
+            ),
+            Err(error) => tracing::warn!(
+                name: "a_block_of_a_manifest_can_t_be_read_there",
+                %error, %chunk,
+                "cannot read a replica of a manifest block"
+            ),
         }
     }
     None
@@ -169,9 +177,17 @@ async fn gather(
                 shards[usize::from(slot)] = Some(bytes);
             }
             Ok(_) => {
-                tracing::warn!(%chunk, node = %target.node, "a shard of a manifest block on this node is corrupt")
+                tracing::warn!(
+                    name: "a_shard_of_a_block_is_rotten_there",
+                    %chunk, node = %target.node,
+                    "a shard of a manifest block on this node is corrupt"
+                )
             }
-            Err(error) => tracing::warn!(%error, %chunk, "cannot read a shard of a manifest block"),
+            Err(error) => tracing::warn!(
+                name: "a_shard_of_a_block_can_t_be_read_there",
+                %error, %chunk,
+                "cannot read a shard of a manifest block"
+            ),
         }
         if shards.iter().flatten().count() >= scheme.needed() {
             break;
@@ -179,7 +195,13 @@ async fn gather(
     }
     let joined = Stripe::new(scheme).and_then(|stripe| stripe.join(shards, length));
     let bytes = joined
-        .inspect_err(|e| tracing::warn!(%e, %chunk, "cannot reassemble a manifest block from its shards"))
+        .inspect_err(|e| {
+            tracing::warn!(
+                name: "a_block_can_t_be_put_together",
+                %e, %chunk,
+                "cannot reassemble a manifest block from its shards"
+            )
+        })
         .ok()?;
     Some(bytes.concat()).filter(|bytes| ChunkId::of(bytes) == chunk)
 }

@@ -120,7 +120,11 @@ impl Service {
             if good.is_empty() {
                 return Err(error);
             }
-            tracing::warn!(%error, chunk = %chunk.id, "ignoring an invalid receipt");
+            tracing::warn!(
+                name: "a_receipt_does_not_count",
+                %error, chunk = %chunk.id,
+                "ignoring an invalid receipt"
+            );
             chunk.receipts = good;
         }
         Ok(())

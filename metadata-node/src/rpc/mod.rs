@@ -237,6 +237,6 @@ fn own_name(peer: &wmall_transport::Peer, claimed: &str) -> Result<(), RpcError>
 }
 
 fn store_failed(error: &StoreError) -> RpcError {
-    tracing::error!(%error, "cannot read the state database");
+    tracing::error!(name: "the_view_failed", %error, "cannot read the state database");
     RpcError::internal(error)
 }

@@ -93,7 +93,11 @@ impl Service {
         if self.state.is_news(node, address.as_ref(), self.clock.now_ms()) {
             let command = Command::RecordClone { node: node.clone(), address };
             if let Err(error) = self.proposer.propose_for(None, by, command).await {
-                tracing::warn!(%error, %node, "cannot record a duplicate data node process");
+                tracing::warn!(
+                    name: "failed_to_record_a_second_process",
+                    %error, %node,
+                    "cannot record a duplicate data node process"
+                );
             }
         }
     }

@@ -142,7 +142,7 @@ impl Service {
         }
         let (of_old, of_new) = (topology.node_of(from), topology.node_of(to));
         if of_old.map(|n| &n.zone) != of_new.map(|n| &n.zone) {
-            tracing::info!(%old, %new, "the replacement disk is in another zone; slots that it cannot take will move to other \
+            tracing::info!(name: "the_successor_is_in_another_zone_rows_that_it_can_t_take_go_elsewhere", %old, %new, "the replacement disk is in another zone; slots that it cannot take will move to other \
                  disks");
         }
         self.start_job(topology, JobKind::Replace, format!("{old} by {new}"), vec![from], Some(to)).await

@@ -119,7 +119,11 @@ impl Service {
                 if local
                     && matches!(error.code, ErrorCode::NotLeader | ErrorCode::NoQuorum | ErrorCode::Busy) =>
             {
-                tracing::warn!(%by, %error, "sending a snapshot without recording it in the audit log");
+                tracing::warn!(
+                    name: "a_snapshot_is_sent_without_a_line_in_the_audit_log",
+                    %by, %error,
+                    "sending a snapshot without recording it in the audit log"
+                );
                 Ok(())
             }
             noted => noted.map(|_| ()),

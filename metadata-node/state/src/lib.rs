@@ -100,7 +100,7 @@ impl State {
     /// Marks the state database as corrupt, so that the next start rebuilds it.
     fn mark_corrupt(&self, error: &StoreError) {
         if self.damaged.set(error.clone()).is_ok() {
-            tracing::error!(%error, "the state database is corrupt");
+            tracing::error!(name: "the_view_is_damaged", %error, "the state database is corrupt");
             self.store.distrust();
         }
     }

@@ -66,7 +66,11 @@ impl Direct {
                     return Err(error);
                 }
                 Err(error) => {
-                    tracing::warn!(%error, "direct write failed; falling back to buffered writes");
+                    tracing::warn!(
+                        name: "a_write_past_the_page_cache_failed_it_is_made_the_usual_way",
+                        %error,
+                        "direct write failed; falling back to buffered writes"
+                    );
                     self.open = Some((number, None));
                     return Ok((length, 0));
                 }
@@ -87,7 +91,11 @@ impl Direct {
             let path = format!("/proc/self/fd/{}", file.as_raw_fd());
             let way = OpenOptions::new().write(true).custom_flags(OFlags::DIRECT.bits() as i32).open(path);
             if let Err(error) = &way {
-                tracing::debug!(%error, "direct I/O is not available for this file");
+                tracing::debug!(
+                    name: "no_writes_past_the_page_cache_here",
+                    %error,
+                    "direct I/O is not available for this file"
+                );
             }
             self.open = Some((number, way.ok()));
         }

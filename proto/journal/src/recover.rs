@@ -139,7 +139,11 @@ fn read_header(
         read => read.map(|_| true)?,
     };
     if first.is_none() || first != second {
-        tracing::error!(segment = number, "a segment header is damaged");
+        tracing::error!(
+            name: "a_header_of_a_segment_is_damaged",
+            segment = number,
+            "a segment header is damaged"
+        );
     }
     Ok((first.or(second), appendable && first.is_some() && first == second))
 }

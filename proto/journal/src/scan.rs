@@ -220,7 +220,11 @@ impl Scanner {
                 Err(error) if is_unreadable(&error) => {
                     piece.fill(0);
                     if self.unreadable.insert(at / IO_BLOCK * IO_BLOCK) {
-                        tracing::error!(%error, segment = self.segment, at, "the disk cannot read a block of a journal segment");
+                        tracing::error!(
+                            name: "the_disk_can_t_read_a_piece_of_a_segment",
+                            %error, segment = self.segment, at,
+                            "the disk cannot read a block of a journal segment"
+                        );
                     }
                     if self.unreadable.len() > MAX_UNREADABLE {
                         return Err(io::Error::new(

@@ -370,13 +370,21 @@ impl Writer {
     fn warn(&mut self, error: &io::Error) {
         if self.warned.is_none_or(|at| at.elapsed() >= WARN_EVERY) {
             self.warned = Some(Instant::now());
-            tracing::warn!(%error, "cannot create a journal segment at the moment; raise the open file limit or add memory");
+            tracing::warn!(
+                name: "no_new_segment_can_be_made_for_now_raise_the_limit_of_open_files_or_add_memory",
+                %error,
+                "cannot create a journal segment at the moment; raise the open file limit or add memory"
+            );
         }
     }
 
     fn fence(&self, rest: VecDeque<Append>, error: &io::Error) {
         let why = error.to_string();
-        tracing::error!(%why, "a journal write failed; the journal is fenced and accepts no more writes");
+        tracing::error!(
+            name: "a_write_failed_the_journal_takes_nothing_more",
+            %why,
+            "a journal write failed; the journal is fenced and accepts no more writes"
+        );
         let queued = self.queue.fence(&why);
         for append in rest.into_iter().chain(queued) {
             (append.done)(Err(AppendError::Fenced(why.clone())));

@@ -107,6 +107,7 @@ impl Ballast {
             return false;
         }
         tracing::warn!(
+            name: "the_file_system_is_full_the_ballast_is_given_up_so_that_room_can_be_made",
             folder = %self.folder.display(),
             "the file system is full; deleting the ballast file so that space can be reclaimed"
         );

@@ -105,7 +105,11 @@ impl axum::serve::Listener for Bounded {
                 }
                 // The peer disconnected, or file descriptors ran out. A later `accept` may succeed.
                 Err(error) => {
-                    tracing::debug!(%error, "failed to accept a connection");
+                    tracing::debug!(
+                        name: "a_connection_was_not_taken_in",
+                        %error,
+                        "failed to accept a connection"
+                    );
                     tokio::time::sleep(RETRY).await;
                 }
             }

@@ -97,7 +97,11 @@ impl Control {
             let stream = match self.0.accept().await {
                 Ok((stream, _)) => stream,
                 Err(error) => {
-                    tracing::warn!(%error, "failed to accept a connection on the control socket");
+                    tracing::warn!(
+                        name: "a_command_could_not_be_heard",
+                        %error,
+                        "failed to accept a connection on the control socket"
+                    );
                     tokio::time::sleep(PATIENCE).await;
                     continue;
                 }

@@ -13,7 +13,11 @@ pub fn raise_limit() -> u64 {
     if before.current != before.maximum
         && let Err(error) = setrlimit(Resource::Nofile, raised)
     {
-        tracing::warn!(%error, "cannot raise the limit on open files");
+        tracing::warn!(
+            name: "the_limit_of_open_files_can_t_be_raised",
+            %error,
+            "cannot raise the limit on open files"
+        );
     }
     getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX)
 }

@@ -107,7 +107,7 @@ pub fn change(key: &str, value: &str, by: &str) -> Result<(), RpcError> {
     section
         .set([(inner, typed(value))])
         .map_err(|why| refused(format!("cannot set {key} to {value:?}: {why}")))?;
-    tracing::warn!(key, value, by, "a setting was changed manually");
+    tracing::warn!(name: "a_setting_was_changed_by_hand", key, value, by, "a setting was changed manually");
     Ok(())
 }
 
@@ -124,12 +124,14 @@ pub(crate) fn apply_reloaded_file(file: &Table) {
         match section.set(values) {
             Ok(()) => {
                 tracing::info!(
+                    name: "settings_of_the_file_count_from_now_on",
                     section = section.name,
                     ?changed,
                     "applied settings from the reloaded configuration file"
                 )
             }
             Err(why) => tracing::error!(
+                name: "settings_of_the_file_are_refused",
                 section = section.name,
                 why,
                 "rejected settings from the reloaded configuration file"

@@ -8,6 +8,10 @@
 pub fn use_small_pages() {
     #[cfg(target_os = "linux")]
     if let Err(error) = rustix::thread::disable_transparent_huge_pages(true) {
-        tracing::info!(%error, "cannot disable transparent huge pages");
+        tracing::info!(
+            name: "the_kernel_goes_on_with_huge_pages",
+            %error,
+            "cannot disable transparent huge pages"
+        );
     }
 }

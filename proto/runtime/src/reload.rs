@@ -24,14 +24,22 @@ pub fn on_hangup<T: Serialize + Send + 'static>(
             let new = match load() {
                 Ok(new) => table(&new),
                 Err(error) => {
-                    tracing::error!(%error, "the reloaded configuration is invalid; keeping the current settings");
+                    tracing::error!(
+                        name: "the_configuration_is_refused_all_goes_on_as_it_was",
+                        %error,
+                        "the reloaded configuration is invalid; keeping the current settings"
+                    );
                     continue;
                 }
             };
             live::apply_reloaded_file(&new);
             let new = flat(&new);
             for key in changes(&taken, &new).into_iter().filter(|key| !live::is_live(key)) {
-                tracing::warn!(key, "this setting has changed, but takes effect only after a restart");
+                tracing::warn!(
+                    name: "this_setting_has_changed_and_counts_from_the_next_start_on",
+                    key,
+                    "this setting has changed, but takes effect only after a restart"
+                );
             }
             taken = new;
         }

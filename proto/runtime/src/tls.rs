@@ -96,7 +96,11 @@ impl Tls {
             match self.files.acceptor() {
                 Ok(acceptor) => self.acceptor = acceptor,
                 Err(error) => {
-                    tracing::error!(%error, "cannot load the new TLS certificate; keeping the previous one")
+                    tracing::error!(
+                        name: "the_new_certificate_can_t_be_used_the_old_one_stays",
+                        %error,
+                        "cannot load the new TLS certificate; keeping the previous one"
+                    )
                 }
             }
         }

@@ -79,7 +79,11 @@ impl JoinServer {
                 match tokio::time::timeout(CONNECTION_TIMEOUT, answer(incoming, &*handler)).await {
                     Ok(Ok(())) => {}
                     Ok(Err(error)) => tracing::info!(%from, error, "join request failed"),
-                    Err(_) => tracing::info!(%from, "join request timed out"),
+                    Err(_) => tracing::info!(
+                        name: "a_join_request_took_too_long",
+                        %from,
+                        "join request timed out"
+                    ),
                 }
                 drop(place);
             });
@@ -201,6 +205,7 @@ pub async fn join_again(
     }
     if peer.is_ahead(now_ms()) {
         tracing::warn!(
+            name: "the_certificate_lies_ahead_check_the_clocks_here_and_on_the_metadata_nodes",
             "the new certificate is not valid yet; check the clocks here and on the metadata nodes"
         );
     }

@@ -113,6 +113,7 @@ impl Members {
                 let known = members.iter().find(|member| member.name == seed.node);
                 if known.is_none_or(|known| known.address != seed.address) {
                     tracing::warn!(
+                        name: "metadata_in_the_configuration_is_not_what_the_metadata_nodes_have_agreed_on",
                         member = %seed.node,
                         configured = %seed.address,
                         known = known.map_or_else(|| "not a member".into(), ToString::to_string),
@@ -199,7 +200,11 @@ impl Members {
             return Err(said.error());
         }
         if said.count() > 0 {
-            tracing::warn!(error = %said.told(), "the call failed on some metadata nodes");
+            tracing::warn!(
+                name: "some_metadata_nodes_have_no_answer",
+                error = %said.told(),
+                "the call failed on some metadata nodes"
+            );
         }
         Ok(answers)
     }

@@ -71,7 +71,11 @@ impl Renewal {
                     }
                 }
                 Err(error) => {
-                    tracing::warn!(%error, ?left, "cannot renew the certificate; retrying");
+                    tracing::warn!(
+                        name: "the_certificate_could_not_be_renewed_trying_again",
+                        %error, ?left,
+                        "cannot renew the certificate; retrying"
+                    );
                     tokio::time::sleep(pause).await;
                 }
             }

@@ -63,7 +63,11 @@ pub trait Handler: Send + Sync + 'static {
 
     /// Called when the caller's role does not permit a call. Returns the error to send.
     fn refuse(&self, peer: &Peer, kind: CallKind, error: RpcError) -> RpcError {
-        tracing::warn!(by = %peer.actor(), call = kind.as_str(), "call denied: the caller's role does not permit it");
+        tracing::warn!(
+            name: "a_call_is_refused_for_its_caller_s_role",
+            by = %peer.actor(), call = kind.as_str(),
+            "call denied: the caller's role does not permit it"
+        );
         error
     }
 }
@@ -92,9 +96,13 @@ impl Replier {
     pub async fn send(mut self, answer: Result<Response, RpcError>) {
         match &answer {
             Err(error) if error.code == ErrorCode::Internal => {
-                tracing::error!(%error, "call failed with an internal error");
+                tracing::error!(
+                    name: "a_call_failed_by_a_fault_of_this_node",
+                    %error,
+                    "call failed with an internal error"
+                );
             }
-            Err(error) => tracing::debug!(%error, "call rejected"),
+            Err(error) => tracing::debug!(name: "a_call_was_refused", %error, "call rejected"),
             Ok(_) => {}
         }
         let mut frame = Bytes::from(codec::encode_frame(&answer));
@@ -203,10 +211,18 @@ impl Endpoint {
                             drop(shaking);
                             serving.connection(connection).await;
                         }
-                        Ok(Err(error)) => tracing::info!(%error, "handshake failed"),
-                        Err(_) => tracing::info!("handshake timed out"),
+                        Ok(Err(error)) => tracing::info!(
+                            name: "a_handshake_failed",
+                            %error,
+                            "handshake failed"
+                        ),
+                        Err(_) => tracing::info!(name: "a_handshake_took_too_long", "handshake timed out"),
                     },
-                    Err(error) => tracing::info!(%error, "cannot accept a connection"),
+                    Err(error) => tracing::info!(
+                        name: "a_connection_was_refused",
+                        %error,
+                        "cannot accept a connection"
+                    ),
                 }
             });
         }
@@ -267,7 +283,11 @@ impl<H: Handler> Serving<H> {
         let mut calls = JoinSet::new();
         loop {
             if peer.is_revoked(&self.revoked.borrow_and_update()) {
-                tracing::info!(peer = %peer.actor(), "closing a connection because its certificate was revoked");
+                tracing::info!(
+                    name: "closing_the_connection_of_a_revoked_certificate",
+                    peer = %peer.actor(),
+                    "closing a connection because its certificate was revoked"
+                );
                 calls.abort_all();
                 return connection.close(CLOSED_REVOKED.into(), b"revoked");
             }
@@ -340,7 +360,10 @@ async fn serve_call_in_time<H: Handler>(
 ) {
     let answering = serve_call(replier, receive, caller, handler);
     if tokio::time::timeout(HANDLER_TIMEOUT, answering).await.is_err() {
-        tracing::warn!("call cancelled because it took longer than {HANDLER_TIMEOUT:?}");
+        tracing::warn!(
+            name: "a_call_took_longer_than_120s_and_was_cut_off",
+            "call cancelled because it took longer than {HANDLER_TIMEOUT:?}"
+        );
     }
 }
 

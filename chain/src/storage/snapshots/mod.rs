@@ -166,7 +166,11 @@ impl Snapshots {
                 match decode::<LocalSnapshot>(&fs::read(&path)?) {
                     Ok(snapshot) => known.push(Arc::new(snapshot)),
                     Err(error) => {
-                        tracing::warn!(path = %path.display(), %error, "ignoring a snapshot with a corrupt index")
+                        tracing::warn!(
+                            name: "a_snapshot_is_damaged",
+                            path = %path.display(), %error,
+                            "ignoring a snapshot with a corrupt index"
+                        )
                     }
                 }
             }
@@ -248,9 +252,17 @@ impl Snapshots {
     ) -> std::io::Result<()> {
         let this = self.clone();
         let work = move || match take() {
-            Ok(()) => tracing::info!(height = %at, "took a state snapshot"),
+            Ok(()) => tracing::info!(
+                name: "a_snapshot_of_the_state_is_taken",
+                height = %at,
+                "took a state snapshot"
+            ),
             Err(error) => {
-                tracing::warn!(%error, height = %at, "cannot take a state snapshot");
+                tracing::warn!(
+                    name: "failed_to_take_a_snapshot_of_the_state",
+                    %error, height = %at,
+                    "cannot take a state snapshot"
+                );
                 this.not_before.store(at.0 + this.every / 4, Ordering::Relaxed);
             }
         };

@@ -127,7 +127,11 @@ impl Compactor {
             match self.compact(segment, least, stop) {
                 Ok(()) => {
                     self.stats.set_full(false);
-                    tracing::info!(disk = %self.name, segment, "compacted a segment");
+                    tracing::info!(
+                        name: "a_segment_was_compacted_away",
+                        disk = %self.name, segment,
+                        "compacted a segment"
+                    );
                 }
                 Err(SkipReason::Closing) => return ControlFlow::Break(()),
                 // This segment has to wait for the oldest one, which cannot be compacted right now.
@@ -139,7 +143,11 @@ impl Compactor {
                     self.unprofitable.record(victim, self.oldest(), garbage)
                 }
                 Err(error) => {
-                    tracing::warn!(%error, disk = %self.name, segment, "failed to compact a segment; will retry later");
+                    tracing::warn!(
+                        name: "a_segment_stays_as_it_is",
+                        %error, disk = %self.name, segment,
+                        "failed to compact a segment; will retry later"
+                    );
                     let pause =
                         if matches!(error, SkipReason::Bad) { BAD_PIECE_RETRY_DELAY } else { RETRY_DELAY };
                     self.given_up.push((segment, Instant::now() + pause));
@@ -250,7 +258,11 @@ impl Compactor {
             Ok(())
         };
         let damaged = |damage: Damage<'_>| {
-            tracing::error!(?damage, disk = %self.name, "found a damaged region in a segment");
+            tracing::error!(
+                name: "a_damaged_place_in_a_segment",
+                ?damage, disk = %self.name,
+                "found a damaged region in a segment"
+            );
             if let Damage::Gap { from, to, .. } = damage {
                 gaps.push(from..to);
             }
@@ -462,7 +474,11 @@ impl Compactor {
     /// Reports a bad piece for repair. Fails with `SkipReason::Bad` if the piece must be kept until it is replaced;
     /// otherwise discards it.
     fn report(&self, header: &PieceHeader, position: Position) -> Result<(), SkipReason> {
-        tracing::error!(disk = %self.name, chunk = %header.chunk, "compaction found a corrupt piece");
+        tracing::error!(
+            name: "a_piece_is_rotten",
+            disk = %self.name, chunk = %header.chunk,
+            "compaction found a corrupt piece"
+        );
         let held = self.reader.held(&header.key())?.filter(|held| held.located.position == position);
         // The piece has already been replaced.
         let Some(IndexEntry { located, .. }) = held else { return Ok(()) };

@@ -104,7 +104,11 @@ impl DiskStore {
                 Ok(bytes) => hasher.update(&bytes),
                 Err(error) if IoFault::of(&error) == IoFault::Process => return Err(starved(&error)),
                 Err(error) => {
-                    tracing::warn!(%error, disk = %self.name, chunk = %key.chunk, "cannot read a piece");
+                    tracing::warn!(
+                        name: "a_piece_can_t_be_read",
+                        %error, disk = %self.name, chunk = %key.chunk,
+                        "cannot read a piece"
+                    );
                     return Ok(false);
                 }
             };

@@ -81,7 +81,11 @@ impl Context<'_> {
     ) -> Result<(), StoreError> {
         let key = keys::chunk(pool, chunk);
         let Some(mut record) = self.txn.get::<ChunkRecord>(&key)? else {
-            tracing::error!(%chunk, "a file refers to a chunk that has no record");
+            tracing::error!(
+                name: "a_file_s_chunk_has_no_record",
+                %chunk,
+                "a file refers to a chunk that has no record"
+            );
             return Ok(());
         };
         lower(&mut record.references, places);

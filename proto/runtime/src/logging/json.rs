@@ -26,7 +26,8 @@ pub struct LogLine {
     node: String,
     /// Module that logged the event.
     source: String,
-    /// Event identifier for labels and alerts: the words of `text` in lower case, joined by `_`.
+    /// Event identifier for labels and alerts: lower-case words joined by `_`. It stays the same when `text` is
+    /// reworded.
     code: String,
     /// The log message. It is constant for each kind of event; variable data is in `values`.
     text: String,
@@ -37,7 +38,13 @@ pub struct LogLine {
     values: Map<String, Value>,
 }
 
-fn code_of(text: &str) -> String {
+/// Returns the `name:` of a logging statement, or derives the code from its text if it has no name. Give a
+/// statement its present code as its name before rewording it.
+fn code_of(name: &str, text: &str) -> String {
+    // The names that `tracing` generates contain a space.
+    if !name.contains(' ') {
+        return name.into();
+    }
     let words = text.split(|c: char| !c.is_ascii_alphanumeric()).filter(|word| !word.is_empty());
     words.map(str::to_ascii_lowercase).collect::<Vec<_>>().join("_")
 }
@@ -53,7 +60,7 @@ impl JsonLines {
     /// Formats one line, stamped with the current time.
     pub(super) fn line(
         &self,
-        of: &Metadata<'_>,
+        (of, name): (&Metadata<'_>, &str),
         request: Option<RequestTag>,
         mut values: Map<String, Value>,
     ) -> String {
@@ -68,7 +75,7 @@ impl JsonLines {
             role: self.role.clone(),
             node: self.node.clone(),
             source: of.target().to_string(),
-            code: code_of(&text),
+            code: code_of(name, &text),
             text,
             request: request.map(|id| id.to_string()),
             values,
@@ -95,7 +102,7 @@ where
         for (name, value) in task.iter().flat_map(Task::values) {
             values.0.entry(*name).or_insert_with(|| value.as_str().into());
         }
-        writeln!(writer, "{}", self.line(event.metadata(), request, values.0))
+        writeln!(writer, "{}", self.line((event.metadata(), event.metadata().name()), request, values.0))
     }
 }
 
@@ -140,7 +147,8 @@ mod tests {
 
     #[test]
     fn a_code_is_one_word() {
-        assert_eq!(code_of("a segment was compacted away"), "a_segment_was_compacted_away");
-        assert_eq!(code_of("`metadata` isn't  known; stopped"), "metadata_isn_t_known_stopped");
+        assert_eq!(code_of("event a.rs:1", "a segment was compacted away"), "a_segment_was_compacted_away");
+        assert_eq!(code_of("log event", "`metadata` isn't  known; stopped"), "metadata_isn_t_known_stopped");
+        assert_eq!(code_of("an_old_code", "a reworded message"), "an_old_code");
     }
 }

@@ -77,7 +77,12 @@ impl Repeats {
             }
             Some(json) => {
                 let values = [("message", Value::from(text)), ("count", count.into())];
-                json.line(of, None, values.into_iter().map(|(name, value)| (name.into(), value)).collect())
+                let code = "lines_of_the_kind_of_the_next_one_are_left_out";
+                json.line(
+                    (of, code),
+                    None,
+                    values.into_iter().map(|(name, value)| (name.into(), value)).collect(),
+                )
             }
         };
         let _ = writeln!(std::io::stderr(), "{line}");

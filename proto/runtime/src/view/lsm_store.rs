@@ -245,7 +245,11 @@ impl Store for LsmStore {
         *self.beside() = None;
         match fs::remove_dir_all(self.folder.join(self.other())) {
             Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
-                tracing::warn!(%error, "cannot remove an unused database tree");
+                tracing::warn!(
+                    name: "a_tree_that_is_no_longer_used_could_not_be_removed",
+                    %error,
+                    "cannot remove an unused database tree"
+                );
             }
             _ => {}
         }

@@ -192,7 +192,11 @@ impl Store for SledStore {
 
     fn flush(&self) {
         if let Err(error) = self.trust.guard("flushing", || self.db.flush()) {
-            tracing::warn!(%error, "cannot flush the database; the next start will replay more of the log");
+            tracing::warn!(
+                name: "the_view_could_not_be_flushed_the_next_start_replays_more",
+                %error,
+                "cannot flush the database; the next start will replay more of the log"
+            );
         }
     }
 }

@@ -27,20 +27,28 @@ pub trait OnDisk: Store + Sized {
         let boot = boot_id();
         if boot.is_empty() || suspect_mark(folder).exists() {
             tracing::warn!(
+                name: "a_view_failed_before_or_the_boot_cannot_be_told_it_is_built_anew",
                 "rebuilding a database: it failed earlier, or the machine's boot ID is unavailable"
             );
             return None;
         }
         let trust = Trust::new(folder);
         trust.distrust();
-        let store = Self::open(folder).inspect_err(|e| tracing::warn!(%e, "cannot open a database")).ok()?;
-        let stored =
-            store.get(BOOT_KEY).inspect_err(|e| tracing::warn!(%e, "cannot read a database")).ok()?;
+        let store = Self::open(folder)
+            .inspect_err(|e| tracing::warn!(name: "a_view_does_not_open", %e, "cannot open a database"))
+            .ok()?;
+        let stored = store
+            .get(BOOT_KEY)
+            .inspect_err(|e| tracing::warn!(name: "a_view_can_t_be_read", %e, "cannot read a database"))
+            .ok()?;
         // A view without a boot ID was never completely written, unless it is new.
         let same = stored.as_deref().map(|b| b == boot.as_bytes());
         let is_new = || store.scan(b"", None, 1).is_ok_and(|pairs| pairs.is_empty());
         if !same.unwrap_or_else(is_new) {
-            tracing::info!("the machine has rebooted since the database was written");
+            tracing::info!(
+                name: "the_machine_was_started_anew_since_the_view_was_written",
+                "the machine has rebooted since the database was written"
+            );
             return None;
         }
         store.mark_boot(&boot).ok()?;
@@ -101,7 +109,11 @@ impl Trust {
     ) -> Result<T, StoreError> {
         catching(what, step).inspect_err(|error| {
             if self.failed.set(error.clone()).is_ok() {
-                tracing::error!(%error, what, "a database operation failed; the database will be rebuilt at the next start");
+                tracing::error!(
+                    name: "a_view_failed_it_is_built_anew_at_the_next_start",
+                    %error, what,
+                    "a database operation failed; the database will be rebuilt at the next start"
+                );
                 self.distrust();
             }
         })
@@ -113,7 +125,11 @@ impl Trust {
 
     pub(super) fn distrust(&self) {
         if let Err(error) = fs::write(suspect_mark(&self.folder), b"") {
-            tracing::error!(%error, "cannot mark a database as suspect; remove its directory before the next start");
+            tracing::error!(
+                name: "a_view_could_not_be_marked_remove_its_folder_before_the_next_start",
+                %error,
+                "cannot mark a database as suspect; remove its directory before the next start"
+            );
         }
     }
 
@@ -121,7 +137,11 @@ impl Trust {
         if let Err(error) = fs::remove_file(suspect_mark(&self.folder))
             && error.kind() != std::io::ErrorKind::NotFound
         {
-            tracing::warn!(%error, "cannot remove a database's suspect marker; the database will be rebuilt at the next start");
+            tracing::warn!(
+                name: "a_view_s_mark_stays_the_next_start_builds_it_anew",
+                %error,
+                "cannot remove a database's suspect marker; the database will be rebuilt at the next start"
+            );
         }
     }
 
