@@ -121,7 +121,9 @@ async fn a_validator_comes_back_whenever_its_disk_fails() {
 /// correctly. The power fails at a later operation in each round, until the validator votes again.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_recovery_goes_on_wherever_the_power_failed() {
-    const SNAPSHOT: u64 = 20;
+    // Several checkpoints apart, so that a busy machine does not overshoot to the next snapshot. The validator
+    // would then need no blocks.
+    const SNAPSHOT: u64 = 50;
     let rule = ArchiveRuleEntry { snapshot_blocks: SNAPSHOT, ..ArchiveRuleEntry::default() };
     let mut chain = Chain::with(4, |file| file.archive = ArchiveEntry::Store(rule));
     (0..4).for_each(|i| chain.start(i));
