@@ -1,6 +1,6 @@
 //! Admission control: limits how much of a shared resource each principal may use.
 //!
-//! [`Bounds`] and [`Ledger`] are pure. `transport/src/space.rs` shares a ledger between tasks.
+//! [`Bounds`] and [`Ledger`] are pure. `proto/transport/src/room.rs` shares a ledger between tasks.
 
 use std::collections::BTreeMap;
 

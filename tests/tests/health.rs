@@ -136,7 +136,7 @@ fn broken_promises_are_named_until_they_hold_again() {
 fn settings_are_changed_and_taken_back(cluster: &Cluster) {
     cluster.run(&["node", "set", "data-2", "log.filter=debug"]);
     cluster.run(&["node", "set", "metadata-1", "repair.slots_to_disk=16", "repair.disk_bytes=1GiB"]);
-    comes(cluster, "SETTINGS_CHANGED", "2 of metadata-1, 1 of data-2");
+    comes(cluster, "SETTINGS_CHANGED", "2 on metadata-1, 1 on data-2");
     let shown = cluster.run(&["status"]);
     assert!(
         shown.contains("log.filter = \"debug\"") && shown.contains("repair.slots_to_disk = 16"),

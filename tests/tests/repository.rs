@@ -216,7 +216,7 @@ fn no_modules_import_each_other() {
     }
 }
 
-/// Every `.rs` file that a document or comment names must exist.
+/// Every Rust file that a document or comment names must exist.
 #[test]
 fn files_that_are_named_exist() {
     let files = tracked_files();
