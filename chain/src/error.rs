@@ -95,8 +95,8 @@ pub enum RunError {
     /// The client configuration for the archive's store is unusable.
     #[error("cannot load the client configuration for the archive: {0}")]
     Archive(#[from] wmall_runtime::ConfigError),
-    /// Another process signs with this key, or the vote log lacks a vote. The validator stops to avoid voting
-    /// twice.
+    /// Another process signs with this key, or peers hold a vote by this key that the local vote log lacks. The
+    /// validator stops to avoid voting twice.
     #[error("{0}")]
     TwoVoices(String),
     /// The archive's store is at a feature level that this release does not support.

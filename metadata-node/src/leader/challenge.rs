@@ -101,7 +101,7 @@ struct Record {
     evaded: usize,
 }
 
-/// The challenge history of all disks. Bounded by the number of disks in the cluster map.
+/// The results of each disk's recent proofs of storage. Bounded by the number of disks in the cluster map.
 #[derive(Default)]
 struct Memory(HashMap<(DiskId, Incarnation), Record>);
 

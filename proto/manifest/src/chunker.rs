@@ -2,8 +2,8 @@
 
 use bytes::{BufMut, Bytes, BytesMut, buf::Limit};
 
-/// Initial buffer size in bytes. A small file avoids allocating a whole chunk, and a large file copies these
-/// bytes once.
+/// Initial buffer size in bytes. It is smaller than a chunk, so that a small file needs little memory. The
+/// buffer grows to a whole chunk only when it fills up.
 const INITIAL_BUFFER_BYTES: usize = 64 << 10;
 
 /// Buffers bytes until a chunk is full. The caller reads directly into [`Chunker::room`].

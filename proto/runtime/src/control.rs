@@ -18,7 +18,7 @@ use tokio::net::UnixListener;
 use tokio::sync::Semaphore;
 
 const SOCKET: &str = "control";
-/// Maximum number of commands handled concurrently, and maximum length of a command in bytes.
+/// Maximum number of commands handled concurrently.
 const MAX_CONCURRENT_COMMANDS: usize = 4;
 const MAX_COMMAND_BYTES: u64 = 4096;
 /// Time limit for a caller to send its command. Also the delay after a failed `accept`.

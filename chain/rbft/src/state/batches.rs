@@ -330,7 +330,7 @@ impl Batches {
         accounts.iter().filter_map(|account| self.tables.open.get(account)).map(BTreeMap::len).sum()
     }
 
-    /// Returns the number of reports kept for a validator.
+    /// Returns the number of batches that this validator is recorded as having reported.
     #[cfg(feature = "testing")]
     pub(crate) fn reported_by(&self, seat: Seat) -> usize {
         self.reports.of(seat)

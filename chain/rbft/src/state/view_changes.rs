@@ -14,8 +14,8 @@ pub(crate) struct ViewChanges {
     of: BTreeMap<Seat, ViewChange>,
     /// The view that this replica is changing to.
     view: View,
-    /// Batches of the prepared proposals in the messages for that view. May include some from messages that
-    /// were since replaced.
+    /// Digests of the batches that the `ViewChange` messages for `view` list as prepared. May include some
+    /// from messages that were since replaced.
     brings: BTreeSet<Digest>,
 }
 

@@ -17,8 +17,6 @@ use crate::output::line;
 #[derive(Debug, Subcommand)]
 pub(crate) enum RoleCommand<J: clap::Args> {
     /// Initialise the node's data directories before its first start.
-    ///
-    /// For a metadata or data node, --join also creates the node's identity and configuration.
     Init(J),
     /// Run the node in the foreground.
     Run {

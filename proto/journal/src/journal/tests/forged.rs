@@ -70,7 +70,7 @@ fn foreign_records_in_a_torn_payload_are_ignored() {
     assert_eq!((strict.unwrap(), passed), (vec![0], vec![0]));
 }
 
-/// Shows why the nonce is needed: a payload built with the right nonce is mistaken for records.
+/// Only the nonce stops forgery: a payload whose author knows the segment's nonce is mistaken for records.
 #[test]
 fn a_payload_that_knew_the_nonce_would_pass_for_records() {
     let (strict, passed) = replay_forged_payload(options().nonce);
