@@ -11,6 +11,9 @@
 //! [`Client::put`] and [`Client::get`] stream with bounded memory, and retry and fail over automatically.
 //! Dropping either stops the transfer, and a partly uploaded file never becomes visible.
 //!
+//! For many small files, use [`Client::put_many`] and [`Client::get_many`], or make concurrent calls on one
+//! client. Either way the client combines them into batches.
+//!
 //! # Examples
 //!
 //! ```no_run
@@ -32,17 +35,21 @@
 #![warn(missing_docs)]
 
 mod admin;
+mod batch;
 mod chain;
 mod check;
+mod combiner;
 mod config;
 mod deprecated;
 mod error;
 mod get;
 mod identity;
 mod latency;
+mod many;
 mod map;
 mod namespace;
 mod put;
+mod queues;
 mod running;
 mod store;
 mod verify;

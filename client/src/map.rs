@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use wmall_proto::rpc::TopologyReply;
-use wmall_proto::{DiskId, ErrorCode, NodeName, PgRow, RpcError, Topology};
+use wmall_proto::{DiskId, ErrorCode, NodeName, PgRow, PoolId, RpcError, Topology};
 use wmall_transport::Target;
 
 use crate::latency::Latency;
@@ -47,6 +47,11 @@ impl TopologyCache {
 
     pub(crate) fn topology(&self) -> Arc<Topology> {
         self.lock().topology.clone()
+    }
+
+    /// Returns whether the pool is known and stores whole replicas.
+    pub(crate) fn is_replicated(&self, pool: PoolId) -> bool {
+        self.lock().topology.pools.get(&pool).is_some_and(|table| !table.pool.scheme.is_striped())
     }
 
     /// Returns the cluster's time in milliseconds since the Unix epoch, extrapolated from the last reading.

@@ -1,9 +1,9 @@
 //! Calls for pools, buckets and object names.
 
-use wmall_proto::file::{ObjectEntry, TrashEntry};
+use wmall_proto::file::{ListEntry, ObjectEntry, TrashEntry};
 use wmall_proto::pool::{Bucket, BucketChange, BucketRules};
 use wmall_proto::rpc::{Condition, MetadataRequest, NameCommand, Query, QueryReply, Reference, UserCommand};
-use wmall_proto::{BucketName, FileId, ObjectName, Pool, PoolName, Scheme};
+use wmall_proto::{BucketName, ErrorCode, FileId, ObjectName, Pool, PoolName, Scheme};
 
 use crate::error::ClientError;
 use crate::store::{Client, unexpected};
@@ -262,6 +262,51 @@ impl Client {
         match self.inner.read(Query::Objects { bucket, prefix, after, limit }).await? {
             QueryReply::Objects { entries, more } => Ok((entries, more)),
             _ => Err(unexpected().into()),
+        }
+    }
+
+    /// Lists a bucket like a directory, with the paging of [`Client::list`]. Names that contain `delimiter` after
+    /// `prefix` are grouped into one entry, which ends with that delimiter. To get the next page, pass the last
+    /// entry's [name](ListEntry::name) as `after`.
+    ///
+    /// # Errors
+    ///
+    /// `NotFound` if the bucket does not exist, `OutOfBounds` if `delimiter` is empty.
+    pub async fn list_delimited(
+        &self,
+        bucket: BucketName,
+        prefix: &str,
+        delimiter: &str,
+        after: Option<ObjectName>,
+        limit: u32,
+    ) -> Result<(Vec<ListEntry>, bool), ClientError> {
+        let query = Query::Delimited {
+            bucket: bucket.clone(),
+            prefix: prefix.into(),
+            delimiter: delimiter.into(),
+            after: after.clone(),
+            limit,
+        };
+        match self.inner.read(query).await {
+            Ok(QueryReply::Delimited { entries, more }) => return Ok((entries, more)),
+            Ok(_) => return Err(unexpected().into()),
+            // An older release cannot decode the query. Scan its objects instead.
+            Err(error) if error.code == ErrorCode::BadRequest && !delimiter.is_empty() => {}
+            Err(error) => return Err(error.into()),
+        }
+        let (limit, mut entries, mut cursor) =
+            (limit.clamp(1, 1000) as usize, Vec::<ListEntry>::new(), after.clone());
+        loop {
+            let (page, more) = self.list(bucket.clone(), prefix.into(), cursor, 1000).await?;
+            cursor = page.last().map(|object| object.name.clone());
+            let page = page.into_iter().map(|object| ListEntry::of(object, prefix, delimiter));
+            entries.extend(page.filter(|entry| Some(entry.name()) > after.as_ref()));
+            entries.dedup();
+            if entries.len() > limit || !more {
+                let more = entries.len() > limit;
+                entries.truncate(limit);
+                return Ok((entries, more));
+            }
         }
     }
 }

@@ -14,6 +14,7 @@ use wmall_transport::{Endpoint, Identity, Members, Refused, RenewBy, Renewal};
 use crate::config::{CHAIN_ONLY, ClientConfig};
 use crate::error::ClientError;
 use crate::map::TopologyCache;
+use crate::queues::Queues;
 use crate::running::Running;
 
 /// Maximum number of buckets whose pool is cached.
@@ -82,7 +83,8 @@ pub(crate) struct ClientInner {
     pub(crate) running: Arc<Running>,
     /// Background task that ticks `running`.
     looking: JoinHandle<()>,
-    timeout: Duration,
+    pub(crate) timeout: Duration,
+    pub(crate) queues: Queues,
     /// The current wait for the metadata nodes, if any.
     wait: Mutex<Option<Wait>>,
     buckets: Mutex<HashMap<BucketName, PoolId>>,
@@ -169,7 +171,8 @@ impl Client {
             let running = running.clone();
             async move { running.keep_ticking().await }
         });
-        let inner = ClientInner {
+        let inner = Arc::new(ClientInner {
+            queues: Queues::new(),
             renewal,
             running,
             looking,
@@ -179,8 +182,8 @@ impl Client {
             timeout: Duration::from_millis(config.timeout_ms),
             wait: Mutex::default(),
             buckets: Mutex::default(),
-        };
-        Ok(Self { inner: Arc::new(inner) })
+        });
+        Ok(Self { inner })
     }
 
     /// Closes the connections of this client and all its clones. Calls in progress fail.
@@ -218,7 +221,12 @@ impl ClientInner {
         self.wait.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn deadline(&self) -> Instant {
+    pub(crate) fn end_wait(&self) {
+        *self.waiting() = None;
+    }
+
+    /// Returns when the current wait for the metadata nodes times out. Starts a wait if there is none.
+    pub(crate) fn deadline(&self) -> Instant {
         let mut waiting = self.waiting();
         let wait = waiting.filter(|wait| !wait.is_over()).unwrap_or_else(|| Wait::since(Instant::now()));
         *waiting = Some(Wait::since(wait.since));
@@ -237,7 +245,7 @@ impl ClientInner {
             if !failed || self.running.stopped_since(begun).is_none() {
                 break answer;
             }
-            *self.waiting() = None;
+            self.end_wait();
         };
         // Any member can serve the cluster map, so getting it does not show that there is a leader, and its
         // time counts against the next request. Any other response, or an error, ends the wait.
@@ -253,7 +261,7 @@ impl ClientInner {
     /// command whose response was lost returns the same response again. The id carries the cluster's time,
     /// which is refreshed first if the last reading is old.
     pub(crate) async fn command(
-        &self,
+        self: &Arc<Self>,
         request: impl FnOnce(RequestId) -> MetadataRequest,
     ) -> Result<Response, RpcError> {
         let mut request = Request::from(request(self.new_request().await?));
@@ -278,10 +286,10 @@ impl ClientInner {
         Ok(RequestId::new(self.map.now_ms(), wmall_base::random::bytes()))
     }
 
-    async fn command_once(&self, request: &Request) -> Result<Response, Refused> {
+    async fn command_once(self: &Arc<Self>, request: &Request) -> Result<Response, Refused> {
         let deadline = self.deadline().min(Instant::now() + LONGEST_RETRY);
-        let answer = self.members.try_until(request, deadline).await;
-        *self.waiting() = None;
+        let answer = self.write_until(request, deadline).await;
+        self.end_wait();
         answer.inspect_err(|Refused { error, .. }| {
             // This machine may have been asleep, which stops its monotonic clock.
             if error.code == ErrorCode::RequestExpired {
@@ -303,7 +311,7 @@ impl ClientInner {
         let request = MetadataRequest::Read { linearizable: false, query }.into();
         let left = self.deadline().saturating_duration_since(Instant::now());
         let answer = self.members.call_any(&request, left).await;
-        *self.waiting() = None;
+        self.end_wait();
         match answer? {
             Response::Read(reply) => Ok(reply),
             _ => Err(unexpected()),

@@ -7,6 +7,8 @@
 //! Two memory budgets (`room.rs`) bound the chunks and shards in flight: one for puts from clients, one for
 //! relayed puts.
 
+mod batch;
+
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -62,27 +64,13 @@ impl PutHandler {
         body: &mut Body,
     ) -> Result<PutOutcome, RpcError> {
         let from = holder.role;
-        if request.length == 0 || request.length > MAX_CHUNK_SIZE {
-            let reason = format!(
-                "invalid chunk size of {} bytes; it must be between 1 and {MAX_CHUNK_SIZE}",
-                request.length
-            );
-            return Err(RpcError::new(ErrorCode::OutOfBounds, reason));
-        }
-        if from == Role::Data && !request.relay.is_empty() {
-            return Err(RpcError::new(ErrorCode::Denied, "a relayed put cannot be relayed again"));
-        }
+        check_sender(from, &request)?;
         let begun = Instant::now();
         self.map.check_level(from)?;
-        let known = self.map_for(&request).await?;
-        let row = known.row(request.pool, &request.chunk, request.row_version)?;
-        let scheme = known.topology.pools.get(&request.pool).map(|t| t.pool.scheme);
-        let scheme = scheme
-            .ok_or_else(|| RpcError::internal("the replica set's pool is missing from the cluster map"))?;
+        let known = self.map_for(std::slice::from_ref(&request)).await?;
+        let (row, scheme) = placement(&known, &request)?;
         check_form(from, &request, scheme)?;
-        let disk = self.disk_of(row, request.slot)?;
-        check_upload(&disk, &request, self.map.now_ms())?;
-        disk.check_writable()?;
+        let disk = self.admit(row, &request)?;
         let cuts = scheme.is_striped() && request.shard.is_none();
         let pieces = if cuts { scheme.stored_bytes(u64::from(request.length)) } else { 0 };
         let room = if from == Role::Data { &self.relay_room } else { &self.room };
@@ -108,25 +96,42 @@ impl PutHandler {
         };
         berth.stop_growing();
         relays.close();
-        let header = PieceHeader {
-            pool: request.pool,
-            chunk: request.chunk,
-            slot: request.slot,
-            upload: request.upload,
-            row_version: request.row_version,
-            shard,
-        };
+        let header = header_of(&request, shard);
         let cold = !scheme.is_asked_first(&request.chunk, request.slot);
         relays.write_own(request.slot, async move { write(&disk, header, (parts, crc), cold, cuts).await });
-        let wanted = if request.ack == Ack::All { usize::MAX } else { scheme.quorum() };
-        let (receipts, failures) = relays.receipts(wanted).await;
-        // An error from the local disk fails the whole put. A local timeout counts as just one failed slot,
-        // provided that another slot returned a receipt.
-        let own = failures.iter().find(|f| f.slot == request.slot);
-        match own.filter(|f| f.error.code != ErrorCode::Timeout || receipts.is_empty()) {
-            Some(refused) => Err(refused.error.clone()),
-            None => Ok(PutOutcome { receipts, failures }),
+        let (receipts, failures) = relays.receipts(receipts_wanted(&request, scheme)).await;
+        conclude(request.slot, PutOutcome { receipts, failures })
+    }
+
+    /// Issues a receipt for a piece that this node already stores, after verifying it. `turn` is awaited only if
+    /// there is a piece to verify.
+    pub(crate) async fn claim<T>(
+        &self,
+        from: Role,
+        request: PutRequest,
+        turn: impl Future<Output = Result<T, RpcError>>,
+    ) -> Result<PutOutcome, RpcError> {
+        self.map.check_level(from)?;
+        let known = self.map_for(std::slice::from_ref(&request)).await?;
+        let (row, scheme) = placement(&known, &request)?;
+        if scheme.is_striped() != request.shard.is_some() {
+            let reason = "a claim must name a shard in an erasure-coded pool, and only there";
+            return Err(RpcError::new(ErrorCode::BadRequest, reason));
         }
+        let (disk, header) = (self.admit(row, &request)?, header_of(&request, request.shard));
+        let missing = || RpcError::not_found(format!("intact piece of chunk {} on this node", request.chunk));
+        disk.locate(&header.key())?.ok_or_else(missing)?;
+        let _turn = turn.await?;
+        let receipt = disk.stamp(header).await?.ok_or_else(missing)?;
+        Ok(PutOutcome { receipts: vec![receipt], failures: Vec::new() })
+    }
+
+    /// Returns the local disk for the request's slot, if it can accept the upload.
+    fn admit(&self, row: &PgRow, request: &PutRequest) -> Result<Arc<DiskStore>, RpcError> {
+        let disk = self.disk_of(row, request.slot)?;
+        check_upload(&disk, request, self.map.now_ms())?;
+        disk.check_writable()?;
+        Ok(disk)
     }
 
     /// Returns the cluster time, in milliseconds since the Unix epoch.
@@ -139,12 +144,15 @@ impl PutHandler {
         self.map.get()
     }
 
-    /// Returns the cluster map to check `request` against. If the caller used a newer replica set version
+    /// Returns the cluster map to check `requests` against. If the caller used a newer replica set version
     /// than this node knows, fetches the map instead of waiting for the next heartbeat.
-    async fn map_for(&self, request: &PutRequest) -> Result<TopologyView, RpcError> {
+    async fn map_for(&self, requests: &[PutRequest]) -> Result<TopologyView, RpcError> {
         let known = self.map.get();
-        let row = known.topology.row_of(request.pool, &request.chunk).map(|(_, row)| row.version);
-        if row.is_some_and(|version| version >= request.row_version) {
+        let is_known = |request: &PutRequest| {
+            let row = known.topology.row_of(request.pool, &request.chunk);
+            row.is_some_and(|(_, row)| row.version >= request.row_version)
+        };
+        if requests.iter().all(is_known) {
             return Ok(known);
         }
         let _one_at_a_time = self.asking.lock().await;
@@ -164,6 +172,52 @@ impl PutHandler {
         let elsewhere = || RpcError::new(ErrorCode::StaleRow, format!("slot {slot} is not on this node"));
         disk.cloned().ok_or_else(elsewhere)
     }
+}
+
+/// Rejects a put with an invalid length, and a relayed put that asks for further relays.
+fn check_sender(from: Role, request: &PutRequest) -> Result<(), RpcError> {
+    if request.length == 0 || request.length > MAX_CHUNK_SIZE {
+        let reason = format!(
+            "invalid chunk size of {} bytes; it must be between 1 and {MAX_CHUNK_SIZE}",
+            request.length
+        );
+        return Err(RpcError::new(ErrorCode::OutOfBounds, reason));
+    }
+    if from == Role::Data && !request.relay.is_empty() {
+        return Err(RpcError::new(ErrorCode::Denied, "a relayed put cannot be relayed again"));
+    }
+    Ok(())
+}
+
+/// Returns the replica set and the scheme of the request's chunk.
+fn placement<'a>(known: &'a TopologyView, request: &PutRequest) -> Result<(&'a PgRow, Scheme), RpcError> {
+    let row = known.row(request.pool, &request.chunk, request.row_version)?;
+    let missing = || RpcError::internal("the replica set's pool is missing from the cluster map");
+    Ok((row, known.topology.pools.get(&request.pool).ok_or_else(missing)?.pool.scheme))
+}
+
+fn header_of(request: &PutRequest, shard: Option<Shard>) -> PieceHeader {
+    let &PutRequest { pool, chunk, slot, upload, row_version, .. } = request;
+    PieceHeader { pool, chunk, slot, upload, row_version, shard }
+}
+
+/// Returns the number of receipts after which the remaining slots get only a grace period.
+fn receipts_wanted(request: &PutRequest, scheme: Scheme) -> usize {
+    if request.ack == Ack::All { usize::MAX } else { scheme.quorum() }
+}
+
+/// Decides the result of a put to the local slot `own`. An error from the local disk fails the whole put. A
+/// local timeout counts as just one failed slot, provided that another slot returned a receipt.
+fn conclude(own: u8, outcome: PutOutcome) -> Result<PutOutcome, RpcError> {
+    let own = outcome.failures.iter().find(|f| f.slot == own);
+    match own.filter(|f| f.error.code != ErrorCode::Timeout || outcome.receipts.is_empty()) {
+        Some(refused) => Err(refused.error.clone()),
+        None => Ok(outcome),
+    }
+}
+
+fn hash_mismatch() -> RpcError {
+    RpcError::new(ErrorCode::HashMismatch, "the received data does not match its hash")
 }
 
 /// The verified bytes of a put, with their CRC.
@@ -195,7 +249,7 @@ async fn receive(
     let parts = tokio::time::timeout(RECEIVE_TIMEOUT, receiving).await.map_err(late)??;
     let digest = request.shard.map_or(request.chunk.0, |s| s.digest);
     if hasher.finish() != digest {
-        return Err(RpcError::new(ErrorCode::HashMismatch, "the received data does not match its hash"));
+        return Err(hash_mismatch());
     }
     held.iter().for_each(|last| relays.feed_all(last));
     Ok(Received { parts, crc })

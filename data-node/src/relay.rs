@@ -27,7 +27,16 @@ const RELAY_TIMEOUT: Duration = Duration::from_secs(10);
 /// Minimum timeout of a relay, however late it starts.
 const LEAST_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long to wait for the remaining slots once a quorum has returned receipts.
-const STRAGGLER_GRACE: Duration = Duration::from_millis(300);
+pub(crate) const STRAGGLER_GRACE: Duration = Duration::from_millis(300);
+
+/// Returns the timeout for a relay or local write of a put that started at `begun`.
+pub(crate) fn time_left(begun: Instant) -> Duration {
+    RELAY_TIMEOUT.saturating_sub(begun.elapsed()).max(LEAST_TIMEOUT)
+}
+
+pub(crate) fn local_timeout() -> RpcError {
+    RpcError::new(ErrorCode::Timeout, "timed out writing to the primary's local disk")
+}
 
 /// The relays of one put.
 pub(crate) struct Relays {
@@ -78,7 +87,7 @@ impl Relays {
     fn spawn(&mut self, target: Target, relayed: PutRequest) {
         let (slot, endpoint, room) = (relayed.slot, self.endpoint.clone(), self.room.clone());
         let (parts, queue) = mpsc::unbounded_channel::<Bytes>();
-        let timeout = self.time_left();
+        let timeout = time_left(self.begun);
         let relaying = async move {
             let _room = room;
             (slot, relay(&endpoint, &target, relayed, queue, timeout).await)
@@ -87,21 +96,16 @@ impl Relays {
         self.feeds.push(Feed { slot, parts });
     }
 
-    fn time_left(&self) -> Duration {
-        RELAY_TIMEOUT.saturating_sub(self.begun.elapsed()).max(LEAST_TIMEOUT)
-    }
-
     /// Writes the primary's own piece concurrently with the relays. A slow write continues in the background.
     pub(crate) fn write_own(
         &mut self,
         slot: u8,
         writing: impl Future<Output = Result<SignedReceipt, RpcError>> + Send + 'static,
     ) {
-        let (room, timeout) = (self.room.clone(), self.time_left());
+        let (room, timeout) = (self.room.clone(), time_left(self.begun));
         let writing = async move {
             let _room = room;
-            let late = |_| RpcError::new(ErrorCode::Timeout, "timed out writing to the primary's local disk");
-            (slot, tokio::time::timeout(timeout, writing).await.map_err(late).flatten())
+            (slot, tokio::time::timeout(timeout, writing).await.unwrap_or_else(|_| Err(local_timeout())))
         };
         self.running.spawn(writing.instrument(wmall_traces::step("write and sync")).in_current_span());
     }

@@ -1,18 +1,18 @@
 //! The data node's RPC handler. Data in the page cache is sent directly. Disk reads run on blocking threads,
 //! with their concurrency limited by [`READS`].
 
+mod read;
+
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use bytes::Bytes;
 use tokio::sync::mpsc;
-use wmall_journal::IoFault;
 use wmall_proto::challenge::Challenge;
 use wmall_proto::chunk::PieceDigest;
 use wmall_proto::feed::PoolChunk;
 use wmall_proto::rpc::{
     AttestRequest, CallKind, CheckRequest, DataRequest, DoubtedPiece, ListRequest, MetadataRequest,
-    PieceCheck, ReadRequest, Request, Response, TopologyReply,
+    PieceCheck, Request, Response, TopologyReply,
 };
 use wmall_proto::share::Bounds;
 use wmall_proto::{DiskId, ErrorCode, NodeName, Role, RpcError};
@@ -20,28 +20,24 @@ use wmall_runtime::live;
 use wmall_runtime::metrics::CallMetrics;
 use wmall_runtime::ops::Telemetry;
 use wmall_runtime::report::report;
-use wmall_transport::{
-    Answers, Body, Handler, Holder, Incoming, Peer, Rate, Rates, Replier, Reservation, Room,
-};
+use wmall_transport::{Body, Handler, Holder, Incoming, Peer, Rate, Rates, Replier, Reservation, Room};
 
 use crate::corrupt::BadPiece;
-use crate::disk::{DiskStore, PieceLocation, starved};
+use crate::disk::{DiskStore, PieceLocation};
 use crate::foreground::ForegroundLoad;
 use crate::integrity::challenge;
 use crate::inventory;
 use crate::put::PutHandler;
-use crate::read_buffers::{CACHED_PART, ReadBuffers};
+use crate::read_buffers::ReadBuffers;
 
 /// Concurrency limits for reading parts of pieces.
 const READS: Bounds = Bounds { room: 64, most: 40, kept: 24, first: 4, reserve: 16 };
-/// Concurrency limits for `CheckPiece` requests, each of which reads and hashes a whole piece.
+/// Concurrency limits for `CheckPiece` and `ClaimPiece` requests, each of which reads and hashes a whole piece.
 const CHECKS: Bounds = Bounds { room: 16, most: 4, kept: 8, first: 2, reserve: 4 };
 /// How long a read or check waits for a permit.
 const PERMIT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Rate limit for reporting to the metadata nodes the intact shards whose digest a caller disputes.
 const DOUBTS: Rate = Rate { a_second: 5, burst: 100 };
-/// Bytes per disk read when streaming a piece.
-const READ_PART: usize = 1 << 20;
 
 /// Concurrency limits, rate limit and buffers that all reads share.
 pub(crate) struct ReadRooms {
@@ -90,6 +86,16 @@ impl Service {
                 let sent = self.read(&holder, &read, &mut replier).await;
                 return replier.conclude(sent).await;
             }
+            DataRequest::ReadBatch(reads) => {
+                let sent = self.read_batch(&holder, &reads, &mut replier).await;
+                return replier.conclude(sent).await;
+            }
+            DataRequest::PutBatch(puts) => {
+                self.puts.put_batch(&holder, puts, &mut body).await.map(Response::PutBatch)
+            }
+            DataRequest::ClaimPiece(put) => {
+                self.puts.claim(holder.role, put, turn(&self.rooms.checks, &holder)).await.map(Response::Put)
+            }
             DataRequest::Put(put) => self.puts.put(&holder, put, &mut body).await.map(Response::Put),
             DataRequest::Attest(AttestRequest { disk, slot, pool, chunk, nonce }) => {
                 self.attest(&peer.node, PoolChunk { pool, chunk }, (disk, slot), nonce)
@@ -126,50 +132,6 @@ impl Service {
             }
         }
         Ok(None)
-    }
-
-    async fn read(
-        &self,
-        holder: &Holder,
-        request: &ReadRequest,
-        replier: &mut Replier,
-    ) -> Result<(), RpcError> {
-        let key = PoolChunk { pool: request.pool, chunk: request.chunk };
-        self.deny(&key)?;
-        let found = self.find(&key, request.disk, request.slot)?;
-        let missing = || {
-            self.report_if_ours(&holder.name, key, request.disk, request.slot);
-            RpcError::not_found(format!("piece of chunk {} on this node", request.chunk))
-        };
-        let (disk, located) = found.ok_or_else(missing)?;
-        let left = located.length.checked_sub(request.offset).ok_or_else(|| {
-            let reason =
-                format!("offset {} is past the end of a piece of {} bytes", request.offset, located.length);
-            RpcError::new(ErrorCode::RangeOutOfBounds, reason)
-        })?;
-        let length = left.min(request.length);
-        // Read the first part before starting the response, so that a disk error can still be returned as an
-        // RPC error.
-        let mut at = request.offset;
-        let end = request.offset + length;
-        let answers = replier.answers();
-        let reader = (holder, &answers);
-        let mut next = self.read_part(reader, &key, &disk, located, at, end).await?;
-        replier.start(Response::Piece { length, piece_length: located.length }).await?;
-        while let Some((part, room)) = next.take() {
-            at += part.len() as u32;
-            let sending = async {
-                let sent = replier.write(part).await;
-                drop(room);
-                sent
-            };
-            // Reading ahead by one part keeps disk and network busy together.
-            let reading = self.read_part(reader, &key, &disk, located, at, end);
-            let (sent, read) = tokio::join!(sending, reading);
-            sent?;
-            next = read?;
-        }
-        Ok(())
     }
 
     /// Pretends that the piece is missing if a test has injected the `withhold` fault.
@@ -301,67 +263,6 @@ impl Service {
             disk.lacks(key, by);
         }
     }
-
-    /// Reads the next part of a piece, or returns `None` at the end. The read permit is held only during the
-    /// read, however slowly the caller consumes the data. An unreadable piece is reported as corrupt.
-    async fn read_part(
-        &self,
-        (holder, answers): (&Holder, &Answers),
-        key: &PoolChunk,
-        disk: &Arc<DiskStore>,
-        located: PieceLocation,
-        at: u32,
-        end: u32,
-    ) -> Result<Option<(Bytes, Reservation<Holder>)>, RpcError> {
-        if at >= end {
-            return Ok(None);
-        }
-        let [cached, length] = [CACHED_PART, READ_PART].map(|part| part.min((end - at) as usize));
-        let room = answers.room(length).await?;
-        // A page cache read needs a permit too, because a miss triggers kernel readahead.
-        let turn = turn(&self.rooms.reads, holder).await?;
-        if let Some(bytes) = self.rooms.buffers.fill(cached, |buffer| disk.read_cached(&located, at, buffer))
-        {
-            return Ok(Some((to_send(bytes), room)));
-        }
-        let (store, key) = (disk.clone(), *key);
-        let reading = tokio::task::spawn_blocking(move || {
-            let read = store.read(&located, at, length).or_else(|error| match store.locate(&key) {
-                // Compaction may have moved the piece and deleted its old segment since the lookup.
-                Ok(Some(now)) if now.position != located.position => store.read(&now, at, length),
-                _ => Err(error),
-            });
-            drop(turn);
-            read.map(|bytes| (to_send(bytes.into()), room))
-        });
-        let failed = |why: String| {
-            RpcError::new(ErrorCode::Corrupt, format!("cannot read from disk {}: {why}", disk.name))
-        };
-        let read = reading.await.map_err(|e| failed(e.to_string()))?;
-        read.map(Some).map_err(|error| {
-            if IoFault::of(&error) == IoFault::Process {
-                return starved(&error);
-            }
-            tracing::error!(
-                name: "a_piece_cannot_be_read",
-                %error, disk = %disk.name, chunk = %key.chunk,
-                "cannot read a piece"
-            );
-            self.report(disk.clone(), key, None);
-            failed(error.to_string())
-        })
-    }
-}
-
-/// Returns `bytes` unchanged, unless a test has injected the `wrong_bytes` fault.
-fn to_send(bytes: Bytes) -> Bytes {
-    #[cfg(feature = "testing")]
-    if crate::injected::active().wrong_bytes
-        && let Some((first, rest)) = bytes.split_first()
-    {
-        return [&[first ^ 1], rest].concat().into();
-    }
-    bytes
 }
 
 impl Handler for Service {
@@ -370,7 +271,9 @@ impl Handler for Service {
         let (kind, started) = (request.kind(), Instant::now());
         // Relayed puts count as client activity. Reads by other data nodes (backfill) and requests from
         // metadata nodes do not.
-        if !matches!(peer.role, Role::Data | Role::Metadata) || kind == CallKind::Put {
+        if !matches!(peer.role, Role::Data | Role::Metadata)
+            || matches!(kind, CallKind::Put | CallKind::PutBatch)
+        {
             self.load.record(started);
         }
         let ok = match request {

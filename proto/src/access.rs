@@ -94,6 +94,7 @@ impl Role {
                     | C::CheckRange
                     | C::GetTopology
                     | C::Put
+                    | C::PutBatch
                     | C::ReadPiece
             ),
             Self::Validator | Self::Client => matches!(
@@ -109,6 +110,11 @@ impl Role {
                     | C::ReadPiece
                     | C::CheckPiece
                     | C::Attest
+                    | C::WriteBatch
+                    | C::Resolve
+                    | C::PutBatch
+                    | C::ReadBatch
+                    | C::ClaimPiece
             ),
             Self::Admin => matches!(
                 call,
@@ -131,6 +137,11 @@ impl Role {
                     | C::ReadPiece
                     | C::CheckPiece
                     | C::Attest
+                    | C::WriteBatch
+                    | C::Resolve
+                    | C::PutBatch
+                    | C::ReadBatch
+                    | C::ClaimPiece
             ),
             Self::Viewer => {
                 matches!(call, C::Renew | C::GetTopology | C::Read | C::Status | C::OpenDashboard)
@@ -157,7 +168,7 @@ mod tests {
     use super::*;
 
     /// The roles that may make each call, by initial letter (`w` for viewer). Every call needs an entry.
-    const TABLE: [(CallKind, &str); 30] = [
+    const TABLE: [(CallKind, &str); 35] = [
         (CallKind::Raft, "m"),
         (CallKind::GetTopology, "mdvcaw"),
         (CallKind::Read, "vcaw"),
@@ -188,6 +199,11 @@ mod tests {
         (CallKind::Put, "dvca"),
         (CallKind::ReadPiece, "dvca"),
         (CallKind::CheckPiece, "vca"),
+        (CallKind::WriteBatch, "vca"),
+        (CallKind::Resolve, "vca"),
+        (CallKind::PutBatch, "dvca"),
+        (CallKind::ReadBatch, "vca"),
+        (CallKind::ClaimPiece, "vca"),
     ];
 
     #[test]

@@ -103,3 +103,38 @@ pub struct ObjectEntry {
     #[serde(flatten)]
     pub record: ObjectRecord,
 }
+
+/// An entry in a listing by delimiter.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
+#[serde(untagged)]
+pub enum ListEntry {
+    /// An object whose name has no delimiter after the listed prefix.
+    Object(ObjectEntry),
+    /// All objects that share a common prefix, like a subdirectory.
+    Prefix {
+        /// The common prefix, which ends with the delimiter.
+        prefix: ObjectName,
+    },
+}
+
+impl ListEntry {
+    /// Returns the entry for an object: its common prefix if it has one, and otherwise the object itself.
+    pub fn of(object: ObjectEntry, prefix: &str, delimiter: &str) -> Self {
+        let common = common_prefix(object.name.as_str(), prefix, delimiter).and_then(|p| p.parse().ok());
+        common.map_or(Self::Object(object), |prefix| Self::Prefix { prefix })
+    }
+
+    /// Returns the object's name or the common prefix. Pass it as the cursor to continue a listing.
+    pub fn name(&self) -> &ObjectName {
+        match self {
+            Self::Object(object) => &object.name,
+            Self::Prefix { prefix } => prefix,
+        }
+    }
+}
+
+/// Returns `name` up to and including the first `delimiter` after `prefix`, if there is one.
+pub fn common_prefix<'a>(name: &'a str, prefix: &str, delimiter: &str) -> Option<&'a str> {
+    let at = name.strip_prefix(prefix)?.find(delimiter)?;
+    Some(&name[..prefix.len() + at + delimiter.len()])
+}

@@ -18,6 +18,7 @@ pub const LEVELS: &[(u32, &str)] = &[
     (1, "all features that predate feature levels"),
     (2, "the `viewer` role: read-only operators who can see the cluster but not its files or users"),
     (3, "importing objects with their original times (`wmall migrate`), and purging removed objects"),
+    (4, "batches, which store and read many small files in one call"),
 ];
 
 /// Error hint for data that was written by the first release.
@@ -34,6 +35,8 @@ pub const VIEWERS: u32 = 2;
 pub const IMPORTS: u32 = 3;
 /// The first level at which the length of an error message has no effect on the replicated state.
 pub const FIXED_ERROR_COST: u32 = 3;
+/// The first level with [batches](crate::rpc::batch).
+pub const BATCHES: u32 = 4;
 /// Oldest feature level that this release supports.
 const OLDEST: u32 = 1;
 const NEWEST: u32 = LEVELS[LEVELS.len() - 1].0;

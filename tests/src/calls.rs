@@ -7,6 +7,7 @@ use wmall_proto::feed::{FeedPage, PiecesKnown};
 use wmall_proto::identity::Actor;
 use wmall_proto::join::IssuedCertificate;
 use wmall_proto::range::{Range, RangeClaim, RangeSum, RangeVerdict};
+use wmall_proto::rpc::batch::{Write, Written};
 use wmall_proto::rpc::{
     Ack, AttestRequest, CallKind, CheckRequest, CommitOutcome, CommitRequest, DataRequest, Heartbeat,
     HeartbeatReply, ListRequest, MemberCommand, MemberReport, MetadataRequest, NameCommand, PieceCheck,
@@ -16,7 +17,8 @@ use wmall_proto::rpc::{
 use wmall_proto::status::{ProcessFacts, ProcessReport};
 use wmall_proto::volume::MemberVolumes;
 use wmall_proto::{
-    ChunkId, DiskId, FileId, Incarnation, NodeName, PoolId, Release, RequestId, Role, UploadId,
+    ChunkId, DiskId, ErrorCode, FileId, Incarnation, NodeName, PoolId, Release, RequestId, Role, RpcError,
+    UploadId,
 };
 
 fn release() -> Release {
@@ -94,24 +96,31 @@ pub fn one_of_each(now_ms: u64) -> Vec<Request> {
         MetadataRequest::OpenDashboard,
         MetadataRequest::Report,
         MetadataRequest::ChangeSetting { key: "a.b".into(), value: "c".into() },
+        MetadataRequest::WriteBatch(vec![Write::Name(request, NameCommand::Repin(FileId([0; 32])))]),
+        MetadataRequest::Resolve(vec![("none".parse().unwrap(), "n".parse().unwrap())]),
     ];
+    let put = PutRequest {
+        upload: UploadId::new(now_ms, [3; 10]),
+        pool,
+        chunk,
+        length: 0,
+        row_version: u64::MAX,
+        slot: 0,
+        relay: vec![],
+        ack: Ack::Quorum,
+        shard: None,
+    };
+    let read = ReadRequest { pool, chunk, disk: None, slot: None, offset: 0, length: 1 };
     let data = [
         DataRequest::Challenge(Challenge { disk, pool, chunk, slot: 0, leaf: 0, nonce: [0; 16] }),
         DataRequest::ListPieces(ListRequest { disk: 0, after: None }),
         DataRequest::Attest(AttestRequest { disk: DiskId(1), slot: 0, pool, chunk, nonce: [0; 16] }),
-        DataRequest::Put(PutRequest {
-            upload: UploadId::new(now_ms, [3; 10]),
-            pool,
-            chunk,
-            length: 0,
-            row_version: u64::MAX,
-            slot: 0,
-            relay: vec![],
-            ack: Ack::Quorum,
-            shard: None,
-        }),
-        DataRequest::ReadPiece(ReadRequest { pool, chunk, disk: None, slot: None, offset: 0, length: 1 }),
+        DataRequest::Put(put.clone()),
+        DataRequest::ReadPiece(read.clone()),
         DataRequest::CheckPiece(CheckRequest { pool, chunk, disk: None, slot: None, digest: None }),
+        DataRequest::PutBatch(vec![put.clone()]),
+        DataRequest::ReadBatch(vec![read]),
+        DataRequest::ClaimPiece(put),
     ];
     let all: Vec<Request> =
         metadata.into_iter().map(Request::from).chain(data.into_iter().map(Request::from)).collect();
@@ -177,5 +186,9 @@ pub fn an_answer_of_each() -> Vec<Response> {
             log: "c".into(),
         })),
         Response::Revoked(Actor { role: Role::Viewer, name: NodeName::new("a").unwrap() }),
+        Response::Written(vec![Ok(Written::Done), Ok(Written::NeedChunks(vec![chunk]))]),
+        Response::Resolved(vec![Err(RpcError::new(ErrorCode::NotFound, "a"))]),
+        Response::PutBatch(vec![Ok(PutOutcome { receipts: vec![], failures: vec![] })]),
+        Response::ReadBatch(vec![Ok(1)]),
     ]
 }

@@ -11,7 +11,9 @@ use wmall_proto::rpc::{CheckRequest, DataRequest, ReadRequest};
 use wmall_proto::{ChunkId, DiskId, ErrorCode, PoolId, RpcError};
 use wmall_transport::collect;
 
+use crate::combiner::Joined;
 use crate::map::SlotTarget;
+use crate::queues::SmallRead;
 use crate::store::ClientInner;
 
 /// Timeout for a read from one slot.
@@ -41,6 +43,19 @@ impl Wanted {
 }
 
 impl ClientInner {
+    /// Fetches the only chunk of a small file. The first attempt may be part of a batch.
+    pub(super) async fn fetch_small(
+        self: &Arc<Self>,
+        pool: PoolId,
+        chunk: ChunkId,
+        length: u32,
+    ) -> Result<Vec<Bytes>, RpcError> {
+        match self.read_in_batch(SmallRead { pool, chunk, length }).await {
+            Joined::Done(bytes) => Ok(vec![bytes]),
+            _single @ Joined::Single { .. } => Box::pin(self.fetch_chunk(pool, chunk, length)).await,
+        }
+    }
+
     /// Fetches and verifies a chunk. Tries the slots in order, moving on when one fails or is slow. When all
     /// have failed, refreshes the cluster map and retries until the deadline.
     pub(crate) async fn fetch_chunk(

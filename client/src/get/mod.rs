@@ -17,6 +17,7 @@ use tokio_util::task::AbortOnDropHandle;
 use tracing::Instrument;
 use wmall_manifest::Manifest;
 use wmall_proto::file::{FilePage, FileRecord};
+use wmall_proto::rpc::batch::{MAX_PIECE_BYTES, ResolvedObject};
 use wmall_proto::rpc::{Query, QueryReply};
 use wmall_proto::{BucketName, ErrorCode, FileId, ObjectName, PoolId, RpcError};
 
@@ -104,19 +105,7 @@ impl Client {
     /// ```
     pub async fn get(&self, source: &Source, range: Option<Range<u64>>) -> Result<Download, ClientError> {
         let (manifest, pool) = self.manifest(source).await?;
-        let range = check_range(range, manifest.size())?;
-        let length = range.end - range.start;
-        let waiting = cuts(&manifest, range);
-        Ok(Download {
-            store: self.inner.clone(),
-            manifest: Arc::new(manifest),
-            pool,
-            waiting,
-            running: VecDeque::new(),
-            ready: VecDeque::new(),
-            failure: None,
-            length,
-        })
+        Download::new(self.inner.clone(), Arc::new(manifest), pool, range)
     }
 
     /// Returns a file's manifest (its list of chunks), verified against the file id, and a pool that stores
@@ -131,11 +120,11 @@ impl Client {
         let (page, pool) = match source {
             Source::File(id) => (self.inner.file_page(*id, 0).await?, None),
             Source::Object(bucket, name) => {
-                let query = Query::Object { bucket: bucket.clone(), name: name.clone() };
-                match self.inner.read(query).await? {
-                    QueryReply::Object { record, pool, file } if record.file == file.id => (file, Some(pool)),
-                    _ => return Err(unexpected().into()),
+                let ResolvedObject { record, pool, file } = self.inner.resolve(bucket, name).await?;
+                if record.file != file.id {
+                    return Err(unexpected().into());
                 }
+                (file, Some(pool))
             }
         };
         let FilePage { id, record, mut chunks, .. } = page;
@@ -214,6 +203,35 @@ fn cuts(manifest: &Manifest, range: Range<u64>) -> VecDeque<ChunkSlice> {
 }
 
 impl Download {
+    fn new(
+        store: Arc<ClientInner>,
+        manifest: Arc<Manifest>,
+        pool: PoolId,
+        range: Option<Range<u64>>,
+    ) -> Result<Self, ClientError> {
+        let range = check_range(range, manifest.size())?;
+        let (length, waiting) = (range.end - range.start, cuts(&manifest, range));
+        Ok(Self {
+            store,
+            manifest,
+            pool,
+            waiting,
+            running: VecDeque::new(),
+            ready: VecDeque::new(),
+            failure: None,
+            length,
+        })
+    }
+
+    /// Starts another download, of a byte range of the same file, without fetching the manifest again.
+    ///
+    /// # Errors
+    ///
+    /// `RangeOutOfBounds`, as for [`Client::get`].
+    pub fn range(&self, range: Range<u64>) -> Result<Self, ClientError> {
+        Self::new(self.store.clone(), self.manifest.clone(), self.pool, Some(range))
+    }
+
     /// Returns the file's manifest.
     pub fn manifest(&self) -> &Manifest {
         &self.manifest
@@ -238,16 +256,39 @@ impl Download {
                 return Ok(Some(part));
             }
             self.failure.clone().map_or(Ok(()), Err)?;
-            self.start_more();
-            // The fetch leaves the queue only when it is complete, in case this future is dropped.
-            let Some((within, task)) = self.running.front_mut() else { return Ok(None) };
-            let (within, fetched) = (within.clone(), task.await.map_err(RpcError::internal));
-            self.running.pop_front();
-            let parts =
-                fetched.and_then(|parts| parts).inspect_err(|error| self.failure = Some(error.clone()))?;
-            self.start_more();
-            self.ready = clip(parts, within);
+            if !self.fetch_next().await {
+                return Ok(None);
+            }
         }
+    }
+
+    /// Fetches a small file now, so that reading it later does not wait.
+    pub(crate) async fn prefetch(&mut self) {
+        if self.is_small() {
+            self.fetch_next().await;
+        }
+    }
+
+    /// Returns whether the file is a single chunk that can be read in a batch.
+    fn is_small(&self) -> bool {
+        self.manifest.chunks().len() == 1 && self.manifest.size() <= MAX_PIECE_BYTES as u64
+    }
+
+    /// Waits for the next chunk, and stores its bytes or its error. Returns false if no chunk is left.
+    async fn fetch_next(&mut self) -> bool {
+        self.start_more();
+        // The fetch leaves the queue only when it is complete, in case this future is dropped.
+        let Some((within, task)) = self.running.front_mut() else { return false };
+        let (within, fetched) = (within.clone(), task.await.map_err(RpcError::internal).flatten());
+        self.running.pop_front();
+        match fetched {
+            Ok(parts) => {
+                self.start_more();
+                self.ready = clip(parts, within);
+            }
+            Err(error) => self.failure = Some(error),
+        }
+        true
     }
 
     /// Writes the rest of the download to `writer` and flushes it. Returns the number of bytes written;
@@ -281,7 +322,13 @@ impl Download {
             let (store, pool) = (self.store.clone(), self.pool);
             let chunk = self.manifest.chunks()[cut.number];
             let length = self.manifest.chunk_length(cut.number);
-            let fetch = async move { store.fetch_chunk(pool, chunk, length).await };
+            let is_small = self.is_small();
+            let fetch = async move {
+                match is_small {
+                    true => store.fetch_small(pool, chunk, length).await,
+                    false => Box::pin(store.fetch_chunk(pool, chunk, length)).await,
+                }
+            };
             self.running
                 .push_back((cut.within, AbortOnDropHandle::new(tokio::spawn(fetch.in_current_span()))));
         }

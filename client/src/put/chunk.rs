@@ -8,12 +8,14 @@ use bytes::Bytes;
 use wmall_manifest::Stripe;
 use wmall_proto::chunk::{ChunkCommit, PieceDigest};
 use wmall_proto::durability::Promised;
-use wmall_proto::receipt::ReceiptProof;
-use wmall_proto::rpc::{Ack, DataRequest, PutOutcome, PutRequest, Query, QueryReply, Response};
+use wmall_proto::receipt::{ReceiptProof, SignedReceipt};
+use wmall_proto::rpc::{Ack, DataRequest, PutOutcome, PutRequest, Response};
 use wmall_proto::{ChunkId, ErrorCode, PgRow, PoolId, RpcError, Topology, UploadId};
 
 use super::refusals::Refusals;
+use crate::combiner::Joined;
 use crate::map::SlotTarget;
+use crate::queues::SmallPut;
 use crate::store::{ClientInner, unexpected};
 
 /// Timeout for one attempt.
@@ -29,51 +31,105 @@ pub(super) struct ChunkPut {
     pub(super) upload: UploadId,
     pub(super) pool: PoolId,
     pub(super) ack: Ack,
-    /// Whether to check first if the cluster already stores the chunk.
-    pub(super) claim: bool,
+}
+
+/// The receipts collected for a chunk, by slot, and the version of the replica set that they are valid for.
+#[derive(Default)]
+pub(super) struct Receipts {
+    pub(super) row_version: u64,
+    pub(super) slots: BTreeMap<u8, ReceiptProof>,
+}
+
+impl Receipts {
+    /// Adds the receipts that have the expected digest. `digests` is empty for a replicated pool.
+    pub(super) fn add(&mut self, id: ChunkId, digests: &[PieceDigest], receipts: Vec<SignedReceipt>) {
+        for signed in receipts {
+            let (slot, digest) = (signed.receipt.slot, signed.receipt.digest);
+            let right = digests.get(usize::from(slot)).unwrap_or(&id.0);
+            // Shard receipts must be signed individually, without batch paths, or a commit might not fit in one
+            // message.
+            let fits = digests.is_empty() || signed.signature.is_single();
+            if digest == *right && fits {
+                self.slots.insert(slot, signed.into_proof());
+            } else {
+                tracing::warn!(
+                    name: "a_receipt_for_other_bytes_or_of_another_form",
+                    slot, chunk = %id,
+                    "ignoring a receipt with the wrong digest or signature format"
+                );
+            }
+        }
+    }
+
+    pub(super) fn into_commit(self, id: ChunkId, length: usize, digests: Vec<PieceDigest>) -> ChunkCommit {
+        let receipts = self.slots.into_values().collect();
+        ChunkCommit { id, length: length as u32, row_version: self.row_version, digests, receipts }
+    }
 }
 
 impl ChunkPut {
-    /// Retries until enough slots have returned a receipt. Receipts accumulate across attempts.
+    /// Sends a chunk.
     pub(super) async fn run(&self, id: ChunkId, bytes: Bytes) -> Result<ChunkCommit, RpcError> {
-        if self.claim && self.is_known(id).await {
-            let (length, row_version) = (bytes.len() as u32, 0);
-            let (digests, receipts) = (Vec::new(), Vec::new());
-            return Ok(ChunkCommit { id, length, row_version, digests, receipts });
+        let digests = self.digests(&bytes)?;
+        self.complete(id, bytes, digests, Receipts::default()).await
+    }
+
+    /// Sends the only chunk of a small file. The first attempt may be part of a batch.
+    pub(super) async fn run_small(&self, id: ChunkId, bytes: Bytes) -> Result<ChunkCommit, RpcError> {
+        let Self { ref store, upload, pool, ack } = *self;
+        let stored =
+            match store.put_in_batch(SmallPut { upload, pool, ack, chunk: id, bytes: bytes.clone() }).await {
+                Joined::Done(stored) => stored,
+                _single @ Joined::Single { .. } => return Box::pin(self.run(id, bytes)).await,
+            };
+        let mut receipts = Receipts { row_version: stored.row_version, slots: BTreeMap::new() };
+        receipts.add(id, &[], stored.outcome.receipts);
+        if self.is_durable(id, &receipts) {
+            return Ok(receipts.into_commit(id, bytes.len(), Vec::new()));
         }
+        Box::pin(self.complete(id, bytes, Vec::new(), receipts)).await
+    }
+
+    /// Returns whether the receipts are enough, and are for the current version of the replica set.
+    pub(super) fn is_durable(&self, id: ChunkId, receipts: &Receipts) -> bool {
+        let topology = self.store.map.topology();
+        topology.row_of(self.pool, &id).is_some_and(|(_, row)| {
+            row.version == receipts.row_version
+                && self.enough(&topology, row, &receipts.slots.keys().copied().collect())
+        })
+    }
+
+    /// Sends the chunk to the slots without a receipt, and retries until there are enough receipts.
+    pub(super) async fn complete(
+        &self,
+        id: ChunkId,
+        bytes: Bytes,
+        digests: Vec<PieceDigest>,
+        mut receipts: Receipts,
+    ) -> Result<ChunkCommit, RpcError> {
         let running = &self.store.running;
         let begun = running.now();
-        let digests = self.digests(&bytes)?;
-        let mut receipts: BTreeMap<u8, ReceiptProof> = BTreeMap::new();
-        let (mut version, mut refusals) = (0, Refusals::default());
+        let mut refusals = Refusals::default();
         loop {
             let topology = self.store.map.topology();
             let Some((_, row)) = topology.row_of(self.pool, &id) else {
                 return Err(RpcError::not_found(format!("pool number {}", self.pool.0)));
             };
-            if row.version != version {
-                version = row.version;
-                receipts.clear();
+            if row.version != receipts.row_version {
+                receipts = Receipts { row_version: row.version, slots: BTreeMap::new() };
                 refusals.clear();
             }
             let attempt = running.now();
             let mut had = AttemptResults { receipts: &mut receipts, refusals: &mut refusals };
             let error = match self.attempt(&topology, row, id, &bytes, &digests, &mut had).await {
-                Ok(()) if self.enough(&topology, row, &receipts.keys().copied().collect()) => {
-                    let receipts = receipts.into_values().collect();
-                    return Ok(ChunkCommit {
-                        id,
-                        length: bytes.len() as u32,
-                        row_version: version,
-                        digests,
-                        receipts,
-                    });
+                Ok(()) if self.enough(&topology, row, &receipts.slots.keys().copied().collect()) => {
+                    return Ok(receipts.into_commit(id, bytes.len(), digests));
                 }
-                Ok(()) => too_few(row, &receipts),
+                Ok(()) => too_few(row, &receipts.slots),
                 Err(error) if is_retryable(error.code) => error,
                 Err(error) => return Err(error),
             };
-            let lacking = (0..row.slots.len() as u8).filter(|slot| !receipts.contains_key(slot));
+            let lacking = (0..row.slots.len() as u8).filter(|slot| !receipts.slots.contains_key(slot));
             if let Some(verdict) = refusals.verdict(lacking) {
                 return Err(verdict);
             }
@@ -86,7 +142,7 @@ impl ChunkPut {
                 };
                 let reason = format!(
                     "cannot store chunk {id}: only {} of {} disks confirmed it; {reason}",
-                    receipts.len(),
+                    receipts.slots.len(),
                     row.slots.len()
                 );
                 return Err(RpcError::new(ErrorCode::TooFewReceipts, reason)
@@ -100,20 +156,13 @@ impl ChunkPut {
 
     /// Computes the digest of each slot's shard, or nothing for a replicated pool. Encoding is deterministic,
     /// so the client does not have to trust a node's digests.
-    fn digests(&self, bytes: &Bytes) -> Result<Vec<PieceDigest>, RpcError> {
+    pub(super) fn digests(&self, bytes: &Bytes) -> Result<Vec<PieceDigest>, RpcError> {
         let topology = self.store.map.topology();
         let scheme = topology.pools.get(&self.pool).map(|t| t.pool.scheme);
         let Some(scheme) = scheme.filter(|s| s.is_striped()) else { return Ok(Vec::new()) };
         let stripe = Stripe::new(scheme).map_err(|e| RpcError::new(ErrorCode::Unsupported, e.to_string()))?;
         let cut = stripe.cut_and_hash(std::slice::from_ref(bytes)).map_err(RpcError::internal)?;
         Ok(cut.into_iter().map(|(_, digest)| digest).collect())
-    }
-
-    /// Returns whether the cluster already stores the chunk. A stale response is fine, because the commit
-    /// checks the claim. An error counts as "no".
-    async fn is_known(&self, chunk: ChunkId) -> bool {
-        let query = Query::Known { pool: self.pool, chunk };
-        matches!(self.store.read_stale(query).await, Ok(QueryReply::Known(true)))
     }
 
     /// Makes one attempt: sends the chunk to the best slot without a receipt, which relays it to the others
@@ -128,13 +177,13 @@ impl ChunkPut {
         AttemptResults { receipts, refusals }: &mut AttemptResults<'_>,
     ) -> Result<(), RpcError> {
         let mut slots = self.store.map.slots(topology, row);
-        slots.retain(|s| !receipts.contains_key(&s.slot));
+        slots.retain(|s| !receipts.slots.contains_key(&s.slot));
         // Slots that have rejected the chunk are tried last.
         slots.sort_by_key(|s| refusals.has(s.slot));
         let Some(primary) = slots.first().cloned() else { return Ok(()) };
         // If the responsive slots are too few, include the unresponsive ones.
         let answer = slots.iter().filter(|s| !s.silent).map(|s| s.slot);
-        let few = !self.enough(topology, row, &answer.chain(receipts.keys().copied()).collect());
+        let few = !self.enough(topology, row, &answer.chain(receipts.slots.keys().copied()).collect());
         let wanted = |s: &&SlotTarget| few || self.ack == Ack::All || !s.silent;
         let relay = slots[1..].iter().filter(wanted).map(|s| s.slot).collect();
         let request = PutRequest {
@@ -155,22 +204,7 @@ impl ChunkPut {
         let stopped = self.store.running.stopped_since(begun).is_some();
         match sent {
             Ok(outcome) => {
-                for signed in outcome.receipts {
-                    let (slot, digest) = (signed.receipt.slot, signed.receipt.digest);
-                    let right = digests.get(usize::from(slot)).unwrap_or(&id.0);
-                    // Shard receipts must be signed individually, without batch paths, or a commit might not
-                    // fit in one message.
-                    let fits = digests.is_empty() || signed.signature.is_single();
-                    if digest == *right && fits {
-                        receipts.insert(slot, signed.into_proof());
-                    } else {
-                        tracing::warn!(
-                            name: "a_receipt_for_other_bytes_or_of_another_form",
-                            slot, chunk = %id,
-                            "ignoring a receipt with the wrong digest or signature format"
-                        );
-                    }
-                }
+                receipts.add(id, digests, outcome.receipts);
                 for failure in outcome.failures.iter().filter(|_| !stopped) {
                     let node = slots.iter().find(|s| s.slot == failure.slot);
                     node.iter().for_each(|s| self.store.map.avoid(s, failure.error.code));
@@ -212,7 +246,7 @@ impl ChunkPut {
 
 /// The receipts and rejections collected for a chunk across attempts.
 struct AttemptResults<'a> {
-    receipts: &'a mut BTreeMap<u8, ReceiptProof>,
+    receipts: &'a mut Receipts,
     refusals: &'a mut Refusals,
 }
 

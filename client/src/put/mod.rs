@@ -8,6 +8,7 @@
 //! At most `WINDOW_BYTES` (`upload.rs`) of chunks are in flight, whatever the file's size.
 
 mod chunk;
+mod claim;
 mod options;
 mod refusals;
 mod upload;
@@ -94,7 +95,8 @@ impl Client {
     }
 
     /// Uploads a file like [`Client::put`], but skips chunks of 256 KiB or more that the cluster already
-    /// stores.
+    /// stores. That includes the chunks of an interrupted upload, until the upload fence (one day by default)
+    /// expires them, so calling this again resumes the upload.
     ///
     /// Reads from the current position. If a skipped chunk turns out to be missing at commit, seeks back and
     /// sends everything. The input must not change meanwhile; the caller can check that in
@@ -159,7 +161,7 @@ impl Client {
         }
         let (last, size) = chunker.finish();
         if let Some(chunk) = last {
-            upload.send(chunk).await?;
+            upload.send_last(chunk).await?;
         }
         upload.finish(size, chunk_size, options).await
     }

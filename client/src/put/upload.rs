@@ -9,6 +9,7 @@ use tokio::task::JoinSet;
 use tracing::Instrument;
 use wmall_manifest::{Block, Manifest};
 use wmall_proto::chunk::{ChunkCommit, MAX_CHUNKS_PER_COMMIT};
+use wmall_proto::rpc::batch::MAX_PIECE_BYTES;
 use wmall_proto::rpc::{Ack, CommitOutcome, CommitRequest, MetadataRequest, Response};
 use wmall_proto::{BucketName, ChunkId, ErrorCode, PoolId, RpcError, UploadId};
 
@@ -38,7 +39,7 @@ pub(super) struct Upload {
     /// Set when a part was rejected because a claimed chunk has to be sent after all.
     needed: bool,
     room: Arc<Semaphore>,
-    running: JoinSet<Result<(usize, ChunkCommit), RpcError>>,
+    running: JoinSet<Result<Durable, RpcError>>,
     /// Durable chunks that are not committed yet, by chunk number.
     done: BTreeMap<usize, ChunkCommit>,
     ids: Vec<ChunkId>,
@@ -47,6 +48,14 @@ pub(super) struct Upload {
     tickets: u32,
     progress: Option<Progress>,
     bytes_done: u64,
+}
+
+/// A chunk that is durable in the cluster.
+struct Durable {
+    number: usize,
+    commit: ChunkCommit,
+    /// Whether the cluster already stored the chunk, so that it was not sent.
+    claimed: bool,
 }
 
 /// The outcome of one pass over the input.
@@ -100,11 +109,14 @@ impl Upload {
         let id = ChunkId::of(&bytes);
         self.ids.push(id);
         let claim = self.claims && bytes.len() >= MIN_DEDUP_BYTES;
-        let put =
-            ChunkPut { store: self.store.clone(), upload: self.id, pool: self.pool, ack: self.ack, claim };
+        let put = self.chunk_put();
         let putting = async move {
             let _room = room;
-            put.run(id, bytes).await.map(|commit| (number, commit))
+            let (commit, claimed) = match claim {
+                true => put.claim_or_run(id, bytes).await?,
+                false => (put.run(id, bytes).await?, false),
+            };
+            Ok(Durable { number, commit, claimed })
         };
         self.running.spawn(putting.in_current_span());
         // Collect finished chunks, which may complete a part.
@@ -117,6 +129,21 @@ impl Upload {
         Ok(())
     }
 
+    /// Uploads the file's last chunk. If it is small and the only one, it may share a batch with other files.
+    pub(super) async fn send_last(&mut self, bytes: Bytes) -> Result<(), ClientError> {
+        if !self.ids.is_empty() || bytes.len() > MAX_PIECE_BYTES {
+            return self.send(bytes).await;
+        }
+        let id = ChunkId::of(&bytes);
+        self.ids.push(id);
+        let commit = self.chunk_put().run_small(id, bytes).await;
+        self.record(Ok(commit.map(|commit| Durable { number: 0, commit, claimed: false })))
+    }
+
+    fn chunk_put(&self) -> ChunkPut {
+        ChunkPut { store: self.store.clone(), upload: self.id, pool: self.pool, ack: self.ack }
+    }
+
     async fn join_one(&mut self) -> Result<(), ClientError> {
         match self.running.join_next().await {
             Some(joined) => self.record(joined),
@@ -126,11 +153,11 @@ impl Upload {
 
     fn record(
         &mut self,
-        joined: Result<Result<(usize, ChunkCommit), RpcError>, tokio::task::JoinError>,
+        joined: Result<Result<Durable, RpcError>, tokio::task::JoinError>,
     ) -> Result<(), ClientError> {
-        let (number, commit) = joined.map_err(RpcError::internal)??;
+        let Durable { number, commit, claimed } = joined.map_err(RpcError::internal)??;
         self.bytes_done += u64::from(commit.length);
-        self.claimed += u64::from(commit.receipts.is_empty());
+        self.claimed += u64::from(claimed);
         if let Some(progress) = &self.progress {
             progress(self.bytes_done);
         }
@@ -226,8 +253,7 @@ impl Upload {
     /// Stores a manifest block as a chunk, so that the file's chunk list can be recovered if the metadata is
     /// lost.
     fn put_block(&self, block: Vec<u8>) -> impl Future<Output = Result<ChunkCommit, RpcError>> + use<> {
-        let (store, upload, pool, ack) = (self.store.clone(), self.id, self.pool, self.ack);
-        let put = ChunkPut { store, upload, pool, ack, claim: false };
+        let put = self.chunk_put();
         async move { put.run(ChunkId::of(&block), block.into()).await }
     }
 

@@ -37,8 +37,9 @@ pub(super) struct Move {
 
 /// An operation queued for the index writer.
 pub(super) enum IndexOp {
-    /// Indexes a piece that is durable in the journal. No receipt is issued if its slot has moved meanwhile.
-    Piece(DueReceipt, Position),
+    /// Indexes pieces that are durable in the journal. No receipt is issued for a piece whose slot has moved
+    /// meanwhile.
+    Pieces(Vec<(DueReceipt, Position)>),
     /// Indexes a durable stamp, which retains an existing piece for another upload. No receipt is issued if
     /// the piece is gone.
     Stamp(DueReceipt, Position),
@@ -202,11 +203,13 @@ impl IndexWriter {
     fn take_one(&mut self, work: IndexOp, replies: &mut Replies) -> Result<(), StoreError> {
         let Self { index, batch, .. } = self;
         match work {
-            IndexOp::Piece(due, position) => {
-                if index.piece(batch, &due.header, position, due.length)? {
-                    replies.receipts.push(due);
-                } else {
-                    let _ = due.sender.send(Ok(None));
+            IndexOp::Pieces(pieces) => {
+                for (due, position) in pieces {
+                    if index.piece(batch, &due.header, position, due.length)? {
+                        replies.receipts.push(due);
+                    } else {
+                        let _ = due.sender.send(Ok(None));
+                    }
                 }
             }
             IndexOp::Stamp(due, position) => {

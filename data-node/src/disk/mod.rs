@@ -20,7 +20,9 @@ pub(crate) use error::{DiskError, starved};
 pub(crate) use index::{PieceLocation, PieceState};
 pub(crate) use known_folders::KnownFolders;
 pub(crate) use piece::PieceHeader;
-pub(crate) use store::{DiskStore, Look, MAX_RELOCATION_RETRIES, RESERVED_FREE_BYTES, Usage, open_files};
+pub(crate) use store::{
+    DiskStore, Look, MAX_RELOCATION_RETRIES, NewPiece, RESERVED_FREE_BYTES, Usage, open_files,
+};
 pub use superblock::{FormatError, Superblock};
 #[cfg(feature = "testing")]
 pub use testing::scan_any_segment;

@@ -40,6 +40,8 @@ mod read;
 mod verify;
 mod write;
 
+pub(crate) use write::NewPiece;
+
 pub(crate) use verify::{Look, MAX_RELOCATION_RETRIES};
 
 /// Minimum segment size, which must fit the largest piece. Large disks use segments of up to `MAX_SEGMENT` to

@@ -69,6 +69,8 @@ fn need_of(request: &MetadataRequest) -> Need<'_> {
         },
         MetadataRequest::Name { command, .. } => of_name(command),
         MetadataRequest::Administer { command, .. } => of_command(command),
+        // Each item of a batch is authorised as the equivalent single call.
+        MetadataRequest::WriteBatch(_) | MetadataRequest::Resolve(_) => Need::Role,
         // The role table alone governs these requests.
         MetadataRequest::Raft(_)
         | MetadataRequest::GetTopology { .. }
@@ -110,6 +112,7 @@ fn of_query(query: &Query) -> Need<'_> {
         Query::DryRun(_) => Need::Operator,
         Query::Object { bucket, .. }
         | Query::Objects { bucket, .. }
+        | Query::Delimited { bucket, .. }
         | Query::Trash { bucket, .. }
         | Query::Bucket(bucket) => Need::Bucket(Some(bucket), Access::Read),
         Query::Buckets { .. } => Need::Bucket(None, Access::Read),

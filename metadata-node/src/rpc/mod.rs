@@ -3,6 +3,7 @@
 
 mod admin;
 mod authorize;
+mod batch;
 mod commit;
 mod limits;
 mod nodes;
@@ -111,8 +112,7 @@ impl Service {
         peer: &wmall_transport::Peer,
         request: MetadataRequest,
     ) -> Result<Response, RpcError> {
-        authorize(peer.role, &request, || self.state.scopes(&peer.node).map_err(|e| store_failed(&e)))
-            .map_err(|error| self.refuse(peer, request.kind(), error))?;
+        self.authorize(peer, &request)?;
         match request {
             MetadataRequest::Raft(call) => raft::answer(&self.raft, &self.peers, call).await,
             MetadataRequest::GetTopology { known } => Ok(Response::Topology(self.topology(known))),
@@ -120,6 +120,8 @@ impl Service {
             MetadataRequest::Status => self.cluster_status().await,
             MetadataRequest::Commit { request, commit } => self.commit(request, peer.actor(), commit).await,
             MetadataRequest::Name { request, command } => self.name(request, peer.actor(), command).await,
+            MetadataRequest::WriteBatch(writes) => self.write_batch(peer, writes).await,
+            MetadataRequest::Resolve(names) => self.resolve(peer, names).await,
             MetadataRequest::Administer { request, command } => {
                 self.administer(request, peer.actor(), command).await
             }
@@ -194,6 +196,12 @@ impl Service {
                 self.proposer.propose_for(None, peer.actor(), Command::MarkDirty(disk)).await
             }
         }
+    }
+
+    /// Checks the caller's scopes, and records a denial in the audit log.
+    fn authorize(&self, peer: &Peer, request: &MetadataRequest) -> Result<(), RpcError> {
+        authorize(peer.role, request, || self.state.scopes(&peer.node).map_err(|e| store_failed(&e)))
+            .map_err(|error| self.refuse(peer, request.kind(), error))
     }
 
     pub(crate) fn silent(&self, topology: &Topology) -> UnavailableDisks {

@@ -18,9 +18,9 @@ use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 /// Suffix of temporary file names, after the random number.
-const SUFFIX: &str = ".wmall-part";
+pub const SUFFIX: &str = ".wmall-part";
 /// Maximum bytes of the target's name to include in a temporary name. File systems allow 255 in total.
-const MAX_NAME_PREFIX_BYTES: usize = 200;
+pub const MAX_NAME_PREFIX_BYTES: usize = 200;
 /// Maximum number of symbolic links followed to reach a target.
 const MAX_LINKS: usize = 40;
 
@@ -126,6 +126,15 @@ fn kind_of(target: &Path) -> io::Result<Kind> {
         }
     }
     Err(io::Error::other("too many symbolic links"))
+}
+
+/// Returns the path that an [`OutFile`] for `target` would replace, after following symbolic links. Returns
+/// `None` for a special file.
+pub fn regular_path(target: &Path) -> io::Result<Option<PathBuf>> {
+    Ok(match kind_of(target)? {
+        Kind::Plain(path) => Some(path),
+        Kind::Special(_) => None,
+    })
 }
 
 /// Opens a special file for direct writing. Stdout and stderr are duplicated instead of reopened, which

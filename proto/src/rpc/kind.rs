@@ -29,6 +29,8 @@ pub enum CallKind {
     OpenDashboard,
     Report,
     ChangeSetting,
+    WriteBatch,
+    Resolve,
     // Calls to data nodes.
     Challenge = 64,
     ListPieces,
@@ -36,11 +38,14 @@ pub enum CallKind {
     Put,
     ReadPiece,
     CheckPiece,
+    PutBatch,
+    ReadBatch,
+    ClaimPiece,
 }
 
 impl CallKind {
     /// All call kinds.
-    pub const ALL: [Self; 30] = [
+    pub const ALL: [Self; 35] = [
         Self::Raft,
         Self::GetTopology,
         Self::Read,
@@ -65,12 +70,17 @@ impl CallKind {
         Self::OpenDashboard,
         Self::Report,
         Self::ChangeSetting,
+        Self::WriteBatch,
+        Self::Resolve,
         Self::Challenge,
         Self::ListPieces,
         Self::Attest,
         Self::Put,
         Self::ReadPiece,
         Self::CheckPiece,
+        Self::PutBatch,
+        Self::ReadBatch,
+        Self::ClaimPiece,
     ];
 
     /// Returns the name that is used as a metric label.
@@ -100,12 +110,17 @@ impl CallKind {
             Self::OpenDashboard => "open_dashboard",
             Self::Report => "report",
             Self::ChangeSetting => "change_setting",
+            Self::WriteBatch => "write_batch",
+            Self::Resolve => "resolve",
             Self::Challenge => "challenge",
             Self::ListPieces => "list_pieces",
             Self::Attest => "attest",
             Self::Put => "put",
             Self::ReadPiece => "read_piece",
             Self::CheckPiece => "check_piece",
+            Self::PutBatch => "put_batch",
+            Self::ReadBatch => "read_batch",
+            Self::ClaimPiece => "claim_piece",
         }
     }
 }

@@ -2,6 +2,7 @@
 //! data follows the header on the same stream.
 
 mod admin;
+pub mod batch;
 mod commit;
 mod data;
 pub mod kind;
@@ -26,11 +27,12 @@ pub use request::{DataRequest, MetadataRequest, Request};
 
 use bincode::{Decode, Encode};
 
+use crate::RpcError;
 use crate::chunk::MissingPiece;
 use crate::feed::PiecesKnown;
 use crate::ids::IdPage;
 
-/// A successful response. A failure is an [`crate::RpcError`].
+/// A successful response. A failure is an [`RpcError`].
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub enum Response {
     /// Response to [`MetadataRequest::Raft`].
@@ -117,4 +119,13 @@ pub enum Response {
     Report(Box<crate::status::ProcessReport>),
     /// Response to [`UserCommand::Revoke`]: the principal whose certificates were revoked.
     Revoked(crate::identity::Actor),
+    /// Response to [`MetadataRequest::WriteBatch`]: one result per item, in request order.
+    Written(Vec<Result<batch::Written, RpcError>>),
+    /// Response to [`MetadataRequest::Resolve`]: one result per name, in request order.
+    Resolved(Vec<Result<batch::ResolvedObject, RpcError>>),
+    /// Response to [`DataRequest::PutBatch`]: one result per chunk, in request order.
+    PutBatch(Vec<Result<PutOutcome, RpcError>>),
+    /// Response to [`DataRequest::ReadBatch`]: the length of each piece or its error, in request order. The
+    /// data of the successful reads follows, concatenated.
+    ReadBatch(Vec<Result<u32, RpcError>>),
 }

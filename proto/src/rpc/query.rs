@@ -4,7 +4,7 @@ use bincode::{Decode, Encode};
 
 use crate::capacity::{CapacityPlan, PlannedCapacity};
 use crate::chunk::ChunkView;
-use crate::file::{FilePage, ObjectEntry, ObjectRecord, TrashEntry};
+use crate::file::{FilePage, ListEntry, ObjectEntry, ObjectRecord, TrashEntry};
 use crate::grade::{GradesOf, GradesView};
 use crate::identity::{AuditRecord, TokenRecord, User};
 use crate::ids::{ChunkId, FileId, PoolId};
@@ -116,6 +116,20 @@ pub enum Query {
     Stop(Vec<NodeName>),
     /// Previews how full the cluster would be after adding or removing nodes.
     CapacityPlan(CapacityPlan),
+    /// Lists the objects of a bucket like a directory: names that contain `delimiter` after `prefix` are
+    /// grouped into one entry per [common prefix](crate::file::common_prefix).
+    Delimited {
+        /// Bucket to list.
+        bucket: BucketName,
+        /// Only names that start with this prefix are listed.
+        prefix: String,
+        /// Separator between the levels of a name, usually `/`. Must not be empty.
+        delimiter: String,
+        /// Cursor: the listing continues after this name or common prefix.
+        after: Option<ObjectName>,
+        /// Maximum number of entries. The server returns at most 1,000.
+        limit: u32,
+    },
 }
 
 /// Response to a [`Query`].
@@ -198,4 +212,11 @@ pub enum QueryReply {
     Stop(StopView),
     /// Response to [`Query::CapacityPlan`].
     CapacityPlan(PlannedCapacity),
+    /// Response to [`Query::Delimited`].
+    Delimited {
+        /// Objects and common prefixes in this page, sorted by name.
+        entries: Vec<ListEntry>,
+        /// Whether more pages follow.
+        more: bool,
+    },
 }

@@ -12,11 +12,12 @@ use super::{
 };
 use crate::feed::PoolChunk;
 use crate::ids::{DiskId, IdPage, RequestId};
+use crate::names::{BucketName, ObjectName};
 use crate::receipt::SignedReceipt;
 
 /// Range of wire tags for calls to data nodes.
 static DATA_TAGS: AllowedEnumVariants =
-    AllowedEnumVariants::Range { min: CallKind::Challenge as u32, max: CallKind::CheckPiece as u32 };
+    AllowedEnumVariants::Range { min: CallKind::Challenge as u32, max: CallKind::ClaimPiece as u32 };
 
 /// Any request.
 ///
@@ -157,6 +158,11 @@ pub enum MetadataRequest {
         /// New value, written as in the configuration file.
         value: String,
     },
+    /// Runs many small commits and name commands. See [`super::batch`].
+    WriteBatch(Vec<super::batch::Write>),
+    /// Looks up many objects by name, with a linearizable read. See [`super::batch`]. An empty list tests whether
+    /// the cluster accepts batches.
+    Resolve(Vec<(BucketName, ObjectName)>),
 }
 
 /// Requests to data nodes. Data nodes also serve [`MetadataRequest::GetTopology`],
@@ -175,6 +181,14 @@ pub enum DataRequest {
     ReadPiece(ReadRequest),
     /// Rereads a piece and verifies its hash.
     CheckPiece(CheckRequest),
+    /// Stores many small chunks of replicated pools. Their data follows the request, concatenated. See
+    /// [`super::batch`].
+    PutBatch(Vec<PutRequest>),
+    /// Reads many small pieces. See [`super::batch`].
+    ReadBatch(Vec<ReadRequest>),
+    /// Requests a receipt for a piece that the node already stores, such as one from an interrupted upload. The
+    /// node verifies the piece first. No data follows, and nothing is relayed.
+    ClaimPiece(PutRequest),
 }
 
 impl Request {
@@ -183,6 +197,17 @@ impl Request {
         match self {
             Self::Metadata(request) => request.kind(),
             Self::Data(request) => request.kind(),
+        }
+    }
+
+    /// Returns the number of items in a batch, or 1 for any other call.
+    pub fn items(&self) -> usize {
+        match self {
+            Self::Metadata(MetadataRequest::WriteBatch(items)) => items.len(),
+            Self::Metadata(MetadataRequest::Resolve(items)) => items.len(),
+            Self::Data(DataRequest::PutBatch(items)) => items.len(),
+            Self::Data(DataRequest::ReadBatch(items)) => items.len(),
+            _ => 1,
         }
     }
 }
@@ -215,6 +240,8 @@ impl MetadataRequest {
             Self::OpenDashboard => CallKind::OpenDashboard,
             Self::Report => CallKind::Report,
             Self::ChangeSetting { .. } => CallKind::ChangeSetting,
+            Self::WriteBatch(_) => CallKind::WriteBatch,
+            Self::Resolve(_) => CallKind::Resolve,
         }
     }
 }
@@ -229,6 +256,9 @@ impl DataRequest {
             Self::Put(_) => CallKind::Put,
             Self::ReadPiece(_) => CallKind::ReadPiece,
             Self::CheckPiece(_) => CallKind::CheckPiece,
+            Self::PutBatch(_) => CallKind::PutBatch,
+            Self::ReadBatch(_) => CallKind::ReadBatch,
+            Self::ClaimPiece(_) => CallKind::ClaimPiece,
         }
     }
 }
@@ -275,6 +305,9 @@ impl Encode for DataRequest {
             Self::Put(request) => request.encode(encoder),
             Self::ReadPiece(request) => request.encode(encoder),
             Self::CheckPiece(request) => request.encode(encoder),
+            Self::PutBatch(request) => request.encode(encoder),
+            Self::ReadBatch(request) => request.encode(encoder),
+            Self::ClaimPiece(request) => request.encode(encoder),
         }
     }
 }
@@ -289,6 +322,9 @@ impl<C> Decode<C> for DataRequest {
             Some(CallKind::Put) => Decode::decode(decoder).map(Self::Put),
             Some(CallKind::ReadPiece) => Decode::decode(decoder).map(Self::ReadPiece),
             Some(CallKind::CheckPiece) => Decode::decode(decoder).map(Self::CheckPiece),
+            Some(CallKind::PutBatch) => Decode::decode(decoder).map(Self::PutBatch),
+            Some(CallKind::ReadBatch) => Decode::decode(decoder).map(Self::ReadBatch),
+            Some(CallKind::ClaimPiece) => Decode::decode(decoder).map(Self::ClaimPiece),
             _ => Err(DecodeError::UnexpectedVariant { type_name: "Request", allowed: &DATA_TAGS, found }),
         }
     }

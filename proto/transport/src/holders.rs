@@ -13,6 +13,7 @@ use std::time::Duration;
 pub(crate) const READER_STALL_TIMEOUT: Duration = Duration::from_secs(20);
 
 use wmall_proto::identity::Actor;
+use wmall_proto::rpc::batch::MAX_METADATA_ITEMS;
 use wmall_proto::{ErrorCode, RpcError};
 
 use crate::identity::Peer;
@@ -38,6 +39,8 @@ const ANSWERS: Bounds =
 /// Calls per second for each user. For scale, 32 concurrent small puts make about 2,000 calls per second.
 const USER_RATE: Rate = Rate { a_second: 10_000, burst: 20_000 };
 const NODE_RATE: Rate = Rate { a_second: 40_000, burst: 80_000 };
+/// Number of batch items that count as one call against the rate limit.
+const ITEMS_PER_CALL: usize = 8;
 
 /// Request headers up to this many bytes are not charged to the budget.
 pub(crate) const FREE_HEADER: usize = 16 << 10;
@@ -121,16 +124,28 @@ impl Client {
 
     /// Reserves one call, or fails with `Busy` if the rate limit or the concurrency limit is reached.
     pub(crate) fn call(&self) -> Result<Reservation<Holder>, RpcError> {
-        let rate = if self.privileged { NODE_RATE } else { USER_RATE };
-        let mut rates = self.holders.rates.lock().unwrap_or_else(PoisonError::into_inner);
-        if !rates.take(&self.holder, rate) {
-            let reason =
-                format!("{} exceeds the rate limit of {} calls per second", self.holder, rate.a_second);
-            return Err(RpcError::new(ErrorCode::Busy, reason).hint("reduce the call rate and try again"));
-        }
-        drop(rates);
+        self.charge(1)?;
         let place = self.holders.calls.try_take(self.holder.clone(), self.privileged, 1);
         place.map_err(|refusal| self.busy(refusal, "calls in flight", CALLS))
+    }
+
+    /// Charges the rate limit for a call with `items` items, beyond the one token that the call has paid.
+    pub(crate) fn charge_items(&self, items: usize) -> Result<(), RpcError> {
+        // A batch with too many items is rejected before any of them runs.
+        match items.min(MAX_METADATA_ITEMS).div_ceil(ITEMS_PER_CALL) {
+            0 | 1 => Ok(()),
+            calls => self.charge(calls - 1),
+        }
+    }
+
+    fn charge(&self, calls: usize) -> Result<(), RpcError> {
+        let rate = if self.privileged { NODE_RATE } else { USER_RATE };
+        let mut rates = self.holders.rates.lock().unwrap_or_else(PoisonError::into_inner);
+        if rates.take_many(&self.holder, rate, calls) {
+            return Ok(());
+        }
+        let reason = format!("{} exceeds the rate limit of {} calls per second", self.holder, rate.a_second);
+        Err(RpcError::new(ErrorCode::Busy, reason).hint("reduce the call rate and try again"))
     }
 
     /// Returns an empty reservation for the bytes of a request header.

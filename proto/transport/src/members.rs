@@ -171,6 +171,22 @@ impl Members {
         }
     }
 
+    /// Makes exactly one attempt, at the last known leader. Does not follow leader hints.
+    pub async fn call_once(&self, request: &Request, timeout: Duration) -> Result<Response, RpcError> {
+        let known = self.known();
+        let at = self.leader.load(Ordering::Relaxed) % known.targets.len();
+        let answer = self.endpoint.call(&known.targets[at], request, timeout).await;
+        answer.inspect_err(|error| self.skip_if_timed_out(error, at, known.targets.len()))
+    }
+
+    /// After a timeout at the presumed leader, makes the next call start with a different member.
+    fn skip_if_timed_out(&self, error: &RpcError, at: usize, members: usize) {
+        if error.code == ErrorCode::Timeout {
+            let _ =
+                self.leader.compare_exchange(at, (at + 1) % members, Ordering::Relaxed, Ordering::Relaxed);
+        }
+    }
+
     /// Sends a request to the named member only.
     pub async fn open_at(
         &self,
@@ -294,11 +310,7 @@ impl Members {
                 Err(error) if !error.code.is_own_view() => return Err(RoundError::Verdict(error, said)),
                 Err(error) => error,
             };
-            if error.code == ErrorCode::Timeout {
-                // This member used nearly all of the time, so start the next round with a different one.
-                let another = (at + 1) % members.len();
-                let _ = self.leader.compare_exchange(at, another, Ordering::Relaxed, Ordering::Relaxed);
-            }
+            self.skip_if_timed_out(&error, at, members.len());
             if let Some(leader) = error.leader() {
                 self.learn_one(&leader);
                 members = self.known().targets.clone();

@@ -52,6 +52,12 @@ impl<K: Ord + Clone> Rates<K> {
         self.take_at(who, rate, self.begun.elapsed())
     }
 
+    /// Takes `count` tokens from the bucket of `who`. Returns false if the bucket runs empty first.
+    pub fn take_many(&mut self, who: &K, rate: Rate, count: usize) -> bool {
+        let now = self.begun.elapsed();
+        (0..count).all(|_| self.take_at(who, rate, now))
+    }
+
     fn take_at(&mut self, who: &K, rate: Rate, now: Duration) -> bool {
         if self.buckets.len() > PRUNE_THRESHOLD {
             self.buckets.retain(|_, bucket| rate.refilled(*bucket, now) < rate.full());

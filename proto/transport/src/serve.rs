@@ -381,6 +381,9 @@ async fn serve_call<H: Handler>(replier: Replier, mut receive: RecvStream, calle
         let error = handler.refuse(&peer, kind, RpcError::new(ErrorCode::Denied, reason));
         return replier.send(Err(error)).await;
     }
+    if let Err(busy) = client.charge_items(request.items()) {
+        return replier.send(Err(busy)).await;
+    }
     let _frame = Frame::with_peer(kind.as_str(), peer.node.as_str());
     let (about, span) = wmall_traces::answer(kind.as_str(), &peer.actor(), trace);
     // A handler's future is kilobytes large. Boxing it avoids a copy for each future that wraps it.

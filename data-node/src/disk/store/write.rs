@@ -15,7 +15,26 @@ use super::{DiskStore, Look};
 use crate::disk::error::{append_failed, fenced, full, stalled};
 use crate::disk::index_writer::IndexOp;
 use crate::disk::piece::{KIND_PIECE, KIND_STAMP, PieceHeader};
-use crate::disk::sign::{DueReceipt, ReceiptSender};
+use crate::disk::sign::DueReceipt;
+
+/// A verified piece that is ready to be stored.
+pub(crate) struct NewPiece {
+    pub(crate) header: PieceHeader,
+    pub(crate) parts: Vec<Bytes>,
+    pub(crate) crc: u32,
+    /// Whether to keep the piece out of the page cache, because readers prefer another slot.
+    pub(crate) cold: bool,
+}
+
+impl NewPiece {
+    fn length(&self) -> u32 {
+        self.parts.iter().map(Bytes::len).sum::<usize>() as u32
+    }
+}
+
+fn stopping() -> RpcError {
+    RpcError::new(ErrorCode::ShuttingDown, "the data node is stopping")
+}
 
 impl DiskStore {
     /// Fails if the disk cannot accept writes because it has failed, is stalled or is full.
@@ -42,21 +61,37 @@ impl DiskStore {
         crc: u32,
         cold: bool,
     ) -> Result<SignedReceipt, RpcError> {
-        let length = parts.iter().map(Bytes::len).sum::<usize>() as u32;
-        self.check_writable()?;
+        let mut results = self.put_many(vec![NewPiece { header, parts, crc, cold }]).await;
+        results.pop().unwrap_or_else(|| Err(stopping()))
+    }
+
+    /// Like [`Self::put`] for each piece, with one journal append for all of them.
+    pub(crate) async fn put_many(&self, pieces: Vec<NewPiece>) -> Vec<Result<SignedReceipt, RpcError>> {
+        if let Err(error) = self.check_writable() {
+            return vec![Err(error); pieces.len()];
+        }
         #[cfg(feature = "testing")]
         if crate::injected::active().false_receipts {
-            return self.signer.promise(&header, length);
+            return pieces.iter().map(|piece| self.signer.promise(&piece.header, piece.length())).collect();
         }
-        let record =
-            Record { kind: KIND_PIECE, meta: header.encode(), payload: parts, payload_crc: Some(crc), cold };
-        let promised = self
-            .append(record, move |at, sender| IndexOp::Piece(DueReceipt { header, length, sender }, at))
-            .await?;
-        promised.ok_or_else(|| {
+        let entry = |piece: NewPiece| {
+            let (length, NewPiece { header, parts, crc, cold }) = (piece.length(), piece);
+            let record = Record {
+                kind: KIND_PIECE,
+                meta: header.encode(),
+                payload: parts,
+                payload_crc: Some(crc),
+                cold,
+            };
+            (record, header, length)
+        };
+        let results =
+            self.append(pieces.into_iter().map(entry).collect(), |due| Some(IndexOp::Pieces(due))).await;
+        let moved = || {
             RpcError::new(ErrorCode::StaleRow, "the slot moved while the piece was being written")
                 .hint("refresh the cluster map and retry")
-        })
+        };
+        results.into_iter().map(|result| result?.ok_or_else(moved)).collect()
     }
 
     /// Durably retains an already stored piece for another upload, and returns a receipt. Returns `None` if
@@ -71,35 +106,45 @@ impl DiskStore {
             return Ok(None);
         }
         let record = Record { kind: KIND_STAMP, meta: header.encode(), ..Record::default() };
-        let length = located.length;
-        self.append(record, move |at, sender| IndexOp::Stamp(DueReceipt { header, length, sender }, at)).await
+        let stamp = |mut due: Vec<_>| due.pop().map(|(due, at)| IndexOp::Stamp(due, at));
+        self.append(vec![(record, header, located.length)], stamp).await.pop().unwrap_or(Ok(None))
     }
 
-    /// Appends a record, and waits until the index writer has indexed it and signed the receipt.
+    /// Appends records, each with the header and length of its piece. Waits until the index writer has indexed
+    /// them and signed their receipts.
     async fn append(
         &self,
-        record: Record,
-        entered: impl FnOnce(Position, ReceiptSender) -> IndexOp + Send + 'static,
-    ) -> Result<Option<SignedReceipt>, RpcError> {
+        entries: Vec<(Record, PieceHeader, u32)>,
+        entered: impl FnOnce(Vec<(DueReceipt, Position)>) -> Option<IndexOp> + Send + 'static,
+    ) -> Vec<Result<Option<SignedReceipt>, RpcError>> {
         let _frame = Frame::enter("write and sync");
-        let (sender, receiver) = oneshot::channel();
+        let (mut records, mut due, mut receivers) = (Vec::new(), Vec::new(), Vec::new());
+        for (record, header, length) in entries {
+            let (sender, receiver) = oneshot::channel();
+            records.push(record);
+            due.push(DueReceipt { header, length, sender });
+            receivers.push(receiver);
+        }
         let (work, name, stats) = (self.work.clone(), self.name.clone(), self.stats.clone());
-        self.journal.append(vec![record], move |outcome| match outcome {
-            // One record gives one position. If the index writer has stopped, no receipt is issued.
+        self.journal.append(records, move |outcome| match outcome {
+            // If the index writer has stopped, no receipt is issued.
             Ok(positions) => {
-                if let Some(&at) = positions.first() {
-                    let _ = work.send(entered(at, sender));
+                if let Some(op) = entered(due.into_iter().zip(positions).collect()) {
+                    let _ = work.send(op);
                 }
             }
             Err(error) => {
                 if error == AppendError::Full {
                     stats.set_full(true);
                 }
-                let _ = sender.send(Err(append_failed(&name, &error)));
+                due.into_iter().for_each(|due| drop(due.sender.send(Err(append_failed(&name, &error)))));
             }
         });
-        let stopped = |_| RpcError::new(ErrorCode::ShuttingDown, "the data node is stopping");
-        receiver.await.map_err(stopped)?
+        let mut results = Vec::with_capacity(receivers.len());
+        for receiver in receivers {
+            results.push(receiver.await.unwrap_or_else(|_| Err(stopping())));
+        }
+        results
     }
 
     /// Signs a receipt for a piece of a committed chunk, if the piece is stored and intact. Blocking.

@@ -1,6 +1,6 @@
 //! Raises the cluster's feature level, and checks that releases and commands are compatible with it.
 
-use wmall_proto::release::{IMPORTS, Release, VIEWERS};
+use wmall_proto::release::{BATCHES, IMPORTS, Release, VIEWERS};
 use wmall_proto::rpc::{NameCommand, Registration, Response};
 use wmall_proto::{ErrorCode, NodeName, Role, RpcError};
 
@@ -94,6 +94,15 @@ impl State {
             }
             _ => Ok(()),
         }
+    }
+
+    /// Rejects batches until every node supports them. Clients learn from this whether data nodes do.
+    pub fn check_batches(&self) -> Result<(), RpcError> {
+        // A client would remember `Unsupported`, although a new cluster gets its level in a moment.
+        if self.feature_level() == 0 {
+            return Err(RpcError::new(ErrorCode::Busy, "the leader has not set the feature level yet"));
+        }
+        self.require_level(BATCHES, "batches")
     }
 
     fn require_level(&self, needed: u32, features: &str) -> Result<(), RpcError> {

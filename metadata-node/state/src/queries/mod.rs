@@ -2,6 +2,7 @@
 //! queries are the exception: they take the lock only to copy their input.
 
 pub(crate) mod challenge_targets;
+mod delimited;
 pub(crate) mod grades;
 pub(crate) mod missing;
 pub(crate) mod places;
@@ -62,6 +63,12 @@ pub(crate) fn piece_bytes(derived: &Derived, pool: PoolId, pieces: u64) -> u64 {
     u64::try_from(bytes / all).unwrap_or(u64::MAX).max(u64::from(pieces > 0))
 }
 
+/// Decodes a stored object. `base` is the key prefix of its bucket's objects.
+fn object_entry(base: &[u8], (key, value): &Pair) -> Result<ObjectEntry, StoreError> {
+    let name = ObjectName::new(String::from_utf8_lossy(&key[base.len()..]));
+    Ok(ObjectEntry { name: name.map_err(|e| StoreError(e.to_string()))?, record: decode(value)? })
+}
+
 impl State {
     /// Runs a query. `silent` is the set of disks to treat as unavailable.
     pub fn query(&self, query: &Query, silent: &UnavailableDisks) -> Result<QueryReply, QueryError> {
@@ -89,6 +96,9 @@ impl State {
             Query::Object { bucket, name } => self.object(bucket, name),
             Query::Objects { bucket, prefix, after, limit } => {
                 self.objects(bucket, prefix, after.as_ref(), *limit)
+            }
+            Query::Delimited { bucket, prefix, delimiter, after, limit } => {
+                self.delimited(bucket, (prefix, delimiter), after.as_ref(), *limit)
             }
             Query::Buckets { after, limit } => self.buckets(after.as_ref(), *limit),
             Query::Bucket(name) => Ok(QueryReply::Bucket(self.bucket(name)?)),
@@ -212,12 +222,7 @@ impl State {
         start.extend_from_slice(prefix.as_bytes());
         let after = after.map(|name| keys::object(bucket, name));
         let (pairs, more) = self.page(&start, after.as_deref(), limit)?;
-        let mut entries = Vec::with_capacity(pairs.len());
-        for (key, value) in pairs {
-            let name = String::from_utf8_lossy(&key[base.len()..]).into_owned();
-            let name = ObjectName::new(name).map_err(|e| StoreError(e.to_string()))?;
-            entries.push(ObjectEntry { name, record: decode(&value)? });
-        }
+        let entries = pairs.iter().map(|pair| object_entry(&base, pair)).collect::<Result<_, _>>()?;
         Ok(QueryReply::Objects { entries, more })
     }
 

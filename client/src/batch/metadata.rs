@@ -1,0 +1,100 @@
+//! Sends writes and name lookups to the metadata leader in batches.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use wmall_proto::rpc::batch::{ResolvedObject, Write};
+use wmall_proto::rpc::{MetadataRequest, Query, QueryReply, Request, Response};
+use wmall_proto::{BucketName, ErrorCode, ObjectName, RpcError};
+use wmall_transport::Refused;
+
+use crate::combiner::{Caller, Joined};
+use crate::queues::{Attempt, Name, Resolved};
+use crate::store::{ClientInner, unexpected};
+
+/// Timeout for a batch, unless half of the client's timeout is shorter. The rest of the time is left for single
+/// calls.
+const TIMEOUT: Duration = Duration::from_secs(3);
+
+impl ClientInner {
+    /// Sends a command to the leader, retrying until `deadline`. The first attempt may be part of a batch.
+    pub(crate) async fn write_until(
+        self: &Arc<Self>,
+        request: &Request,
+        deadline: Instant,
+    ) -> Result<Response, Refused> {
+        let write = match request {
+            Request::Metadata(request) => Write::of(request),
+            Request::Data(_) => None,
+        };
+        let Some(write) = write else { return self.members.try_until(request, deadline).await };
+        match self.combine(&self.queues.writes, (write, 0), send_writes).await {
+            Joined::Done(Attempt::Final(result)) => {
+                result.map(Response::from).map_err(|error| Refused { error, may_have_effect: false })
+            }
+            // The request id stays the same, so the write takes effect at most once.
+            Joined::Done(Attempt::Uncertain) => {
+                let retried = self.members.try_until(request, deadline).await;
+                retried.map_err(|refused| Refused { may_have_effect: true, ..refused })
+            }
+            _single @ Joined::Single { .. } => self.members.try_until(request, deadline).await,
+        }
+    }
+
+    /// Looks up an object with a linearizable read, which may be part of a batch.
+    pub(crate) async fn resolve(
+        self: &Arc<Self>,
+        bucket: &BucketName,
+        name: &ObjectName,
+    ) -> Result<ResolvedObject, RpcError> {
+        // Start the wait now, so that a single call after a failed batch shares its timeout.
+        self.deadline();
+        let joined = self.combine(&self.queues.names, ((bucket.clone(), name.clone()), 0), send_names).await;
+        if let Joined::Done(result) = joined {
+            self.end_wait();
+            return result;
+        }
+        match self.read(Query::Object { bucket: bucket.clone(), name: name.clone() }).await? {
+            QueryReply::Object { record, pool, file } => Ok(ResolvedObject { record, pool, file }),
+            _ => Err(unexpected()),
+        }
+    }
+
+    async fn send_batch(&self, request: MetadataRequest) -> Result<Response, RpcError> {
+        self.members.call_once(&request.into(), TIMEOUT.min(self.timeout / 2)).await
+    }
+}
+
+/// Returns whether a result is final. Another member, or a later attempt, may not repeat any other error.
+fn is_final<T>(result: &Result<T, RpcError>) -> bool {
+    !result.as_ref().is_err_and(|error| error.code.is_own_view())
+}
+
+async fn send_writes(store: Arc<ClientInner>, calls: Vec<(Write, Caller<Attempt>)>) {
+    let (writes, callers): (Vec<_>, Vec<_>) = calls.into_iter().unzip();
+    match store.send_batch(MetadataRequest::WriteBatch(writes)).await {
+        Ok(Response::Written(results)) if results.len() == callers.len() => {
+            for (caller, result) in callers.into_iter().zip(results) {
+                caller.reply(if is_final(&result) { Attempt::Final(result) } else { Attempt::Uncertain });
+            }
+        }
+        // The batch was rejected before any item ran.
+        Err(error) if matches!(error.code, ErrorCode::NotLeader | ErrorCode::Unsupported) => {}
+        _ => callers.into_iter().for_each(|caller| caller.reply(Attempt::Uncertain)),
+    }
+}
+
+async fn send_names(store: Arc<ClientInner>, calls: Vec<(Name, Caller<Resolved>)>) {
+    let (names, callers): (Vec<_>, Vec<_>) = calls.into_iter().unzip();
+    let Ok(Response::Resolved(results)) = store.send_batch(MetadataRequest::Resolve(names)).await else {
+        return;
+    };
+    // A single lookup returns a longer chunk list atomically with the name, before the file can be deleted.
+    let is_truncated =
+        |found: &ResolvedObject| (found.file.chunks.len() as u64) < found.file.record.chunk_count();
+    for (caller, result) in callers.into_iter().zip(results) {
+        if is_final(&result) && !result.as_ref().is_ok_and(is_truncated) {
+            caller.reply(result);
+        }
+    }
+}

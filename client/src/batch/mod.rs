@@ -1,0 +1,61 @@
+//! Combines concurrent operations on small files into batches (`wmall_proto::rpc::batch`).
+//!
+//! A batch is only a first attempt. An item without a conclusive result continues as a single call, so retries,
+//! failover and hedging exist in one place. Against a cluster without batches, every call is single.
+
+mod metadata;
+mod puts;
+mod reads;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use wmall_proto::rpc::MetadataRequest;
+
+use crate::combiner::{Caller, Combiner, Joined};
+use crate::store::ClientInner;
+
+/// Timeout for asking whether the cluster accepts batches.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long the cluster's answer is trusted. It changes with an upgrade, or with a restore of older metadata.
+const PROBE_EVERY: Duration = Duration::from_secs(60);
+/// How long calls stay single after the question got no answer.
+const PROBE_RETRY: Duration = Duration::from_secs(2);
+
+impl ClientInner {
+    /// Adds a call of `bytes` bytes to a queue whose batches `send` sends, unless the call should run alone.
+    async fn combine<I: Send + 'static, O: Send + 'static, F: Future<Output = ()> + Send + 'static>(
+        self: &Arc<Self>,
+        queue: &Arc<Combiner<I, O>>,
+        (item, bytes): (I, usize),
+        send: impl FnOnce(Arc<Self>, Vec<(I, Caller<O>)>) -> F + Send + 'static,
+    ) -> Joined<O> {
+        if self.queues.accepted() == Some(false) {
+            return Joined::Single { _in_flight: None };
+        }
+        let joined = queue.join(item, bytes, || {
+            let store = self.clone();
+            Box::new(move |calls| {
+                Box::pin(async move {
+                    if store.accepts_batches().await {
+                        send(store, calls).await;
+                    }
+                })
+            })
+        });
+        joined.await
+    }
+
+    /// Returns whether the cluster's feature level allows batches. Asks the leader if the last answer has expired.
+    async fn accepts_batches(&self) -> bool {
+        let _one_at_a_time = self.queues.probing.lock().await;
+        if let Some(accepted) = self.queues.accepted() {
+            return accepted;
+        }
+        let answer = self.members.open(&MetadataRequest::Resolve(Vec::new()).into(), PROBE_TIMEOUT).await;
+        // An older release cannot decode the request, and answers `BadRequest`.
+        let inconclusive = answer.as_ref().is_err_and(|error| error.code.is_transient());
+        self.queues.set_accepted(answer.is_ok(), if inconclusive { PROBE_RETRY } else { PROBE_EVERY });
+        answer.is_ok()
+    }
+}

@@ -1,0 +1,120 @@
+//! Sends small chunks to data nodes in batches.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use wmall_proto::rpc::{Ack, DataRequest, PutOutcome, PutRequest, Response};
+use wmall_proto::{NodeName, RpcError};
+
+use crate::combiner::{Caller, Joined};
+use crate::map::SlotTarget;
+use crate::queues::{SmallPut, Stored};
+use crate::store::{ClientInner, unexpected};
+
+/// Timeout for one batch, which is that of one attempt of a single put.
+const TIMEOUT: Duration = Duration::from_secs(12);
+
+/// A chunk, with the slots of its replica set that are responsive.
+struct Placed {
+    put: SmallPut,
+    caller: Caller<Stored>,
+    row_version: u64,
+    slots: Vec<SlotTarget>,
+}
+
+impl ClientInner {
+    /// Stores a small chunk in a batch, unless it should be sent alone.
+    pub(crate) async fn put_in_batch(self: &Arc<Self>, put: SmallPut) -> Joined<Stored> {
+        if !self.map.is_replicated(put.pool) {
+            return Joined::Single { _in_flight: None };
+        }
+        let bytes = put.bytes.len();
+        self.combine(&self.queues.puts, (put, bytes), send).await
+    }
+}
+
+async fn send(store: Arc<ClientInner>, calls: Vec<(SmallPut, Caller<Stored>)>) {
+    let topology = store.map.topology();
+    let place = |(put, caller): (SmallPut, _)| {
+        let (_, row) = topology.row_of(put.pool, &put.chunk)?;
+        let mut slots = store.map.slots(&topology, row);
+        slots.retain(|slot| !slot.silent);
+        Some(Placed { put, caller, row_version: row.version, slots })
+    };
+    // A chunk that waits for every slot must not hold up those that need only a quorum.
+    let (all, quorum) = calls.into_iter().filter_map(place).partition(|chunk| chunk.put.ack == Ack::All);
+    join_all([all, quorum].into_iter().flat_map(by_primary).map(|group| send_group(&store, group))).await;
+}
+
+/// Splits chunks into few groups, each with a node that has a slot for all its chunks. That slot is moved to the
+/// front of each chunk's list. Chunks without a responsive slot are dropped.
+fn by_primary(mut rest: Vec<Placed>) -> Vec<Vec<Placed>> {
+    let mut groups = Vec::new();
+    loop {
+        let mut counts: BTreeMap<&NodeName, usize> = BTreeMap::new();
+        rest.iter()
+            .flat_map(|chunk| &chunk.slots)
+            .for_each(|s| *counts.entry(&s.target.node).or_default() += 1);
+        // Choose among the slots of one chunk, whose order depends on its hash. That spreads ties over the nodes.
+        let candidates = rest.iter().map(|chunk| &chunk.slots).find(|slots| !slots.is_empty());
+        let best =
+            candidates.and_then(|slots| slots.iter().max_by_key(|s| (!s.slow, counts[&s.target.node])));
+        let Some(node) = best.map(|slot| slot.target.node.clone()) else { return groups };
+        rest.iter_mut().for_each(|chunk| chunk.slots.sort_by_key(|slot| slot.target.node != node));
+        let is_there = |chunk: &mut Placed| chunk.slots.first().is_some_and(|slot| slot.target.node == node);
+        groups.push(rest.extract_if(.., is_there).collect());
+    }
+}
+
+/// Sends a group to its primary, and records which nodes and disks failed.
+async fn send_group(store: &ClientInner, group: Vec<Placed>) {
+    let begun = store.running.now();
+    let answer = call(store, &group).await;
+    // Do not blame a node if this process was suspended during the call.
+    let blame = store.running.stopped_since(begun).is_none();
+    let avoid = |slot: &SlotTarget, error: &RpcError| {
+        if blame {
+            store.map.avoid(slot, error.code);
+        }
+    };
+    let results = answer.inspect_err(|error| avoid(&group[0].slots[0], error)).unwrap_or_default();
+    for (chunk, result) in group.into_iter().zip(results) {
+        let Ok(outcome) = result else { continue };
+        for failure in &outcome.failures {
+            chunk
+                .slots
+                .iter()
+                .filter(|slot| slot.slot == failure.slot)
+                .for_each(|slot| avoid(slot, &failure.error));
+        }
+        chunk.caller.reply(Stored { row_version: chunk.row_version, outcome });
+    }
+}
+
+async fn call(store: &ClientInner, group: &[Placed]) -> Result<Vec<Result<PutOutcome, RpcError>>, RpcError> {
+    let request = |Placed { put, row_version, slots, .. }: &Placed| PutRequest {
+        upload: put.upload,
+        pool: put.pool,
+        chunk: put.chunk,
+        length: put.bytes.len() as u32,
+        row_version: *row_version,
+        slot: slots[0].slot,
+        relay: slots[1..].iter().map(|slot| slot.slot).collect(),
+        ack: put.ack,
+        shard: None,
+    };
+    let request = DataRequest::PutBatch(group.iter().map(request).collect()).into();
+    let mut call = store.endpoint.open(&group[0].slots[0].target, &request, TIMEOUT).await?;
+    for chunk in group {
+        // A node that rejects the batch stops reading, and its response has the reason.
+        if call.write(chunk.put.bytes.clone()).await.is_err() {
+            break;
+        }
+    }
+    match call.finish().await?.response {
+        Response::PutBatch(results) if results.len() == group.len() => Ok(results),
+        _ => Err(unexpected()),
+    }
+}

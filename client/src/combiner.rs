@@ -1,0 +1,224 @@
+//! Combines concurrent calls of one kind into batches.
+//!
+//! While few calls are in flight, each call runs at once by itself. Otherwise it joins a queue, which is sent as
+//! one batch when a call or batch in flight finishes, when the queue is full, or after [`LINGER`]. The batch size
+//! therefore adapts to the load, and a call that is alone never waits.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use futures_util::future::BoxFuture;
+use tokio::runtime::Handle;
+use tokio::sync::oneshot;
+
+/// Number of single calls that may be in flight before further calls are combined.
+const MAX_SINGLES: usize = 3;
+/// Longest time that a call waits in the queue, so that a stuck call does not hold up others.
+const LINGER: Duration = Duration::from_millis(10);
+
+/// Sends a batch and replies to its callers. A caller that gets no reply makes a single call instead.
+pub(crate) type Sender<I, O> = Box<dyn FnOnce(Vec<(I, Caller<O>)>) -> BoxFuture<'static, ()> + Send>;
+
+/// What a caller has to do after [`Combiner::join`].
+pub(crate) enum Joined<O> {
+    /// Nothing: the batch produced this result.
+    Done(O),
+    /// Make a single call, and keep this value until the call has finished.
+    Single { _in_flight: Option<Box<dyn Send + Sync>> },
+}
+
+/// A call that waits for its result from a batch.
+pub(crate) struct Caller<O>(oneshot::Sender<Joined<O>>);
+
+impl<O> Caller<O> {
+    pub(crate) fn reply(self, result: O) {
+        let _ = self.0.send(Joined::Done(result));
+    }
+}
+
+/// The queue and the calls in flight, for one kind of call.
+pub(crate) struct Combiner<I, O> {
+    /// Maximum number of items and bytes in a batch.
+    limits: (usize, usize),
+    runtime: Handle,
+    state: Mutex<State<I, O>>,
+}
+
+struct State<I, O> {
+    in_flight: usize,
+    queue: Vec<(I, Caller<O>)>,
+    /// Set while the queue is not empty.
+    sender: Option<Sender<I, O>>,
+    bytes: usize,
+    /// Number of times that the queue was flushed. Identifies the queue that a timer was set for.
+    flushes: u64,
+    /// Whether the last batch was large. Its callers tend to return together, and should share a batch again.
+    busy: bool,
+}
+
+/// Marks a single call or a batch as in flight. Dropping it flushes the queue.
+struct InFlight<I: Send + 'static, O: Send + 'static>(Arc<Combiner<I, O>>);
+
+impl<I: Send + 'static, O: Send + 'static> Drop for InFlight<I, O> {
+    fn drop(&mut self) {
+        let mut state = self.0.state();
+        state.in_flight -= 1;
+        self.0.flush(state);
+    }
+}
+
+impl<I: Send + 'static, O: Send + 'static> Combiner<I, O> {
+    /// Must be called within a Tokio runtime.
+    pub(crate) fn new(limits: (usize, usize)) -> Arc<Self> {
+        let state =
+            State { in_flight: 0, queue: Vec::new(), sender: None, bytes: 0, flushes: 0, busy: false };
+        Arc::new(Self { limits, runtime: Handle::current(), state: Mutex::new(state) })
+    }
+
+    fn state(&self) -> MutexGuard<'_, State<I, O>> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Queues a call of `bytes` bytes for a batch, or tells the caller to run it alone. The batch is sent by the
+    /// `sender` of its first call.
+    pub(crate) fn join<S: FnOnce() -> Sender<I, O>>(
+        self: &Arc<Self>,
+        item: I,
+        bytes: usize,
+        sender: S,
+    ) -> impl Future<Output = Joined<O>> + use<I, O, S> {
+        let (caller, result) = oneshot::channel();
+        let mut state = self.state();
+        while !state.queue.is_empty() && state.bytes + bytes > self.limits.1 {
+            self.flush(state);
+            state = self.state();
+        }
+        if state.queue.is_empty() && state.in_flight < MAX_SINGLES && !state.busy {
+            self.run_alone(state, Caller(caller));
+        } else {
+            state.sender.get_or_insert_with(sender);
+            state.queue.push((item, Caller(caller)));
+            state.bytes += bytes;
+            self.schedule(state);
+        }
+        async { result.await.unwrap_or(Joined::Single { _in_flight: None }) }
+    }
+
+    fn mark_in_flight(self: &Arc<Self>, mut state: MutexGuard<'_, State<I, O>>) -> InFlight<I, O> {
+        state.in_flight += 1;
+        InFlight(self.clone())
+    }
+
+    fn run_alone(self: &Arc<Self>, state: MutexGuard<'_, State<I, O>>, caller: Caller<O>) {
+        let _ = caller.0.send(Joined::Single { _in_flight: Some(Box::new(self.mark_in_flight(state))) });
+    }
+
+    /// Flushes a full queue, and sets the timer of a new one.
+    fn schedule(self: &Arc<Self>, state: MutexGuard<'_, State<I, O>>) {
+        if state.queue.len() >= self.limits.0 {
+            self.flush(state);
+        } else if state.queue.len() == 1 {
+            let (combiner, flushes, idle) = (self.clone(), state.flushes, state.in_flight == 0);
+            drop(state);
+            self.runtime.spawn(async move {
+                // With nothing in flight, wait only for the tasks that are ready to run.
+                if idle {
+                    tokio::task::yield_now().await
+                } else {
+                    tokio::time::sleep(LINGER).await
+                }
+                let state = combiner.state();
+                if state.flushes == flushes {
+                    combiner.flush(state);
+                }
+            });
+        }
+    }
+
+    /// Sends the queued calls, except those whose callers have given up.
+    fn flush(self: &Arc<Self>, mut state: MutexGuard<'_, State<I, O>>) {
+        let Some(send) = state.sender.take() else { return };
+        let mut queue = std::mem::take(&mut state.queue);
+        queue.retain(|(_, caller)| !caller.0.is_closed());
+        (state.bytes, state.flushes, state.busy) = (0, state.flushes + 1, queue.len() > MAX_SINGLES);
+        if queue.len() > 1 {
+            let in_flight = self.mark_in_flight(state);
+            self.runtime.spawn(async move {
+                send(queue).await;
+                drop(in_flight);
+            });
+        } else if let Some((_, caller)) = queue.pop() {
+            self.run_alone(state, caller);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::FutureExt;
+    use futures_util::future::join_all;
+
+    use super::*;
+
+    /// Doubles its items, and has no result for 13.
+    struct Doubler {
+        combiner: Arc<Combiner<u32, u32>>,
+        batches: Arc<Mutex<Vec<Vec<u32>>>>,
+    }
+
+    impl Doubler {
+        fn new() -> Self {
+            Self { combiner: Combiner::new((8, 100)), batches: Arc::default() }
+        }
+
+        fn call(&self, n: u32, bytes: usize) -> BoxFuture<'static, Joined<u32>> {
+            let batches = self.batches.clone();
+            let sender: Sender<u32, u32> = Box::new(move |calls| {
+                batches.lock().unwrap().push(calls.iter().map(|(n, _)| *n).collect());
+                calls.into_iter().filter(|(n, _)| *n != 13).for_each(|(n, caller)| caller.reply(2 * n));
+                Box::pin(async {})
+            });
+            Box::pin(self.combiner.join(n, bytes, || sender))
+        }
+
+        /// Starts as many single calls as may be in flight.
+        fn occupy(&self) -> Vec<Joined<u32>> {
+            (0..MAX_SINGLES).map(|_| self.call(0, 1).now_or_never().expect("no wait")).collect()
+        }
+    }
+
+    #[tokio::test]
+    async fn a_call_that_is_alone_never_waits() {
+        let doubler = Doubler::new();
+        for _ in 0..10 {
+            assert!(matches!(doubler.call(1, 1).now_or_never(), Some(Joined::Single { .. })));
+        }
+        assert!(doubler.batches.lock().unwrap().is_empty());
+    }
+
+    #[tokio::test]
+    async fn calls_behind_stuck_ones_get_their_own_results_within_the_limits() {
+        for (bytes, largest) in [(1, 8), (30, 3)] {
+            let doubler = Doubler::new();
+            let _stuck = doubler.occupy();
+            for (n, result) in (0..).zip(join_all((0..30).map(|n| doubler.call(n, bytes))).await) {
+                match result {
+                    Joined::Done(double) => assert_eq!(double, 2 * n),
+                    Joined::Single { .. } => assert_eq!(n, 13),
+                }
+            }
+            assert_eq!(doubler.batches.lock().unwrap().iter().map(Vec::len).max(), Some(largest));
+        }
+    }
+
+    #[tokio::test]
+    async fn a_cancelled_call_is_not_sent() {
+        let doubler = Doubler::new();
+        let singles = doubler.occupy();
+        let mut calls: Vec<_> = (1..=3).map(|n| doubler.call(n, 1)).collect();
+        drop((calls.remove(1), singles));
+        join_all(calls).await;
+        assert_eq!(*doubler.batches.lock().unwrap(), [[1, 3]]);
+        assert_eq!(doubler.combiner.state().in_flight, 0);
+    }
+}

@@ -1,0 +1,90 @@
+//! Avoids sending a chunk that the cluster already stores.
+//!
+//! A committed chunk is claimed in the commit, without receipts. A chunk that an interrupted upload left on the
+//! data nodes is unknown to the metadata, so each of its slots is asked for a new receipt.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::future::join_all;
+use wmall_proto::chunk::{ChunkCommit, Shard};
+use wmall_proto::receipt::SignedReceipt;
+use wmall_proto::rpc::{DataRequest, PutRequest, Query, QueryReply, Response};
+use wmall_proto::{ChunkId, RpcError};
+
+use super::chunk::{ChunkPut, Receipts};
+use crate::map::SlotTarget;
+
+/// Timeout for a data node to verify a stored piece and sign a receipt. After it, the chunk is sent instead.
+const CLAIM_TIMEOUT: Duration = Duration::from_secs(3);
+
+impl ChunkPut {
+    /// Sends a chunk only to the slots that lack it. Also returns whether nothing had to be sent.
+    pub(super) async fn claim_or_run(
+        &self,
+        id: ChunkId,
+        bytes: Bytes,
+    ) -> Result<(ChunkCommit, bool), RpcError> {
+        if self.is_committed(id).await {
+            return Ok((Receipts::default().into_commit(id, bytes.len(), Vec::new()), true));
+        }
+        let (digests, topology) = (self.digests(&bytes)?, self.store.map.topology());
+        let (mut receipts, mut slots) = (Receipts::default(), Vec::new());
+        if let Some((_, row)) = topology.row_of(self.pool, &id) {
+            receipts.row_version = row.version;
+            slots = self.store.map.slots(&topology, row);
+            slots.retain(|slot| !slot.silent);
+        }
+        let (row_version, length) = (receipts.row_version, bytes.len() as u32);
+        let claim = |slot: &SlotTarget| {
+            let shard =
+                digests.get(usize::from(slot.slot)).map(|&digest| Shard { digest, chunk_length: length });
+            let Self { upload, pool, ack, .. } = *self;
+            let relay = Vec::new();
+            let request = PutRequest {
+                upload,
+                pool,
+                chunk: id,
+                length,
+                row_version,
+                slot: slot.slot,
+                relay,
+                ack,
+                shard,
+            };
+            self.claim_piece(slot.clone(), request)
+        };
+        // Most chunks are new, so ask only the primary first.
+        if let Some((primary, others)) = slots.split_first() {
+            receipts.add(id, &digests, claim(primary).await);
+            if !receipts.slots.is_empty() {
+                receipts.add(id, &digests, join_all(others.iter().map(claim)).await.concat());
+            }
+        }
+        if receipts.slots.len() == slots.len() && self.is_durable(id, &receipts) {
+            return Ok((receipts.into_commit(id, bytes.len(), digests), true));
+        }
+        Ok((self.complete(id, bytes, digests, receipts).await?, false))
+    }
+
+    /// Returns whether the chunk is committed. A stale response is fine, because the commit checks the claim. An
+    /// error counts as "no".
+    async fn is_committed(&self, chunk: ChunkId) -> bool {
+        let query = Query::Known { pool: self.pool, chunk };
+        matches!(self.store.read_stale(query).await, Ok(QueryReply::Known(true)))
+    }
+
+    /// Returns the slot's receipt if it stores the piece. Any error counts as "not stored", including that of an
+    /// older release which does not know the call.
+    async fn claim_piece(&self, slot: SlotTarget, request: PutRequest) -> Vec<SignedReceipt> {
+        let request = DataRequest::ClaimPiece(request).into();
+        match self.store.endpoint.call(&slot.target, &request, CLAIM_TIMEOUT).await {
+            Ok(Response::Put(outcome)) => outcome.receipts,
+            Err(error) if error.code.is_transient() => {
+                self.store.map.avoid(&slot, error.code);
+                Vec::new()
+            }
+            _ => Vec::new(),
+        }
+    }
+}

@@ -1,0 +1,84 @@
+//! A client's queues of calls that wait for a batch. `batch/mod.rs` sends them.
+
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use wmall_proto::rpc::batch::{
+    MAX_DATA_BYTES, MAX_DATA_ITEMS, MAX_METADATA_ITEMS, ResolvedObject, Write, Written,
+};
+use wmall_proto::rpc::{Ack, PutOutcome};
+use wmall_proto::{BucketName, ChunkId, ObjectName, PoolId, RpcError, UploadId};
+
+use crate::combiner::Combiner;
+
+/// A small chunk of a replicated pool, waiting to be stored.
+pub(crate) struct SmallPut {
+    pub(crate) upload: UploadId,
+    pub(crate) pool: PoolId,
+    pub(crate) ack: Ack,
+    pub(crate) chunk: ChunkId,
+    pub(crate) bytes: Bytes,
+}
+
+/// The receipts that a batch collected for a chunk. They may be too few.
+pub(crate) struct Stored {
+    /// Version of the replica set that the receipts are valid for.
+    pub(crate) row_version: u64,
+    pub(crate) outcome: PutOutcome,
+}
+
+/// A small chunk of a replicated pool, waiting to be read.
+pub(crate) struct SmallRead {
+    pub(crate) pool: PoolId,
+    pub(crate) chunk: ChunkId,
+    pub(crate) length: u32,
+}
+
+/// The outcome of sending a write in a batch.
+pub(crate) enum Attempt {
+    /// The result that a single call would have returned.
+    Final(Result<Written, RpcError>),
+    /// The write may or may not have taken effect.
+    Uncertain,
+}
+
+pub(crate) type Name = (BucketName, ObjectName);
+pub(crate) type Resolved = Result<ResolvedObject, RpcError>;
+
+/// One combiner for each kind of call that can be batched.
+pub(crate) struct Queues {
+    pub(crate) puts: Arc<Combiner<SmallPut, Stored>>,
+    pub(crate) reads: Arc<Combiner<SmallRead, Bytes>>,
+    pub(crate) writes: Arc<Combiner<Write, Attempt>>,
+    pub(crate) names: Arc<Combiner<Name, Resolved>>,
+    /// Held while the cluster is asked whether it accepts batches.
+    pub(crate) probing: tokio::sync::Mutex<()>,
+    /// The cluster's answer, and when it expires.
+    accepted: Mutex<Option<(bool, Instant)>>,
+}
+
+impl Queues {
+    pub(crate) fn new() -> Self {
+        let (data, metadata) = ((MAX_DATA_ITEMS, MAX_DATA_BYTES), (MAX_METADATA_ITEMS, usize::MAX));
+        Self {
+            puts: Combiner::new(data),
+            reads: Combiner::new(data),
+            writes: Combiner::new(metadata),
+            names: Combiner::new(metadata),
+            probing: tokio::sync::Mutex::default(),
+            accepted: Mutex::default(),
+        }
+    }
+
+    /// Returns whether the cluster accepts batches, or `None` if it has to be asked.
+    pub(crate) fn accepted(&self) -> Option<bool> {
+        let accepted = *self.accepted.lock().unwrap_or_else(PoisonError::into_inner);
+        accepted.filter(|(_, until)| Instant::now() < *until).map(|(accepted, _)| accepted)
+    }
+
+    pub(crate) fn set_accepted(&self, accepted: bool, valid_for: Duration) {
+        *self.accepted.lock().unwrap_or_else(PoisonError::into_inner) =
+            Some((accepted, Instant::now() + valid_for));
+    }
+}

@@ -1,0 +1,218 @@
+//! Handles a batch of small chunks: one journal append per local disk, and one relay per other node.
+//!
+//! Unlike a single put, a batch is received completely before it is relayed. Each chunk has its own result.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use futures_util::future::{join, join_all};
+use tokio::task::JoinSet;
+use tracing::Instrument;
+use wmall_proto::receipt::SignedReceipt;
+use wmall_proto::rpc::batch::{MAX_DATA_BYTES, MAX_DATA_ITEMS, MAX_PIECE_BYTES, check_limit};
+use wmall_proto::rpc::{DataRequest, PutOutcome, PutRequest, Response, SlotFailure};
+use wmall_proto::{ChunkId, DiskId, ErrorCode, NodeName, Role, RpcError};
+use wmall_transport::{Body, Endpoint, Holder, Target};
+
+use super::{
+    PutHandler, RECEIVE_TIMEOUT, check_form, check_sender, conclude, hash_mismatch, header_of, placement,
+    read_body, receipts_wanted, write,
+};
+use crate::disk::{DiskStore, NewPiece};
+use crate::relay::{STRAGGLER_GRACE, local_timeout, time_left};
+use crate::topology_cache::TopologyView;
+
+/// Identifies a piece of the batch: the index of its chunk, and its slot.
+type PieceId = (usize, u8);
+/// The results of one local write or one relay.
+type Results = Vec<(PieceId, Result<SignedReceipt, RpcError>)>;
+/// The pieces for one disk or node.
+type Pieces<T> = Vec<(PieceId, T)>;
+
+/// The pieces of a batch, grouped by where they are stored.
+#[derive(Default)]
+struct Plan {
+    local: BTreeMap<Option<DiskId>, (Arc<DiskStore>, Pieces<NewPiece>)>,
+    relays: BTreeMap<NodeName, (Target, Pieces<(PutRequest, Bytes)>)>,
+}
+
+/// The progress of one accepted chunk.
+struct Item {
+    own_slot: u8,
+    wanted: usize,
+    outcome: PutOutcome,
+}
+
+impl PutHandler {
+    /// Stores and relays the chunks of a batch. Fails as a whole only if the batch exceeds a limit, its body
+    /// does not arrive, or the node accepts no puts from this sender.
+    pub(crate) async fn put_batch(
+        &self,
+        holder: &Holder,
+        requests: Vec<PutRequest>,
+        body: &mut Body,
+    ) -> Result<Vec<Result<PutOutcome, RpcError>>, RpcError> {
+        check_limit("items", requests.len(), MAX_DATA_ITEMS)?;
+        let total = requests.iter().map(|request| request.length as usize).sum();
+        check_limit("bytes", total, MAX_DATA_BYTES)?;
+        let begun = Instant::now();
+        self.map.check_level(holder.role)?;
+        // If the newer map cannot be fetched, only the chunks that need it fail.
+        let known = self.map_for(&requests).await.unwrap_or_else(|_| self.map.get());
+        let room = if holder.role == Role::Data { &self.relay_room } else { &self.room };
+        let reservation = room.begin(holder, total as u64).await?;
+        let late = |_| RpcError::new(ErrorCode::Timeout, "timed out receiving the batch");
+        let receiving = tokio::time::timeout(RECEIVE_TIMEOUT, read_body(body, total, &reservation, |_| {}));
+        let mut data = Bytes::from(receiving.await.map_err(late)??.concat());
+        reservation.stop_growing();
+
+        let (mut plan, mut items) = (Plan::default(), Vec::with_capacity(requests.len()));
+        for (index, request) in requests.iter().enumerate() {
+            let bytes = data.split_to(request.length as usize);
+            items.push(self.plan_chunk(&mut plan, &known, holder.role, (index, request), bytes));
+        }
+        let (mut running, timeout) = (JoinSet::new(), time_left(begun));
+        for (target, pieces) in plan.relays.into_values() {
+            let (endpoint, reservation) = (self.endpoint.clone(), reservation.clone());
+            let relaying = async move {
+                let _reservation = reservation;
+                relay(&endpoint, &target, pieces, timeout).await
+            };
+            running.spawn(relaying.in_current_span());
+        }
+        for (disk, pieces) in plan.local.into_values() {
+            let reservation = reservation.clone();
+            let writing = async move {
+                let _reservation = reservation;
+                let ids: Vec<PieceId> = pieces.iter().map(|(id, _)| *id).collect();
+                let written = tokio::time::timeout(timeout, write_all(&disk, pieces)).await;
+                written.unwrap_or_else(|_| all_failed(ids, &local_timeout()))
+            };
+            running.spawn(writing.instrument(wmall_traces::step("write and sync")).in_current_span());
+        }
+        collect_receipts(running, &mut items).await;
+        Ok(items
+            .into_iter()
+            .map(|item| item.and_then(|item| conclude(item.own_slot, item.outcome)))
+            .collect())
+    }
+
+    /// Validates one chunk as a single put would, and adds its pieces to the plan.
+    fn plan_chunk(
+        &self,
+        plan: &mut Plan,
+        known: &TopologyView,
+        from: Role,
+        (index, request): (usize, &PutRequest),
+        bytes: Bytes,
+    ) -> Result<Item, RpcError> {
+        check_sender(from, request)?;
+        check_limit("bytes per chunk", bytes.len(), MAX_PIECE_BYTES)?;
+        let (row, scheme) = placement(known, request)?;
+        check_form(from, request, scheme)?;
+        if scheme.is_striped() {
+            let reason = "a batch cannot carry chunks of an erasure-coded pool";
+            return Err(RpcError::new(ErrorCode::Unsupported, reason).hint("send them in single puts"));
+        }
+        let disk = self.admit(row, request)?;
+        if ChunkId::of(&bytes) != request.chunk {
+            return Err(hash_mismatch());
+        }
+        let mut failures = Vec::new();
+        let is_relayed = |(slot, _): &(u8, &DiskId)| *slot != request.slot && request.relay.contains(slot);
+        for (slot, disk) in (0..).zip(&row.slots).filter(is_relayed) {
+            match known.target(*disk) {
+                Ok(target) => {
+                    let relayed = PutRequest { slot, relay: Vec::new(), shard: None, ..*request };
+                    let (_, pieces) = plan.relays.entry(target.node.clone()).or_insert((target, Vec::new()));
+                    pieces.push(((index, slot), (relayed, bytes.clone())));
+                }
+                Err(error) => failures.push(SlotFailure { slot, error }),
+            }
+        }
+        let piece = NewPiece {
+            header: header_of(request, None),
+            crc: crc32c::crc32c(&bytes),
+            parts: vec![bytes],
+            cold: !scheme.is_asked_first(&request.chunk, request.slot),
+        };
+        plan.local.entry(disk.id()).or_insert((disk, Vec::new())).1.push(((index, request.slot), piece));
+        let outcome = PutOutcome { receipts: Vec::new(), failures };
+        Ok(Item { own_slot: request.slot, wanted: receipts_wanted(request, scheme), outcome })
+    }
+}
+
+/// Writes the new pieces with one append. A piece that the disk already stores takes the path of a single put.
+async fn write_all(disk: &Arc<DiskStore>, pieces: Pieces<NewPiece>) -> Results {
+    let is_new = |(_, piece): &(PieceId, NewPiece)| matches!(disk.locate(&piece.header.key()), Ok(None));
+    let (new, stored): (Vec<_>, Vec<_>) = pieces.into_iter().partition(is_new);
+    let (ids, new): (Vec<_>, Vec<_>) = new.into_iter().unzip();
+    let appending = async { if new.is_empty() { Vec::new() } else { disk.put_many(new).await } };
+    let stamping = stored.into_iter().map(|(id, NewPiece { header, parts, crc, cold })| async move {
+        (id, write(disk, header, (parts, crc), cold, false).await)
+    });
+    let (appended, stamped) = join(appending, join_all(stamping)).await;
+    ids.into_iter().zip(appended).chain(stamped).collect()
+}
+
+/// Sends one node its pieces, as a batch without further relays.
+async fn relay(
+    endpoint: &Endpoint,
+    target: &Target,
+    pieces: Pieces<(PutRequest, Bytes)>,
+    timeout: Duration,
+) -> Results {
+    let (ids, (requests, bodies)): (Vec<_>, (Vec<_>, Vec<_>)) = pieces.into_iter().unzip();
+    let calling = async {
+        let mut call = endpoint.open(target, &DataRequest::PutBatch(requests).into(), timeout).await?;
+        for body in bodies {
+            // A node that rejects the batch stops reading, and its response has the reason.
+            if call.write(body).await.is_err() {
+                break;
+            }
+        }
+        match call.finish().await?.response {
+            Response::PutBatch(results) if results.len() == ids.len() => Ok(results),
+            _ => Err(RpcError::internal(format!(
+                "unexpected response from {} to a relayed batch",
+                target.node
+            ))),
+        }
+    };
+    let receipt = |result: Result<PutOutcome, RpcError>| {
+        let none = || RpcError::internal(format!("{} returned no receipt", target.node));
+        result?.receipts.into_iter().next().ok_or_else(none)
+    };
+    match calling.await {
+        Ok(results) => ids.into_iter().zip(results.into_iter().map(receipt)).collect(),
+        Err(error) => all_failed(ids, &error),
+    }
+}
+
+fn all_failed(ids: Vec<PieceId>, error: &RpcError) -> Results {
+    ids.into_iter().map(|id| (id, Err(error.clone()))).collect()
+}
+
+/// Records results until all writes and relays have finished, or until every chunk has the receipts that it
+/// needs and the grace period for the rest has expired. Late writes continue in the background.
+async fn collect_receipts(mut running: JoinSet<Results>, items: &mut [Result<Item, RpcError>]) {
+    let mut deadline = None;
+    loop {
+        let joined = if items.iter().flatten().all(|item| item.outcome.receipts.len() >= item.wanted) {
+            let deadline = *deadline.get_or_insert_with(|| tokio::time::Instant::now() + STRAGGLER_GRACE);
+            tokio::time::timeout_at(deadline, running.join_next()).await.ok().flatten()
+        } else {
+            running.join_next().await
+        };
+        let Some(results) = joined else { return running.detach_all() };
+        for ((index, slot), result) in results.unwrap_or_default() {
+            let Some(Ok(Item { outcome, .. })) = items.get_mut(index) else { continue };
+            match result {
+                Ok(receipt) => outcome.receipts.push(receipt),
+                Err(error) => outcome.failures.push(SlotFailure { slot, error }),
+            }
+        }
+    }
+}

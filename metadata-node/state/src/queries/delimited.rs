@@ -1,0 +1,54 @@
+//! Lists a bucket by delimiter. The listing seeks past each common prefix, so its cost depends on the number of
+//! entries returned and not on the number of objects below them.
+
+use wmall_proto::file::{ListEntry, common_prefix};
+use wmall_proto::rpc::QueryReply;
+use wmall_proto::{BucketName, ErrorCode, ObjectName, RpcError};
+
+use super::{MAX_LISTING, QueryError, object_entry};
+use crate::{State, keys};
+
+/// Number of keys read after a seek. It doubles for as long as the keys are plain objects.
+const FIRST_STEP: usize = 2;
+
+impl State {
+    pub(super) fn delimited(
+        &self,
+        bucket: &BucketName,
+        (prefix, delimiter): (&str, &str),
+        after: Option<&ObjectName>,
+        limit: u32,
+    ) -> Result<QueryReply, QueryError> {
+        if delimiter.is_empty() {
+            return Err(RpcError::new(ErrorCode::OutOfBounds, "the delimiter must not be empty").into());
+        }
+        self.bucket(bucket)?;
+        let limit = limit.clamp(1, MAX_LISTING) as usize;
+        let base = keys::objects(bucket);
+        let start = [&base, prefix.as_bytes()].concat();
+        let key_after = |name: &ObjectName| match common_prefix(name.as_str(), prefix, delimiter) {
+            // UTF-8 never contains 0xff, so this key sorts after every name with the prefix.
+            Some(common) => [&base, common.as_bytes(), &[0xff]].concat(),
+            None => keys::object(bucket, name),
+        };
+        let (mut entries, mut cursor, mut step) = (Vec::new(), after.map(key_after), FIRST_STEP);
+        while entries.len() <= limit {
+            let pairs = self.store.scan(&start, cursor.as_deref(), step.min(limit + 1 - entries.len()))?;
+            if pairs.is_empty() {
+                break;
+            }
+            step *= 2;
+            for pair in &pairs {
+                entries.push(ListEntry::of(object_entry(&base, pair)?, prefix, delimiter));
+                if matches!(entries.last(), Some(ListEntry::Prefix { .. })) {
+                    step = FIRST_STEP;
+                    break;
+                }
+            }
+            cursor = entries.last().map(|entry| key_after(entry.name()));
+        }
+        let more = entries.len() > limit;
+        entries.truncate(limit);
+        Ok(QueryReply::Delimited { entries, more })
+    }
+}
