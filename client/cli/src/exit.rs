@@ -189,6 +189,15 @@ impl Failure {
         }
     }
 
+    pub(crate) fn code(&self) -> &str {
+        &self.code
+    }
+
+    /// Returns the hint, which may be empty.
+    pub(crate) fn advice(&self) -> &str {
+        &self.hint
+    }
+
     /// Returns the reason, without the code or the hint.
     pub(crate) fn reason(&self) -> &str {
         &self.reason

@@ -13,54 +13,100 @@ use wmall_client::Progress;
 const LINE_EVERY: Duration = Duration::from_secs(30);
 
 /// A progress display. Its bar is hidden when stderr is not a terminal.
-pub(crate) struct Shown {
+pub(crate) struct Shown(Arc<Display>);
+
+struct Display {
     bar: ProgressBar,
+    in_bytes: bool,
+    quiet: bool,
+    /// When the last progress line was printed. `None` if no lines are printed.
+    last_line: Option<Mutex<Instant>>,
 }
 
 impl Shown {
     /// Creates a progress display for `total` units, or for an unknown total if it is 0. With `in_bytes`, the
     /// units are formatted as bytes.
     pub(crate) fn new(what: &'static str, total: u64, in_bytes: bool, quiet: bool) -> Self {
-        let bar = ProgressBar::with_draw_target(
-            (total > 0).then_some(total),
-            if quiet || !std::io::stderr().is_terminal() {
-                ProgressDrawTarget::hidden()
-            } else {
-                ProgressDrawTarget::stderr_with_hz(10)
-            },
-        );
-        let style = match (in_bytes, total > 0) {
+        let is_terminal = std::io::stderr().is_terminal();
+        let target = if quiet || !is_terminal {
+            ProgressDrawTarget::hidden()
+        } else {
+            ProgressDrawTarget::stderr_with_hz(10)
+        };
+        let bar = ProgressBar::with_draw_target(None, target);
+        let last_line = (!quiet && !is_terminal).then(|| Mutex::new(Instant::now()));
+        let shown = Self(Arc::new(Display { bar, in_bytes, quiet, last_line }));
+        shown.set_total(total);
+        shown.set_message(what.into());
+        shown
+    }
+
+    pub(crate) fn is_quiet(&self) -> bool {
+        self.0.quiet
+    }
+
+    /// Sets the total number of units, or 0 if it is unknown.
+    pub(crate) fn set_total(&self, total: u64) {
+        let style = match (self.0.in_bytes, total > 0) {
             (true, true) => "{msg} {wide_bar} {bytes}/{total_bytes} {binary_bytes_per_sec} {eta}",
             (true, false) => "{msg} {spinner} {bytes} {binary_bytes_per_sec}",
             (false, _) => "{msg} {wide_bar} {pos}/{len} {eta}",
         };
         if let Ok(style) = ProgressStyle::with_template(style) {
-            bar.set_style(style);
+            self.0.bar.set_style(style);
         }
-        bar.set_message(what);
-        Self { bar }
+        if total > 0 {
+            self.0.bar.set_length(total);
+        }
+    }
+
+    pub(crate) fn set_message(&self, message: String) {
+        self.0.bar.set_message(message);
+    }
+
+    pub(crate) fn advance(&self, units: u64) {
+        self.0.bar.inc(units);
+        self.0.print_line_if_due();
+    }
+
+    /// Prints a line on stderr without disturbing the bar.
+    pub(crate) fn note(&self, line: &str) {
+        self.0.bar.suspend(|| eprintln!("{line}"));
+    }
+
+    /// Removes the bar from the terminal.
+    pub(crate) fn clear(&self) {
+        self.0.bar.finish_and_clear();
     }
 
     /// Returns a progress callback to pass to the SDK.
-    pub(crate) fn callback(&self, quiet: bool) -> Progress {
-        let bar = self.bar.clone();
-        let last = Mutex::new(Instant::now());
-        let lines = !quiet && !std::io::stderr().is_terminal();
+    pub(crate) fn callback(&self) -> Progress {
+        let display = self.0.clone();
         Arc::new(move |done| {
-            bar.set_position(done);
-            if lines
-                && let Ok(mut last) = last.lock()
-                && last.elapsed() >= LINE_EVERY
-            {
-                *last = Instant::now();
-                eprintln!("{}: {done} of {}", bar.message(), bar.length().unwrap_or(0));
-            }
+            display.bar.set_position(done);
+            display.print_line_if_due();
         })
+    }
+}
+
+impl Display {
+    fn print_line_if_due(&self) {
+        if let Some(Ok(mut last)) = self.last_line.as_ref().map(Mutex::lock)
+            && last.elapsed() >= LINE_EVERY
+        {
+            *last = Instant::now();
+            eprintln!(
+                "{}: {} of {}",
+                self.bar.message(),
+                self.bar.position(),
+                self.bar.length().unwrap_or(0)
+            );
+        }
     }
 }
 
 impl Drop for Shown {
     fn drop(&mut self) {
-        self.bar.finish_and_clear();
+        self.clear();
     }
 }

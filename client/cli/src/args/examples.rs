@@ -4,9 +4,15 @@
 /// passed in the environment, because other users of the machine can see a command line.
 const EXAMPLES: &[&str] = &[
     "wmall put block.dat blocks/0001 --ack all",
+    "wmall put -r ./era blocks/era/",
     "wmall get blocks/0001 -O block.dat --range 0-99",
+    "wmall get -r blocks/era/ -O ./era",
+    "wmall sync ./era blocks/era/ --exclude LOCK --watch",
+    "wmall sync blocks/era/ ./era --delete --dry-run",
     "wmall ls blocks/2026- --limit 20",
+    "wmall ls blocks/era/ --delimiter /",
     "wmall rm blocks/0001",
+    "wmall rm -r blocks/era/ --dry-run",
     "wmall undelete blocks/0001",
     "wmall file show blocks/0001",
     "wmall chunk show $CID",

@@ -14,6 +14,7 @@ const GROUPS: &[Group] = &[
         commands: &[
             "put",
             "get",
+            "sync",
             "ls",
             "rm",
             "undelete",

@@ -32,7 +32,10 @@ use crate::cmd::objects::inspect::{ChunkCommand, FileCommand};
 use crate::cmd::objects::list::LsArgs;
 use crate::cmd::objects::migrate::MigrateArgs;
 use crate::cmd::objects::proof::{ProofArgs, VerifyProofArgs};
-use crate::cmd::objects::transfer::{GetArgs, PutArgs, RmArgs, UndeleteArgs, VerifyArgs};
+use crate::cmd::objects::remove::{RmArgs, UndeleteArgs};
+use crate::cmd::objects::transfer::{GetArgs, PutArgs};
+use crate::cmd::objects::tree::sync::SyncArgs;
+use crate::cmd::objects::verify::VerifyArgs;
 use crate::cmd::parse::parse_duration;
 use crate::exit::Failure;
 use crate::format::Format;
@@ -115,15 +118,26 @@ pub(crate) struct Args {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Upload a file.
+    /// Upload a file, several files or a directory.
     ///
-    /// The file's content id (CID) is printed as the last line on stdout.
+    /// For one file, its content id (CID) is printed as the last line on stdout. Otherwise a summary is printed.
+    /// Running an interrupted upload again sends only what is missing.
+    #[command(override_usage = "wmall put [OPTIONS] <FILE> [BUCKET/NAME]\n       \
+                                wmall put [OPTIONS] <FILE>... <BUCKET/PREFIX/>\n       \
+                                wmall put [OPTIONS] -r <DIR> <BUCKET/PREFIX/>")]
     Put(PutArgs),
-    /// Download a file or a byte range, and verify every byte.
+    /// Download a file, a byte range or a directory, and verify every byte.
+    ///
+    /// Running an interrupted download of 16 MiB or more again fetches only what is missing.
     Get(GetArgs),
+    /// Make a prefix in a bucket match a directory, or a directory match a prefix.
+    ///
+    /// Files are compared by content, and only new and changed files are copied. Symbolic links and special files
+    /// are skipped. The exit code is 1 if any file failed.
+    Sync(SyncArgs),
     /// List the objects in a bucket.
     Ls(LsArgs),
-    /// Remove an object, or a file that was uploaded without a name.
+    /// Remove an object, all objects under a prefix, or a file that was uploaded without a name.
     ///
     /// Unless --purge is given, `wmall undelete` can restore an object during its bucket's undelete period,
     /// and an unnamed file for one day.

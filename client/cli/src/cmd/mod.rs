@@ -23,7 +23,7 @@ use cluster::{audit, capacity, events, health, identity, job, layout, meta, stat
 use context::Context;
 use nodes::show_config::{self, ConfigCommand};
 use nodes::{cluster_init, devnet, doctor, role, validator};
-use objects::{buckets, inspect, list, migrate, proof, transfer};
+use objects::{buckets, inspect, list, migrate, proof, remove, transfer, tree, verify};
 
 /// Runs a command.
 pub(crate) async fn run(args: Args) -> Result<(), Failure> {
@@ -47,10 +47,11 @@ async fn dispatch(context: &Context, command: Command) -> Result<(), Failure> {
     match command {
         Command::Put(args) => transfer::put(context, args).await,
         Command::Get(args) => transfer::get(context, args).await,
-        Command::Verify(args) => transfer::verify(context, &args.source, args.deep).await,
+        Command::Verify(args) => verify::verify(context, &args.source, args.deep).await,
         Command::Ls(args) => list::ls(context, args).await,
-        Command::Rm(args) => transfer::rm(context, args.source, args.purge, args.if_match).await,
-        Command::Undelete(args) => transfer::undelete(context, args.source, args.former).await,
+        Command::Rm(args) => remove::rm(context, args).await,
+        Command::Sync(args) => tree::sync::sync(context, args).await,
+        Command::Undelete(args) => remove::undelete(context, args.source, args.former).await,
         Command::Pool(command) => buckets::pool(context, command).await,
         Command::Bucket(command) => buckets::bucket(context, command).await,
         Command::File(command) => inspect::file(context, command).await,

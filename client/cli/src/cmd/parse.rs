@@ -1,9 +1,11 @@
 //! Parsers for the values of command-line arguments.
 
-use wmall_client::Source;
+use wmall_client::{ClientError, Source};
 use wmall_proto::capacity::NewNodes;
 use wmall_proto::pg::MAX_PG_BITS;
-use wmall_proto::{BucketName, ChunkId, FileId, ObjectName};
+use wmall_proto::{BucketName, ChunkId, ErrorCode, FileId, ObjectName};
+
+use crate::exit::Failure;
 
 pub(crate) use wmall_runtime::human::{parse_bytes, parse_duration};
 
@@ -24,6 +26,20 @@ pub(crate) fn parse_source(text: &str) -> Result<Source, String> {
         (bucket, Some(name)) => Ok(Source::Object(bucket, name)),
         (_, None) => Err("the object name is missing after the slash".into()),
     }
+}
+
+/// Like [`parse_source`], for a command that accepts a prefix with `-r`.
+pub(crate) fn source_or_prefix(text: &str) -> Result<Source, Failure> {
+    let invalid = |why| Failure::usage(format!("invalid value {text:?}: {why}"));
+    parse_source(text)
+        .map_err(|why| invalid(why).hint("write BUCKET/NAME or a CID, or add -r for all of BUCKET/PREFIX/"))
+}
+
+/// Converts an error, and suggests `-r` if the name that was not found looks like a prefix.
+pub(crate) fn suggest_recursive(error: ClientError, name: &str) -> Failure {
+    let is_prefix = error.code() == ErrorCode::NotFound && name.ends_with('/');
+    let failure = Failure::from(error);
+    if is_prefix { failure.hint("add -r for all objects under this prefix") } else { failure }
 }
 
 pub(crate) fn parse_object(text: &str) -> Result<(BucketName, Option<ObjectName>), String> {

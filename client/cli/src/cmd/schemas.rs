@@ -10,7 +10,7 @@ use wmall_metadata_node::{Rebuilt, Recovered, SnapshotSummary, Standing};
 use wmall_proto::capacity::{CapacityReport, Forecast, PlannedCapacity};
 use wmall_proto::chunk::ChunkView;
 use wmall_proto::event::Event;
-use wmall_proto::file::{ObjectEntry, TrashEntry};
+use wmall_proto::file::{ListEntry, ObjectEntry, TrashEntry};
 use wmall_proto::grade::GradeCounts;
 use wmall_proto::health::Finding;
 use wmall_proto::identity::{Actor, AuditRecord, TokenRecord, User};
@@ -25,7 +25,7 @@ use wmall_runtime::logging::LogLine;
 use super::chain::{commands, council, export, genesis, history, key, status, transaction};
 use super::cluster::{capacity, identity, topology, upgrade};
 use super::nodes::doctor;
-use super::objects::inspect;
+use super::objects::{inspect, tree};
 use crate::exit::Failure;
 
 /// Collects the output schemas of the commands, and the definitions that they share.
@@ -94,6 +94,9 @@ fn of_store(all: &mut Outputs) {
     all.add::<VerifyReport>(&["verify"]);
     all.add::<Vec<ObjectEntry>>(&["ls"]);
     all.add::<Vec<TrashEntry>>(&["ls"]);
+    all.add::<Vec<ListEntry>>(&["ls"]);
+    all.add::<tree::TransferSummary>(&["put", "get", "rm", "sync"]);
+    all.add::<Vec<tree::PlannedChange>>(&["rm", "sync"]);
     all.add::<Vec<Pool>>(&["pool ls"]);
     all.add::<Vec<Bucket>>(&["bucket ls", "bucket show"]);
     all.add::<GradeCounts>(&["bucket grades"]);

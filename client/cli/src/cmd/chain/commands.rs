@@ -340,7 +340,7 @@ async fn ingest(
     for file in files {
         let length = std::fs::metadata(file).map_or(0, |file| file.len());
         let shown = Shown::new("final", length, true, context.quiet);
-        let ingested = chain.ingest(key, file, &shown.callback(context.quiet)).await?;
+        let ingested = chain.ingest(key, file, &shown.callback()).await?;
         if check {
             chain.check_ingested(file).await?;
         }

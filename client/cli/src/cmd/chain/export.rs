@@ -161,7 +161,7 @@ pub(crate) async fn audit(
         return Err(Failure::usage(format!("there are no blocks from {from} to {to}")));
     }
     let shown = Shown::new("blocks", (to - from).saturating_add(1), false, context.quiet);
-    let audited = chain.audit(from..=to, trusted.as_ref(), &shown.callback(context.quiet)).await?;
+    let audited = chain.audit(from..=to, trusted.as_ref(), &shown.callback()).await?;
     context.format.print(&audited, |sum| {
         format!("{} blocks with {} transactions, all verified", sum.blocks, sum.transactions)
     })

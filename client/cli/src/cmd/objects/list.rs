@@ -1,6 +1,6 @@
 //! `wmall ls`: lists a bucket's objects or its noncurrent versions.
 
-use wmall_proto::file::{ObjectEntry, TrashEntry};
+use wmall_proto::file::{ListEntry, ObjectEntry, TrashEntry};
 use wmall_proto::{BucketName, ObjectName};
 
 use crate::cmd::context::Context;
@@ -20,6 +20,10 @@ pub(crate) struct LsArgs {
     /// List only the names that sort after this one. Use it to continue an earlier listing.
     #[arg(long, value_name = "NAME")]
     pub(crate) after: Option<ObjectName>,
+    /// List one level, like a directory: names that contain TEXT (usually /) after the prefix are shown as one
+    /// entry per common prefix.
+    #[arg(long, short, value_name = "TEXT", conflicts_with = "removed", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    pub(crate) delimiter: Option<String>,
     /// List removed and replaced versions that can still be restored, instead of current objects.
     #[arg(long)]
     pub(crate) removed: bool,
@@ -30,7 +34,7 @@ pub(crate) struct LsArgs {
 
 /// Lists objects page by page, until the end or `--limit`.
 pub(crate) async fn ls(context: &Context, args: LsArgs) -> Result<(), Failure> {
-    let LsArgs { place, limit, after, removed, former } = args;
+    let LsArgs { place, limit, after, delimiter, removed, former } = args;
     let (bucket, prefix) = place.split_once('/').unwrap_or((&place, ""));
     let bucket = BucketName::new(bucket).map_err(Failure::usage)?;
     let mut left = limit.unwrap_or(u64::MAX);
@@ -45,10 +49,19 @@ pub(crate) async fn ls(context: &Context, args: LsArgs) -> Result<(), Failure> {
     let mut more = true;
     while more && left > 0 {
         let page = left.min(PAGE) as u32;
-        let (entries, goes_on) = store.list(bucket.clone(), prefix.to_string(), after.clone(), page).await?;
+        let (entries, goes_on) = match &delimiter {
+            Some(delimiter) => {
+                store.list_delimited(bucket.clone(), prefix, delimiter, after.clone(), page).await?
+            }
+            None => {
+                let (objects, more) =
+                    store.list(bucket.clone(), prefix.to_string(), after.clone(), page).await?;
+                (objects.into_iter().map(ListEntry::Object).collect(), more)
+            }
+        };
         listing.page(&entries, object_row)?;
         left -= (entries.len() as u64).min(left);
-        (more, after) = (goes_on, entries.last().map(|e| e.name.clone()).or(after));
+        (more, after) = (goes_on, entries.last().map(|e| e.name().clone()).or(after));
     }
     store.close().await;
     listing.end()?;
@@ -58,9 +71,13 @@ pub(crate) async fn ls(context: &Context, args: LsArgs) -> Result<(), Failure> {
     Ok(())
 }
 
-fn object_row(entry: &ObjectEntry) -> Vec<String> {
-    let record = &entry.record;
-    vec![bytes(record.size), time(record.modified_ms), entry.name.to_string(), record.file.to_string()]
+fn object_row(entry: &ListEntry) -> Vec<String> {
+    match entry {
+        ListEntry::Object(ObjectEntry { name, record }) => {
+            vec![bytes(record.size), time(record.modified_ms), name.to_string(), record.file.to_string()]
+        }
+        ListEntry::Prefix { prefix } => vec!["-".into(), "-".into(), prefix.to_string(), "-".into()],
+    }
 }
 
 /// Lists noncurrent versions: objects that were removed or replaced.

@@ -1,18 +1,23 @@
-//! `wmall put`, `get`, `verify`, `rm` and `undelete`.
+//! `wmall put` and `get`. Directories and several files are handled in `tree/mod.rs`.
 
+use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use clap::ValueEnum;
 use tokio::fs::File;
-use wmall_client::{Client, ClientError, PutOptions, PutSummary, Source, VerifyReport};
+use wmall_client::{Client, ClientError, PutOptions, PutSummary, Source};
 use wmall_proto::rpc::{Ack, Condition};
-use wmall_proto::{BucketName, ErrorCode, FileId, ObjectName, PoolName, RpcError, Scheme};
+use wmall_proto::{ErrorCode, FileId, ObjectName, PoolName, RpcError, Scheme};
 use wmall_runtime::OutFile;
 
+use super::part_file::{MIN_RESUMED_BYTES, PartFile};
+use super::tree::{self, Remote};
 use crate::cmd::context::Context;
 use crate::cmd::files::create_directory;
-use crate::cmd::parse::{parse_bytes, parse_file, parse_object, parse_range, parse_source};
+use crate::cmd::parse::{
+    parse_bytes, parse_file, parse_object, parse_range, source_or_prefix, suggest_recursive,
+};
 use crate::exit::Failure;
 use crate::format::Format;
 use crate::output;
@@ -20,12 +25,15 @@ use crate::progress::Shown;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct PutArgs {
-    /// File to upload, or - for stdin.
+    /// File to upload, or - for stdin. With -r, the directory.
     pub(crate) file: PathBuf,
-    /// Object name to store the file under, as BUCKET/NAME. If it ends with a slash, the file's name is
-    /// appended. If omitted, the file is accessible only by its CID.
-    #[arg(value_parser = parse_object)]
-    pub(crate) object: Option<(BucketName, Option<ObjectName>)>,
+    /// Object name to store the file under. If it ends with a slash, the file's name is appended, and more files
+    /// may precede it. If omitted, the file is accessible only by its CID.
+    #[arg(value_name = "BUCKET/NAME")]
+    pub(crate) object: Vec<OsString>,
+    /// Upload the content of a directory to BUCKET/PREFIX/, skipping files that are already stored there.
+    #[arg(long, short, requires = "object", conflicts_with = "if_match")]
+    pub(crate) recursive: bool,
     /// Size of the chunks that the file is split into, from 64K to 16M. [default: 4M]
     #[arg(long, value_parser = parse_bytes, value_name = "N")]
     pub(crate) chunk_size: Option<u64>,
@@ -67,9 +75,12 @@ impl From<AckArg> for Ack {
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct GetArgs {
-    /// File to download: its content id (CID), or BUCKET/NAME.
-    #[arg(value_parser = parse_source)]
-    pub(crate) source: Source,
+    /// File to download: its content id (CID), or BUCKET/NAME. With -r, BUCKET/PREFIX/.
+    pub(crate) source: String,
+    /// Download every object under the prefix into the directory given by -O, skipping files that are already
+    /// there.
+    #[arg(long, short, requires = "out", conflicts_with = "range")]
+    pub(crate) recursive: bool,
     /// File or directory to write to, or - for stdout. [default: the last part of the object's name, or the
     /// CID]
     #[arg(short = 'O', long = "out", value_name = "FILE")]
@@ -79,35 +90,67 @@ pub(crate) struct GetArgs {
     pub(crate) range: Option<(u64, Option<u64>)>,
 }
 
-/// Uploads a file, and prints its CID alone on the last line.
-pub(crate) async fn put(context: &Context, args: PutArgs) -> Result<(), Failure> {
-    let stdin = args.file.as_os_str() == "-";
-    let chunk_size = args.chunk_size.map(|n| u32::try_from(n).unwrap_or(u32::MAX));
-    let object = match args.object {
-        Some((bucket, Some(name))) if !name.as_str().ends_with('/') => Some((bucket, name)),
-        Some((bucket, prefix)) => Some((bucket, own_name(prefix.as_ref(), &args.file, stdin)?)),
-        None => None,
-    };
-    let stored = object.as_ref().map(|(bucket, name)| format!("stored {bucket}/{name}"));
-    let file = if stdin { None } else { Some(Input::open(&args.file).await?) };
-    let store = context.connect().await?;
-    let shown = Shown::new("put", file.as_ref().map_or(0, Input::size), true, context.quiet);
+/// Uploads a file, several files or a directory.
+pub(crate) async fn put(context: &Context, mut args: PutArgs) -> Result<(), Failure> {
     let options = PutOptions {
-        chunk_size,
+        chunk_size: args.chunk_size.map(|n| u32::try_from(n).unwrap_or(u32::MAX)),
         ack: args.ack.into(),
         pool: args.pool,
         scheme: args.scheme,
-        object,
         condition: condition(args.if_absent, args.if_match),
-        progress: Some(shown.callback(context.quiet)),
-        before_commit: None,
+        ..PutOptions::default()
     };
+    let not_text = |_| Failure::usage("the object name is not valid UTF-8");
+    let target = args.object.pop().map(OsString::into_string).transpose().map_err(not_text)?;
+    match target {
+        Some(target) if args.recursive && args.object.is_empty() => {
+            tree::put(context, args.file, Remote::parse(&target)?, options).await
+        }
+        _ if args.recursive => Err(Failure::usage("-r uploads one directory at a time")),
+        target if args.object.is_empty() => put_one(context, &args.file, target.as_deref(), options).await,
+        _ if args.if_match.is_some() => Err(Failure::usage("--if-match applies to only one file")),
+        Some(target) if target.ends_with('/') => {
+            let files = [args.file].into_iter().chain(args.object.into_iter().map(PathBuf::from));
+            tree::put_files(context, files.collect(), Remote::parse(&target)?, options).await
+        }
+        _ => Err(Failure::usage(
+            "with several files, the last argument must be BUCKET/PREFIX/, with the final slash",
+        )),
+    }
+}
+
+/// Uploads a file, and prints its CID alone on the last line.
+async fn put_one(
+    context: &Context,
+    path: &Path,
+    target: Option<&str>,
+    options: PutOptions,
+) -> Result<(), Failure> {
+    let stdin = path.as_os_str() == "-";
+    let parse =
+        |text| parse_object(text).map_err(|why| Failure::usage(format!("invalid value {text:?}: {why}")));
+    let object = match target.map(parse).transpose()? {
+        Some((bucket, Some(name))) if !name.as_str().ends_with('/') => Some((bucket, name)),
+        Some((bucket, prefix)) => Some((bucket, own_name(prefix.as_ref(), path, stdin)?)),
+        None => None,
+    };
+    let stored = object.as_ref().map(|(bucket, name)| format!("stored {bucket}/{name}"));
+    let file = if stdin { None } else { Some(Input::open(path).await?) };
+    let store = context.connect().await?;
+    let shown = Shown::new("put", file.as_ref().map_or(0, Input::size), true, context.quiet);
+    let options = PutOptions { object, progress: Some(shown.callback()), ..options };
     let summary = match file {
         Some(input) => input.put(&store, options).await?,
         None => store.put(&mut tokio::io::stdin(), &options).await?,
     };
     drop(shown);
     store.close().await;
+    if summary.known_chunks > 0 {
+        context.confirm(format!(
+            "{} of {} chunks were already in the cluster",
+            summary.known_chunks, summary.chunks
+        ));
+    }
     stored.inspect(|stored| context.confirm(stored));
     match context.format {
         Format::Table => output::line(&summary.id.to_string()),
@@ -136,10 +179,8 @@ impl Input {
         let file = File::open(path).await.map_err(failed)?;
         let before = file.metadata().await.map_err(failed)?;
         if before.is_dir() {
-            return Err(Failure::usage(format!(
-                "{} is a directory; upload its files one by one",
-                path.display()
-            )));
+            let failure = Failure::usage(format!("{} is a directory", path.display()));
+            return Err(failure.hint("upload its content with `wmall put -r DIR BUCKET/PREFIX/`"));
         }
         Ok(Self { path: path.to_path_buf(), file, before })
     }
@@ -175,64 +216,6 @@ impl Input {
     }
 }
 
-#[derive(Debug, clap::Args)]
-pub(crate) struct RmArgs {
-    /// Object to remove, as BUCKET/NAME, or the CID of a file that was uploaded without a name.
-    #[arg(value_parser = parse_source)]
-    pub(crate) source: Source,
-    /// Remove it permanently, so that `wmall undelete` cannot restore it.
-    #[arg(long)]
-    pub(crate) purge: bool,
-    /// Remove the object only if it currently refers to the file with this CID.
-    #[arg(long, value_name = "CID", value_parser = parse_file)]
-    pub(crate) if_match: Option<FileId>,
-}
-
-/// Removes an object, or unpins a file that was uploaded without a name.
-pub(crate) async fn rm(
-    context: &Context,
-    source: Source,
-    purge: bool,
-    if_match: Option<FileId>,
-) -> Result<(), Failure> {
-    let store = context.connect().await?;
-    match source {
-        Source::Object(bucket, name) => store.remove(bucket, name, condition(false, if_match), purge).await?,
-        Source::File(_) if if_match.is_some() => {
-            return Err(Failure::usage("--if-match applies only to BUCKET/NAME, not to a CID"));
-        }
-        Source::File(file) => store.unpin(file, purge).await?,
-    }
-    store.close().await;
-    Ok(())
-}
-
-#[derive(Debug, clap::Args)]
-pub(crate) struct UndeleteArgs {
-    /// Object to restore, as BUCKET/NAME, or the CID of a file that was uploaded without a name.
-    #[arg(value_parser = parse_source)]
-    pub(crate) source: Source,
-    /// Version of the object to restore, as shown by `wmall ls --removed`. [default: the newest]
-    #[arg(long, value_name = "VERSION")]
-    pub(crate) former: Option<u64>,
-}
-
-/// Restores a removed object, or pins a removed unnamed file again.
-pub(crate) async fn undelete(context: &Context, source: Source, version: Option<u64>) -> Result<(), Failure> {
-    let store = context.connect().await?;
-    match source {
-        Source::Object(bucket, name) => store.restore(bucket, name, version).await?,
-        Source::File(_) if version.is_some() => {
-            return Err(Failure::usage(
-                "--former applies only to BUCKET/NAME, because a CID has no versions",
-            ));
-        }
-        Source::File(file) => store.repin(file).await?,
-    }
-    store.close().await;
-    Ok(())
-}
-
 /// Appends the file's own name to a prefix.
 fn own_name(prefix: Option<&ObjectName>, file: &Path, stdin: bool) -> Result<ObjectName, Failure> {
     let name = file.file_name().filter(|_| !stdin).and_then(|n| n.to_str());
@@ -256,21 +239,38 @@ fn destination(out: Option<PathBuf>, source: &Source) -> Result<PathBuf, Failure
     }
 }
 
-/// Downloads a file. The output file appears under its name only once it is complete.
+/// Downloads a file or a directory. An output file appears under its name only once it is complete.
 pub(crate) async fn get(context: &Context, args: GetArgs) -> Result<(), Failure> {
+    if args.recursive {
+        let directory = args.out.filter(|out| out.as_os_str() != "-");
+        let directory = directory.ok_or_else(|| Failure::usage("-r needs a directory, given with -O"))?;
+        return tree::get(context, Remote::parse(&args.source)?, directory).await;
+    }
+    let source = source_or_prefix(&args.source)?;
     let store = context.connect().await?;
     let range = args.range.map(|(first, last)| first..last.map_or(u64::MAX, |last| last.saturating_add(1)));
-    let download = store.get(&args.source, range).await?;
-    let shown = Shown::new("get", download.length(), true, context.quiet);
-    let progress = Some(shown.callback(context.quiet));
-    let out = destination(args.out, &args.source)?;
+    let download = store.get(&source, range).await.map_err(|error| suggest_recursive(error, &args.source))?;
+    let (size, is_whole) = (download.length(), download.length() == download.manifest().size());
+    let shown = Shown::new("get", size, true, context.quiet);
+    let progress = Some(shown.callback());
+    let out = destination(args.out, &source)?;
+    let failed = |e| Failure::local(format!("cannot write {}", out.display()), &e);
     if out.as_os_str() == "-" {
         download.copy_to(&mut tokio::io::stdout(), progress).await.map_err(|error| match error {
             ClientError::Local { source, .. } => Failure::stdout(&source),
             other => other.into(),
         })?;
+    } else if is_whole
+        && size >= MIN_RESUMED_BYTES
+        && let Some((part, directory)) = open_part(&out, size).map_err(failed)?
+    {
+        let fetched = part.fill(&download, None, shown.callback()).await?;
+        part.publish().and_then(|()| directory.sync_all()).map_err(failed)?;
+        if fetched < size {
+            shown.clear();
+            context.confirm(format!("resumed: {} were already downloaded", output::bytes(size - fetched)));
+        }
     } else {
-        let failed = |e| Failure::local(format!("cannot write {}", out.display()), &e);
         let mut file = OutFile::create(&out).map_err(failed)?;
         let mut writer = File::from_std(file.file().try_clone().map_err(failed)?);
         download.copy_to(&mut writer, progress).await?;
@@ -279,6 +279,16 @@ pub(crate) async fn get(context: &Context, args: GetArgs) -> Result<(), Failure>
     drop(shown);
     store.close().await;
     Ok(())
+}
+
+/// Opens the part file for `out`, and its directory. Returns `None` if the download cannot be made resumable.
+fn open_part(out: &Path, size: u64) -> std::io::Result<Option<(PartFile, std::fs::File)>> {
+    let path = wmall_runtime::out_file::regular_path(out)?;
+    let Some((directory, name)) = path.as_ref().and_then(|path| path.parent().zip(path.file_name())) else {
+        return Ok(None);
+    };
+    let directory = std::fs::File::open(directory)?;
+    Ok(PartFile::open(directory.try_clone()?.into(), name, size)?.map(|part| (part, directory)))
 }
 
 fn default_name(source: &Source) -> PathBuf {
@@ -290,64 +300,4 @@ fn default_name(source: &Source) -> PathBuf {
             PathBuf::from(last.unwrap_or("object"))
         }
     }
-}
-
-#[derive(Debug, clap::Args)]
-pub(crate) struct VerifyArgs {
-    /// File to check: its content id (CID), or BUCKET/NAME.
-    #[arg(value_parser = parse_source)]
-    pub(crate) source: Source,
-    /// Read every replica or shard, instead of reading each chunk once.
-    #[arg(long)]
-    pub(crate) deep: bool,
-}
-
-/// Checks a file and fails if anything is wrong with it.
-pub(crate) async fn verify(context: &Context, source: &Source, deep: bool) -> Result<(), Failure> {
-    let store = context.connect().await?;
-    let (manifest, _) = store.manifest(source).await?;
-    let shown = Shown::new("verify", manifest.chunks().len() as u64, false, context.quiet);
-    let report = store.verify(source, deep, Some(shown.callback(context.quiet))).await?;
-    drop(shown);
-    store.close().await;
-    context.format.print(&report, describe)?;
-    match (report.is_good(), report.is_complete()) {
-        (true, true) => return Ok(()),
-        (true, false) => {
-            let why =
-                format!("no damage was found, but {} pieces could not be checked", report.pieces_unasked);
-            return Err(Failure::check("verify_incomplete", why).hint(
-                "`wmall status` shows which data nodes do not respond; verify again when they are back",
-            ));
-        }
-        (false, _) => {}
-    }
-    let why = format!("{} chunks unreadable, {} pieces bad", report.unreadable, report.pieces_bad);
-    Err(Failure::check("verify_failed", why).hint("`wmall chunk show` lists the disks that store a chunk"))
-}
-
-fn describe(report: &VerifyReport) -> String {
-    let mut text = format!(
-        "{} chunks: {} stable, {} warning, {} danger, {} unavailable, {} lost\npieces: {} confirmed by \
-         their disks, {} read and good, {} bad, {} could not be checked; {} known to be absent",
-        report.chunks,
-        report.grades.stable,
-        report.grades.warning,
-        report.grades.danger,
-        report.grades.unavailable,
-        report.grades.lost,
-        report.pieces_attested,
-        report.pieces_good,
-        report.pieces_bad,
-        report.pieces_unasked,
-        report.pieces_absent
-    );
-    for trouble in &report.troubles {
-        let node = trouble.node.as_ref().map_or_else(String::new, |n| format!(" on {n}"));
-        text += &format!("\n  {}{node}: {}", trouble.chunk, trouble.what);
-    }
-    if report.troubles_unlisted > 0 {
-        text += &format!("\n  and {} more", report.troubles_unlisted);
-    }
-    text
 }

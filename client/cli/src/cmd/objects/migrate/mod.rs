@@ -252,7 +252,7 @@ impl Migration {
 
     async fn copy_files(&self, context: &Context, jobs: usize, report: &mut Report) -> Result<(), Failure> {
         let shown = Shown::new("migrate", report.bytes, true, context.quiet);
-        let (progress, mut done) = (shown.callback(context.quiet), 0);
+        let (progress, mut done) = (shown.callback(), 0);
         let start = |file: OldFile| {
             let (old, new) = (self.old.clone(), self.new.clone());
             let buckets: Vec<_> =

@@ -1,0 +1,212 @@
+//! Resumable downloads. The bytes go to `.NAME.wmall-part` next to the target, which is renamed once it is
+//! complete and synced.
+//!
+//! The part file has no metadata. A later run hashes its chunks against the manifest and fetches the others, so
+//! damage, or an object that has changed meanwhile, costs only the affected chunks.
+
+use std::ffi::{OsStr, OsString};
+use std::fs::File;
+use std::io::{self, SeekFrom};
+use std::ops::Range;
+use std::os::fd::OwnedFd;
+use std::os::unix::ffi::OsStrExt;
+use std::os::unix::fs::FileExt;
+use std::sync::Arc;
+
+use rustix::fs::{AtFlags, FileType, FlockOperation, Mode, OFlags};
+use rustix::io::Errno;
+use tokio::io::AsyncSeekExt;
+use wmall_client::{ClientError, Download, Progress};
+use wmall_manifest::Manifest;
+use wmall_proto::ChunkId;
+use wmall_runtime::out_file::{MAX_NAME_PREFIX_BYTES, SUFFIX};
+
+/// Smallest file whose interrupted download is kept for a later run.
+pub(crate) const MIN_RESUMED_BYTES: u64 = 16 << 20;
+
+/// A locked part file.
+pub(crate) struct PartFile {
+    directory: OwnedFd,
+    target: OsString,
+    name: OsString,
+    file: File,
+    /// Size of the complete file.
+    size: u64,
+    published: bool,
+}
+
+/// Returns whether `name` is that of an unfinished output file.
+pub(crate) fn is_part_name(name: &str) -> bool {
+    name.starts_with('.') && name.ends_with(SUFFIX)
+}
+
+fn part_name(target: &OsStr) -> OsString {
+    let (bytes, mut name) = (target.as_bytes(), OsString::from("."));
+    name.push(OsStr::from_bytes(&bytes[..bytes.len().min(MAX_NAME_PREFIX_BYTES)]));
+    if bytes.len() > MAX_NAME_PREFIX_BYTES {
+        name.push(&blake3::hash(bytes).to_hex()[..16]);
+    }
+    name.push(SUFFIX);
+    name
+}
+
+impl PartFile {
+    /// Creates or reopens the part file for `target` in `directory`, without following symbolic links. Returns
+    /// `None` if another process has locked it, or if it is not a regular file that only this user's name refers to.
+    pub(crate) fn open(directory: OwnedFd, target: &OsStr, size: u64) -> io::Result<Option<Self>> {
+        let name = part_name(target);
+        let flags = OFlags::RDWR | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
+        let open = |flags| rustix::fs::openat(&directory, &name, flags, Mode::from_raw_mode(0o666));
+        let (file, created) = match open(flags | OFlags::CREATE | OFlags::EXCL) {
+            Ok(file) => (file, true),
+            Err(Errno::EXIST) => {
+                let Ok(file) = open(flags) else { return Ok(None) };
+                (file, false)
+            }
+            Err(error) => return Err(error.into()),
+        };
+        match rustix::fs::flock(&file, FlockOperation::NonBlockingLockExclusive) {
+            Err(Errno::WOULDBLOCK) => return Ok(None),
+            // The file system has no locks, so only a file that this process created is known to be its own.
+            Err(_) if !created => return Ok(None),
+            _ => {}
+        }
+        // The previous holder of the lock may have renamed the file after it was opened here.
+        let stat = rustix::fs::fstat(&file)?;
+        let named = rustix::fs::statat(&directory, &name, AtFlags::SYMLINK_NOFOLLOW);
+        let is_own = created || stat.st_uid == rustix::process::geteuid().as_raw();
+        let is_regular = FileType::from_raw_mode(stat.st_mode).is_file() && stat.st_nlink == 1;
+        if !(is_own && is_regular && named.is_ok_and(|named| named.st_ino == stat.st_ino)) {
+            return Ok(None);
+        }
+        let part = Self { directory, target: target.into(), name, file: file.into(), size, published: false };
+        part.copy_mode(0o600)?;
+        Ok(Some(part))
+    }
+
+    /// Gives the part file the permissions of the file that it replaces, plus `extra`.
+    fn copy_mode(&self, extra: u32) -> io::Result<()> {
+        match rustix::fs::statat(&self.directory, &self.target, AtFlags::SYMLINK_NOFOLLOW) {
+            Ok(stat) if FileType::from_raw_mode(stat.st_mode).is_file() => {
+                Ok(rustix::fs::fchmod(&self.file, Mode::from_raw_mode(stat.st_mode & 0o777 | extra))?)
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Writes the whole content at once.
+    pub(crate) fn write(&self, content: &[u8]) -> io::Result<()> {
+        self.file.write_all_at(content, 0)
+    }
+
+    /// Completes the file that `download` refers to. Chunks that are intact in the part file
+    /// or in `older`, a previous version, are not downloaded. Returns the number of bytes that were.
+    pub(crate) async fn fill(
+        &self,
+        download: &Download,
+        older: Option<File>,
+        progress: Progress,
+    ) -> Result<u64, ClientError> {
+        let failed = |source| ClientError::Local { what: "writing the output", source };
+        let (file, chunks) = (self.file.try_clone().map_err(failed)?, download.manifest().clone());
+        let checking = tokio::task::spawn_blocking(move || missing_ranges(&file, older.as_ref(), &chunks));
+        let missing = checking.await.map_err(io::Error::other).flatten().map_err(failed)?;
+        let total: u64 = missing.iter().map(|range| range.end - range.start).sum();
+        let mut writer = tokio::fs::File::from_std(self.file.try_clone().map_err(failed)?);
+        let mut done = self.size - total;
+        for range in missing {
+            writer.seek(SeekFrom::Start(range.start)).await.map_err(failed)?;
+            let progress = progress.clone();
+            done += download
+                .range(range)?
+                .copy_to(&mut writer, Some(Arc::new(move |n| progress(done + n))))
+                .await?;
+        }
+        Ok(total)
+    }
+
+    /// Syncs the file and renames it over the target. The caller syncs the directory.
+    pub(crate) fn publish(mut self) -> io::Result<()> {
+        self.file.set_len(self.size)?;
+        self.copy_mode(0)?;
+        self.file.sync_all()?;
+        rustix::fs::renameat(&self.directory, &self.name, &self.directory, &self.target)?;
+        self.published = true;
+        Ok(())
+    }
+}
+
+impl Drop for PartFile {
+    /// Removes an unfinished file that is not worth resuming.
+    fn drop(&mut self) {
+        if !self.published
+            && (self.size < MIN_RESUMED_BYTES || self.file.metadata().is_ok_and(|m| m.len() == 0))
+        {
+            let _ = rustix::fs::unlinkat(&self.directory, &self.name, AtFlags::empty());
+        }
+    }
+}
+
+/// Returns the byte ranges that `part` lacks, after copying the matching chunks from `older` into it.
+fn missing_ranges(part: &File, older: Option<&File>, manifest: &Manifest) -> io::Result<Vec<Range<u64>>> {
+    let (mut missing, mut buffer) = (Vec::<Range<u64>>::new(), Vec::new());
+    for (number, id) in manifest.chunks().iter().enumerate() {
+        let start = number as u64 * u64::from(manifest.chunk_size());
+        buffer.resize(manifest.chunk_length(number) as usize, 0);
+        let end = start + buffer.len() as u64;
+        let mut is_in =
+            |file: &File| file.read_exact_at(&mut buffer, start).is_ok() && ChunkId::of(&buffer) == *id;
+        if is_in(part) {
+            continue;
+        }
+        if older.is_some_and(is_in) {
+            part.write_all_at(&buffer, start)?;
+            continue;
+        }
+        match missing.last_mut() {
+            Some(last) if last.end == start => last.end = end,
+            _ => missing.push(start..end),
+        }
+    }
+    Ok(missing)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const CHUNK: u64 = 64 << 10;
+
+    #[test]
+    fn only_damaged_and_absent_chunks_are_missing() {
+        let content: Vec<u8> = (0..6 * CHUNK - 5).map(|n| (n % 251) as u8).collect();
+        let ids = content.chunks(CHUNK as usize).map(ChunkId::of).collect();
+        let manifest = Manifest::new(content.len() as u64, CHUNK as u32, ids).unwrap();
+        let [part, older] = [4 * CHUNK + 9, 2 * CHUNK].map(|length| {
+            let file = tempfile::tempfile().unwrap();
+            file.write_all_at(&content[..length as usize], 0).unwrap();
+            file
+        });
+        part.write_all_at(b"damage", CHUNK + 1).unwrap();
+        let tail = 4 * CHUNK..manifest.size();
+        assert_eq!(missing_ranges(&part, None, &manifest).unwrap(), [CHUNK..2 * CHUNK, tail.clone()]);
+        assert_eq!(missing_ranges(&part, Some(&older), &manifest).unwrap(), std::slice::from_ref(&tail));
+        assert_eq!(missing_ranges(&part, None, &manifest).unwrap(), [tail], "the older chunk was copied");
+    }
+
+    #[test]
+    fn a_part_file_that_is_locked_or_linked_is_not_used() {
+        let directory = tempfile::tempdir().unwrap();
+        let open = |name: &str| {
+            PartFile::open(File::open(directory.path()).unwrap().into(), name.as_ref(), 1).unwrap()
+        };
+        let first = open("a");
+        assert!(first.is_some() && open("a").is_none());
+        let other = directory.path().join("other");
+        std::fs::write(&other, "kept").unwrap();
+        std::os::unix::fs::symlink(&other, directory.path().join(".b.wmall-part")).unwrap();
+        std::fs::hard_link(&other, directory.path().join(".c.wmall-part")).unwrap();
+        assert!(open("b").is_none() && open("c").is_none());
+        assert_eq!(std::fs::read(other).unwrap(), b"kept");
+    }
+}

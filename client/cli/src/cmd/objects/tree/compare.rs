@@ -1,0 +1,163 @@
+//! Pairs the files of a local directory with the objects under a prefix. Both lists are sorted, so they are
+//! merged as they arrive and memory does not grow with the number of files.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use tokio::sync::mpsc;
+use wmall_proto::ObjectName;
+use wmall_proto::file::ObjectRecord;
+
+use super::job::Job;
+use super::walk::{Local, Walk};
+use crate::exit::Failure;
+
+/// Number of entries per listing request, and per message from the thread that walks the directory.
+const PAGE: usize = 1000;
+
+/// The objects under the job's prefix that its filter selects, by their names below the prefix.
+pub(super) struct Objects {
+    job: Arc<Job>,
+    page: VecDeque<(String, ObjectRecord)>,
+    after: Option<ObjectName>,
+    more: bool,
+}
+
+impl Objects {
+    pub(super) fn new(job: &Arc<Job>) -> Self {
+        Self { job: job.clone(), page: VecDeque::new(), after: None, more: true }
+    }
+
+    /// Returns whether another object follows.
+    pub(super) async fn has_next(&mut self) -> Result<bool, Failure> {
+        let Job { client, remote, filter, .. } = &*self.job;
+        while self.page.is_empty() && self.more {
+            let (entries, more) = client
+                .list(remote.bucket.clone(), remote.prefix.clone(), self.after.take(), PAGE as u32)
+                .await?;
+            self.after = entries.last().map(|entry| entry.name.clone());
+            self.more = more && self.after.is_some();
+            for entry in entries {
+                let name =
+                    entry.name.as_str().strip_prefix(&remote.prefix).filter(|name| filter.selects(name));
+                self.page.extend(name.map(|name| (name.to_string(), entry.record)));
+            }
+        }
+        Ok(!self.page.is_empty())
+    }
+
+    pub(super) async fn next(&mut self) -> Result<Option<(String, ObjectRecord)>, Failure> {
+        self.has_next().await?;
+        Ok(self.page.pop_front())
+    }
+}
+
+/// The files of the job's directory, read ahead by a thread.
+pub(super) struct Files {
+    /// Pages from the thread. An empty page marks the end.
+    pages: Option<mpsc::Receiver<VecDeque<(String, Local)>>>,
+    page: VecDeque<(String, Local)>,
+}
+
+impl Files {
+    pub(super) fn new(job: &Arc<Job>) -> Self {
+        let ((sender, pages), job) = (mpsc::channel(1), job.clone());
+        tokio::task::spawn_blocking(move || {
+            let mut walk = Walk::new(&job.directory, &job.filter);
+            while sender.blocking_send(walk.by_ref().take(PAGE).collect()).is_ok() {}
+        });
+        Self { pages: Some(pages), page: VecDeque::new() }
+    }
+
+    /// Returns whether another file follows.
+    pub(super) async fn has_next(&mut self) -> Result<bool, Failure> {
+        if let Some(pages) = self.pages.as_mut().filter(|_| self.page.is_empty()) {
+            // An aborted walk must not look like the end of the directory, or `--delete` would remove the rest.
+            self.page = pages
+                .recv()
+                .await
+                .ok_or_else(|| Failure::check("internal", "reading the directory failed"))?;
+            self.pages.take_if(|_| self.page.is_empty());
+        }
+        Ok(!self.page.is_empty())
+    }
+
+    pub(super) async fn next(&mut self) -> Result<Option<(String, Local)>, Failure> {
+        self.has_next().await?;
+        Ok(self.page.pop_front())
+    }
+}
+
+/// What one name is on both sides.
+pub(super) struct Pair {
+    pub(super) name: String,
+    pub(super) local: Option<Local>,
+    pub(super) remote: Option<ObjectRecord>,
+}
+
+/// The merged lists.
+pub(super) struct Comparison {
+    pub(super) files: Files,
+    pub(super) objects: Objects,
+}
+
+impl Comparison {
+    pub(super) fn new(job: &Arc<Job>) -> Self {
+        Self { files: Files::new(job), objects: Objects::new(job) }
+    }
+
+    pub(super) async fn next(&mut self) -> Result<Option<Pair>, Failure> {
+        self.files.has_next().await?;
+        self.objects.has_next().await?;
+        let (files, objects) = (&mut self.files.page, &mut self.objects.page);
+        let names = [files.front().map(|(name, _)| name), objects.front().map(|(name, _)| name)];
+        let Some(name) = names.into_iter().flatten().min().cloned() else { return Ok(None) };
+        let local = files.pop_front_if(|(own, _)| *own == name).map(|(_, local)| local);
+        let remote = objects.pop_front_if(|(own, _)| *own == name).map(|(_, record)| record);
+        Ok(Some(Pair { name, local, remote }))
+    }
+}
+
+/// A set of paths, which tells whether a later path lies below one of them. Paths must come in sorted order.
+#[derive(Default)]
+pub(super) struct Parents(Vec<String>);
+
+impl Parents {
+    pub(super) fn add(&mut self, path: &str) {
+        self.0.retain(|earlier| path.starts_with(earlier));
+        self.0.push(path.into());
+    }
+
+    /// Like [`Self::above`], and removes that path from the set.
+    pub(super) fn take_above(&mut self, path: &str) -> Option<String> {
+        let parent = self.above(path)?.to_string();
+        self.0.retain(|other| *other != parent);
+        Some(parent)
+    }
+
+    /// Returns the path of the set that `path` lies below.
+    pub(super) fn above(&self, path: &str) -> Option<&str> {
+        let is_above = |parent: &&String| {
+            let is_directory = parent.is_empty() || parent.ends_with('/');
+            path.strip_prefix(*parent).is_some_and(|rest| is_directory || rest.starts_with('/'))
+        };
+        self.0.iter().find(is_above).map(String::as_str)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_parent_is_remembered_across_the_names_that_sort_between() {
+        let mut parents = Parents::default();
+        let mut above = |path: &str| {
+            let found = parents.above(path).map(String::from);
+            parents.add(path);
+            found.unwrap_or_default()
+        };
+        let paths = ["a", "a.txt", "a.txt/x", "a/b", "a0", "b/", "b/c", "c"];
+        assert_eq!(paths.map(&mut above), ["", "", "a.txt", "a", "", "", "b/", ""]);
+    }
+}

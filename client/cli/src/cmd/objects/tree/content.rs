@@ -1,0 +1,100 @@
+//! Reads local files: computes their CIDs, and detects a file that changes while it is read.
+
+use std::fs::{File, Metadata};
+use std::io::{self, Read, Seek};
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
+use std::path::Path;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use rustix::fs::OFlags;
+use wmall_manifest::Manifest;
+use wmall_proto::{ChunkId, FileId};
+
+/// How long a file must stay unchanged before it is read. Longer than the granularity of file times, and than the
+/// pauses between the writes of one update.
+const SETTLE: Duration = Duration::from_millis(500);
+/// How long after a change a file's times are not trusted. Writes through a memory map update them only once
+/// between two writebacks, which Linux starts after 30 seconds.
+const RECENT: Duration = Duration::from_secs(60);
+/// Bytes hashed at a time.
+const BUFFER_BYTES: u64 = 256 << 10;
+
+/// The attributes that change when a file is written. Unlike the modification time, the change time cannot be
+/// set back.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub(super) struct Stamp {
+    pub(super) size: u64,
+    inode: u64,
+    changed: SystemTime,
+}
+
+impl Stamp {
+    pub(super) fn of(metadata: &Metadata) -> Self {
+        let since_epoch = Duration::new(metadata.ctime().max(0) as u64, metadata.ctime_nsec() as u32);
+        Self { size: metadata.len(), inode: metadata.ino(), changed: UNIX_EPOCH + since_epoch }
+    }
+
+    /// Returns the time since the last change, or zero if that is in the future.
+    fn age(&self) -> Duration {
+        self.changed.elapsed().unwrap_or_default()
+    }
+
+    /// Returns how much longer the file must stay unchanged before it is read.
+    pub(super) fn time_to_settle(&self) -> Duration {
+        SETTLE.saturating_sub(self.age())
+    }
+
+    /// Returns whether the file may still change without a change of its stamp.
+    pub(super) fn is_recent(&self) -> bool {
+        self.age() < RECENT
+    }
+
+    pub(super) fn still_describes(&self, file: &File) -> io::Result<bool> {
+        Ok(Self::of(&file.metadata()?) == *self)
+    }
+}
+
+/// Opens a regular file. Does not follow a symbolic link or block on a pipe that has replaced it.
+pub(super) fn open(path: &Path) -> io::Result<File> {
+    let flags = (OFlags::NOFOLLOW | OFlags::NONBLOCK).bits() as i32;
+    let file = File::options().read(true).custom_flags(flags).open(path)?;
+    if file.metadata()?.is_file() { Ok(file) } else { Err(io::Error::other("it is not a regular file")) }
+}
+
+/// Returns the CID that the first `size` bytes of the file have with `chunk_size`, or `None` if the file is
+/// shorter. Rewinds the file.
+pub(super) fn cid(mut file: &File, size: u64, chunk_size: u32) -> io::Result<Option<FileId>> {
+    let (mut chunks, mut buffer) = (Vec::new(), vec![0; size.min(BUFFER_BYTES) as usize]);
+    let mut left = size;
+    while left > 0 {
+        let (mut hasher, mut in_chunk) = (blake3::Hasher::new(), left.min(chunk_size.into()));
+        left -= in_chunk;
+        while in_chunk > 0 {
+            let part = &mut buffer[..in_chunk.min(BUFFER_BYTES) as usize];
+            match file.read_exact(part) {
+                Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => {
+                    return file.rewind().map(|()| None);
+                }
+                read => read?,
+            }
+            hasher.update(part);
+            in_chunk -= part.len() as u64;
+        }
+        chunks.push(ChunkId(hasher.finalize().into()));
+    }
+    file.rewind()?;
+    Ok(Some(Manifest::new(size, chunk_size, chunks).map_err(io::Error::other)?.id()))
+}
+
+/// Reads a whole file. Returns `None` if it no longer matches `stamp`, or changed while it was read.
+pub(super) fn read_stable(path: &Path, stamp: Stamp) -> io::Result<Option<Vec<u8>>> {
+    let file = open(path)?;
+    let read = || {
+        let mut content = Vec::with_capacity(stamp.size as usize + 1);
+        (&file).take(stamp.size + 1).read_to_end(&mut content)?;
+        (&file).rewind().map(|()| content)
+    };
+    let content = read()?;
+    let repeats = !stamp.is_recent() || read()? == content;
+    Ok((repeats && content.len() as u64 == stamp.size && stamp.still_describes(&file)?).then_some(content))
+}

@@ -1,0 +1,227 @@
+//! Makes a local directory match the objects under a prefix.
+//!
+//! Object names are untrusted. Every write and removal goes through directory descriptors that are opened one
+//! level at a time without following symbolic links, so nothing outside the target directory is changed.
+
+use std::fs::File;
+use std::io;
+use std::os::fd::OwnedFd;
+use std::path::Path;
+use std::sync::Arc;
+
+use rustix::fs::{AtFlags, Mode, OFlags};
+use rustix::io::Errno;
+use wmall_client::{Progress, Source};
+use wmall_proto::ErrorCode;
+use wmall_proto::file::ObjectRecord;
+
+use super::compare::{Comparison, Pair, Parents};
+use super::content;
+use super::job::{Job, SMALL_BYTES, Workers};
+use super::report::Outcome;
+use super::walk::Local;
+use crate::cmd::files::create_directory;
+use crate::cmd::objects::part_file::{PartFile, is_part_name};
+use crate::exit::Failure;
+
+/// Downloads the new and changed objects. With `delete`, then removes the files that have no object.
+pub(super) async fn pass(job: &Arc<Job>, workers: &mut Workers, delete: bool) -> Result<(), Failure> {
+    if delete && !job.dry_run {
+        remove_obstacles(job, workers).await?;
+    }
+    let (mut comparison, mut files) = (Comparison::new(job), Parents::default());
+    let (mut has_files, mut has_extra) = (false, false);
+    if comparison.objects.has_next().await? && !job.dry_run {
+        create_directory(&job.directory)?;
+    }
+    while let Some(Pair { name, local, remote }) = comparison.next().await? {
+        let Some(object) = remote else {
+            has_extra |= matches!(local, Some(Local::File(_)));
+            continue;
+        };
+        if object.size == 0 && (name.is_empty() || name.ends_with('/')) {
+            workers.report.record(name, Ok(Outcome::Skipped("it only marks a directory")));
+            continue;
+        }
+        let checked = check_name(&name, &files).inspect(|()| files.add(&name));
+        has_files |= checked.is_ok();
+        let size = Some(object.size);
+        let work = |name, meter| {
+            let job = job.clone();
+            async move {
+                checked?;
+                update(job, name, local, object, meter).await
+            }
+        };
+        workers.start(name, size, work).await?;
+    }
+    workers.finish().await?;
+    if !job.dry_run && workers.report.has_changes() {
+        // Each file was synced before its rename. This makes the renames durable.
+        let directory = job.directory.clone();
+        let synced = job.blocking(move || Ok(rustix::fs::syncfs(File::open(directory)?)?)).await;
+        synced.map_err(|error| Failure::local(format!("cannot sync {}", job.directory.display()), &error))?;
+    }
+    if !(delete && has_extra) {
+        return Ok(());
+    }
+    workers.report.allow_removals(has_files)?;
+    remove_extra(job, workers).await
+}
+
+/// Rejects a name that is not a plain relative path, or that needs one of the earlier `files` as a directory.
+fn check_name(name: &str, files: &Parents) -> Result<(), Failure> {
+    let (code, reason) = if name.split('/').any(|part| matches!(part, "" | "." | "..")) {
+        ("bad_name", "the name has an empty, `.` or `..` component".to_string())
+    } else if name.rsplit('/').next().is_some_and(is_part_name) {
+        ("bad_name", "the name is reserved for unfinished downloads".to_string())
+    } else if let Some(file) = files.above(name) {
+        ("name_conflict", format!("{file:?} is the name of an object, so it cannot also be a directory"))
+    } else {
+        return Ok(());
+    };
+    Err(Failure::check(code, reason).hint("download it alone, with `wmall get BUCKET/NAME -O FILE`"))
+}
+
+/// Removes the files without an object that are in the way: one where an object needs a directory, and those in a
+/// directory where an object needs a file.
+async fn remove_obstacles(job: &Arc<Job>, workers: &Workers) -> Result<(), Failure> {
+    let (mut comparison, mut extra, mut objects) =
+        (Comparison::new(job), Parents::default(), Parents::default());
+    while let Some(Pair { name, local, remote }) = comparison.next().await? {
+        let obstacle = match (local, remote) {
+            (Some(Local::File(_)), None) if objects.above(&name).is_some() => Some(name),
+            (Some(Local::File(_)), None) => {
+                extra.add(&name);
+                None
+            }
+            (_, Some(_)) if check_name(&name, &objects).is_ok() => {
+                objects.add(&name);
+                extra.take_above(&name)
+            }
+            _ => None,
+        };
+        if let Some(name) = obstacle {
+            remove_file(job, workers, name).await;
+        }
+    }
+    Ok(())
+}
+
+async fn remove_extra(job: &Arc<Job>, workers: &Workers) -> Result<(), Failure> {
+    let mut comparison = Comparison::new(job);
+    workers.report.allow_removals(comparison.objects.has_next().await?)?;
+    while let Some(pair) = comparison.next().await? {
+        if let Pair { name, local: Some(Local::File(_)), remote: None } = pair {
+            remove_file(job, workers, name).await;
+        }
+    }
+    Ok(())
+}
+
+async fn remove_file(job: &Job, workers: &Workers, name: String) {
+    let (root, path, dry_run) = (job.directory.clone(), name.clone(), job.dry_run);
+    let removed = job.blocking(move || if dry_run { Ok(()) } else { remove(&root, &path) }).await;
+    let failed = |error| Failure::local("cannot remove it", &error);
+    workers.report.record(name, removed.map(|()| Outcome::Removed).map_err(failed));
+}
+
+/// Removes a file, and the directories that this leaves empty.
+fn remove(root: &Path, mut path: &str) -> io::Result<()> {
+    let unlink = |path, flags| {
+        let (directory, name) = open_parent(root, path, false)?;
+        io::Result::Ok(rustix::fs::unlinkat(directory, name, flags)?)
+    };
+    unlink(path, AtFlags::empty())?;
+    while let Some((parent, _)) = path.rsplit_once('/')
+        && unlink(parent, AtFlags::REMOVEDIR).is_ok()
+    {
+        path = parent;
+    }
+    Ok(())
+}
+
+/// Opens the directory that contains `path`, and returns it with the last component of the path.
+fn open_parent<'a>(root: &Path, path: &'a str, create: bool) -> io::Result<(OwnedFd, &'a str)> {
+    let flags = OFlags::RDONLY | OFlags::DIRECTORY | OFlags::CLOEXEC;
+    let mut directory = rustix::fs::open(root, flags, Mode::empty())?;
+    let (parents, name) = path.rsplit_once('/').unwrap_or(("", path));
+    for part in parents.split_terminator('/') {
+        let open = || rustix::fs::openat(&directory, part, flags | OFlags::NOFOLLOW, Mode::empty());
+        let opened = match open() {
+            Err(Errno::NOENT) if create => {
+                match rustix::fs::mkdirat(&directory, part, Mode::from_raw_mode(0o777)) {
+                    Ok(()) | Err(Errno::EXIST) => open(),
+                    Err(error) => Err(error),
+                }
+            }
+            opened => opened,
+        };
+        directory = opened.map_err(|error| match error {
+            Errno::NOTDIR | Errno::LOOP => {
+                io::Error::other(format!("{part:?} is a file or a symbolic link, not a directory"))
+            }
+            other => other.into(),
+        })?;
+    }
+    Ok((directory, name))
+}
+
+fn open_part(root: &Path, path: &str, size: u64) -> io::Result<PartFile> {
+    let (directory, name) = open_parent(root, path, true)?;
+    let in_use =
+        || io::Error::other("its .wmall-part file is in use by another download, or belongs to another user");
+    PartFile::open(directory, name.as_ref(), size)?.ok_or_else(in_use)
+}
+
+async fn update(
+    job: Arc<Job>,
+    name: String,
+    local: Option<Local>,
+    object: ObjectRecord,
+    meter: Progress,
+) -> Result<Outcome, Failure> {
+    match local {
+        Some(Local::File(stamp)) if job.is_same(&name, stamp, &object).await? => {
+            return Ok(Outcome::Unchanged);
+        }
+        Some(Local::Special(reason)) => {
+            let failure =
+                Failure::check("name_conflict", format!("the local file is not replaced, because {reason}"));
+            return Err(failure.hint("remove the local file"));
+        }
+        _ if job.dry_run => return Ok(Outcome::Downloaded(object.size)),
+        _ => {}
+    }
+    let (bucket, object_name) = job.remote.object(&name)?;
+    let source = Source::Object(bucket, object_name);
+    let download = match job.client.get(&source, None).await {
+        Err(error) if error.code() == ErrorCode::NotFound => {
+            return Ok(Outcome::Skipped("it was removed meanwhile"));
+        }
+        download => download?,
+    };
+    let (root, size) = (job.directory.clone(), download.length());
+    let failed = |error: io::Error| match error.kind() {
+        io::ErrorKind::IsADirectory => {
+            Failure::check("name_conflict", "a local directory has this name").hint("remove the directory")
+        }
+        _ => Failure::local("cannot write it", &error),
+    };
+    if size <= SMALL_BYTES {
+        let mut content = Vec::with_capacity(size as usize);
+        download.copy_to(&mut content, None).await?;
+        let writing = move || {
+            let part = open_part(&root, &name, size)?;
+            part.write(&content)?;
+            part.publish()
+        };
+        job.blocking(writing).await.map_err(failed)?;
+    } else {
+        let opening = move || Ok((open_part(&root, &name, size)?, content::open(&root.join(name)).ok()));
+        let (part, older) = job.blocking(opening).await.map_err(failed)?;
+        part.fill(&download, older, meter).await?;
+        job.blocking(move || part.publish()).await.map_err(failed)?;
+    }
+    Ok(Outcome::Downloaded(size))
+}

@@ -1,0 +1,93 @@
+//! `--include` and `--exclude`: selects files by their path below the synchronised directory.
+
+use std::str::FromStr;
+
+use glob::MatchOptions;
+
+/// A pattern with the rules of `.gitignore`, without negation.
+#[derive(Debug, Clone)]
+pub(crate) struct Pattern {
+    glob: glob::Pattern,
+    /// Whether the pattern is matched against paths from the top directory, instead of against single names.
+    anchored: bool,
+    only_directories: bool,
+}
+
+impl FromStr for Pattern {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let path = text.trim_end_matches('/');
+        let glob = path.trim_start_matches("./").trim_start_matches('/');
+        if glob.is_empty() {
+            return Err("the pattern is empty".into());
+        }
+        if text.starts_with('!') {
+            return Err("`!` is not supported; combine --include and --exclude".into());
+        }
+        let glob = glob::Pattern::new(glob).map_err(|error| error.to_string())?;
+        Ok(Self { glob, anchored: path.contains('/'), only_directories: path != text })
+    }
+}
+
+impl Pattern {
+    /// Returns whether the pattern matches `path` or one of its parents. A directory's path ends with a slash.
+    fn matches(&self, path: &str) -> bool {
+        let options = MatchOptions { require_literal_separator: true, ..MatchOptions::new() };
+        let own = (!self.only_directories && !path.ends_with('/')).then_some(path);
+        let mut candidates = path.match_indices('/').map(|(at, _)| &path[..at]).chain(own);
+        candidates.any(|candidate| {
+            let name = candidate.rsplit('/').next().filter(|_| !self.anchored);
+            self.glob.matches_with(name.unwrap_or(candidate), options)
+        })
+    }
+}
+
+/// The files that a command works on. Other files are neither copied nor removed.
+#[derive(Debug, Clone, Default, clap::Args)]
+pub(crate) struct Filter {
+    /// Synchronise only files that match this pattern, such as '*.era'. Can be repeated.
+    ///
+    /// A pattern without a slash matches a file or directory name at any depth. A pattern with a slash matches a
+    /// path from the top directory. `*` does not match a slash, and `**` matches any number of directories.
+    #[arg(long, value_name = "PATTERN")]
+    include: Vec<Pattern>,
+    /// Ignore files that match this pattern, on both sides. Can be repeated, and overrides --include.
+    #[arg(long, value_name = "PATTERN")]
+    exclude: Vec<Pattern>,
+}
+
+impl Filter {
+    pub(super) fn excludes(&self, path: &str) -> bool {
+        self.exclude.iter().any(|pattern| pattern.matches(path))
+    }
+
+    pub(super) fn selects(&self, path: &str) -> bool {
+        !self.excludes(path) && (self.include.is_empty() || self.include.iter().any(|p| p.matches(path)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn patterns_match_as_in_gitignore() {
+        let paths = ["a.tmp", "x/a.tmp", "x/y/b", "y/b", "z/y"];
+        for (pattern, expected) in [
+            ("*.tmp", "a.tmp x/a.tmp"),
+            ("/*.tmp", "a.tmp"),
+            ("./*.tmp", "a.tmp"),
+            ("y", "x/y/b y/b z/y"),
+            ("y/", "x/y/b y/b"),
+            ("y/*", "y/b"),
+            ("x/**", "x/a.tmp x/y/b"),
+            ("**/y/b", "x/y/b y/b"),
+        ] {
+            let parsed: Pattern = pattern.parse().unwrap();
+            let found: Vec<_> = paths.into_iter().filter(|path| parsed.matches(path)).collect();
+            assert_eq!(found.join(" "), expected, "{pattern}");
+        }
+        assert!(["", "/", "[a", "!a"].iter().all(|bad| bad.parse::<Pattern>().is_err()));
+    }
+}

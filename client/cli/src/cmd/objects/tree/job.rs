@@ -1,0 +1,230 @@
+//! The settings and limits that all files of a command share, and the pool of tasks that works on them.
+
+use std::collections::HashSet;
+use std::hash::{BuildHasher, RandomState};
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use tokio::sync::Semaphore;
+use tokio::task::JoinSet;
+use tracing::Instrument;
+use wmall_client::{Client, Progress, PutOptions, Source};
+use wmall_proto::chunk::DEFAULT_CHUNK_SIZE;
+use wmall_proto::file::ObjectRecord;
+use wmall_proto::{BucketName, ObjectName};
+
+use super::content::{self, Stamp};
+use super::filter::Filter;
+use super::report::{Outcome, Report};
+use crate::exit::Failure;
+
+/// Largest file that is held in memory whole. Larger files are streamed.
+pub(super) const SMALL_BYTES: u64 = 1 << 20;
+/// Maximum number of files in progress.
+const MAX_FILES: usize = 256;
+/// Maximum number of threads that read or write local files.
+const MAX_THREADS: usize = 16;
+/// Memory budget for the files in progress, in bytes. A streamed file takes at most half of it.
+const MEMORY_BYTES: u64 = 112 << 20;
+
+/// A bucket, and a prefix that is empty or ends with a slash.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Remote {
+    pub(super) bucket: BucketName,
+    pub(super) prefix: String,
+}
+
+impl Remote {
+    /// Parses `BUCKET/PREFIX/` or `BUCKET/`. Adds a missing final slash, so that `a/1` does not include `a/10`.
+    pub(crate) fn parse(text: &str) -> Result<Self, Failure> {
+        let invalid = |why: &dyn std::fmt::Display| {
+            Failure::usage(format!("{text:?} is not BUCKET/PREFIX/: {why}"))
+                .hint("write BUCKET/ for a whole bucket")
+        };
+        let (bucket, prefix) = text.split_once('/').ok_or_else(|| invalid(&"it has no slash"))?;
+        let bucket = BucketName::new(bucket).map_err(|error| invalid(&error))?;
+        if !prefix.is_empty() {
+            ObjectName::new(prefix).map_err(|error| invalid(&error))?;
+        }
+        let slash = if prefix.is_empty() || prefix.ends_with('/') { "" } else { "/" };
+        Ok(Self { bucket, prefix: format!("{prefix}{slash}") })
+    }
+
+    /// Rejects a prefix under which `get -r` of the whole bucket could not restore the files.
+    pub(super) fn check_for_upload(&self) -> Result<(), Failure> {
+        match self.prefix.split_terminator('/').any(|part| matches!(part, "" | "." | "..")) {
+            true => Err(Failure::usage(format!(
+                "the prefix {:?} has an empty, `.` or `..` component",
+                self.prefix
+            ))),
+            false => Ok(()),
+        }
+    }
+
+    pub(super) fn object(&self, name: &str) -> Result<(BucketName, ObjectName), Failure> {
+        let invalid = |error| Failure::check("bad_name", format!("{error}")).hint("rename the file");
+        Ok((self.bucket.clone(), ObjectName::new(format!("{}{name}", self.prefix)).map_err(invalid)?))
+    }
+}
+
+/// A command that works on many files.
+pub(super) struct Job {
+    pub(super) client: Client,
+    pub(super) directory: PathBuf,
+    pub(super) remote: Remote,
+    pub(super) filter: Filter,
+    /// Options for every upload, without the object name.
+    pub(super) put: PutOptions,
+    pub(super) dry_run: bool,
+    /// Set if the job makes several passes.
+    pub(super) matches: Option<Matches>,
+    threads: Semaphore,
+}
+
+impl Job {
+    pub(super) fn new(client: Client, directory: PathBuf, remote: Remote) -> Self {
+        let (filter, put, threads) = (Filter::default(), PutOptions::default(), Semaphore::new(MAX_THREADS));
+        Self { client, directory, remote, filter, put, dry_run: false, matches: None, threads }
+    }
+
+    /// Runs local I/O on a blocking thread.
+    pub(super) async fn blocking<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> io::Result<T> + Send + 'static,
+    ) -> io::Result<T> {
+        let _thread = self.threads.acquire().await.map_err(io::Error::other)?;
+        tokio::task::spawn_blocking(work).await.map_err(io::Error::other)?
+    }
+
+    /// Returns whether a local file has the content of an object, by computing its CID. A file that cannot be read
+    /// counts as different.
+    pub(super) async fn is_same(
+        &self,
+        name: &str,
+        stamp: Stamp,
+        object: &ObjectRecord,
+    ) -> Result<bool, Failure> {
+        if stamp.size != object.size {
+            return Ok(false);
+        }
+        let key = (name, stamp, object.file);
+        if self.matches.as_ref().is_some_and(|matches| matches.contains(key)) {
+            return Ok(true);
+        }
+        // Decide this before reading: the file must have been at rest for the whole read.
+        let at_rest = !stamp.is_recent();
+        let (path, usual) = (self.directory.join(name), self.put.chunk_size.unwrap_or(DEFAULT_CHUNK_SIZE));
+        let mut same = self.has_cid(&path, object, usual).await;
+        if !same && let Some(chunk_size) = self.chunk_size_of(name).await?.filter(|size| *size != usual) {
+            same = self.has_cid(&path, object, chunk_size).await;
+        }
+        self.matches.iter().filter(|_| same && at_rest).for_each(|matches| matches.add(key));
+        Ok(same)
+    }
+
+    async fn has_cid(&self, path: &Path, object: &ObjectRecord, chunk_size: u32) -> bool {
+        let (path, size) = (path.to_path_buf(), object.size);
+        let cid = self.blocking(move || content::cid(&content::open(&path)?, size, chunk_size)).await;
+        cid.is_ok_and(|cid| cid == Some(object.file))
+    }
+
+    /// Returns the chunk size of an object, on which its CID depends, or `None` if the object is gone.
+    pub(super) async fn chunk_size_of(&self, name: &str) -> Result<Option<u32>, Failure> {
+        let (bucket, name) = self.remote.object(name)?;
+        match self.client.manifest(&Source::Object(bucket, name)).await {
+            Ok((manifest, _)) => Ok(Some(manifest.chunk_size())),
+            Err(error) if error.code() == wmall_proto::ErrorCode::NotFound => Ok(None),
+            Err(error) => Err(error.into()),
+        }
+    }
+}
+
+/// Remembers which files matched their objects, so that `--watch` does not hash them in every pass. Holds a
+/// 64-bit hash per file, for the current and the previous pass.
+#[derive(Default)]
+pub(super) struct Matches {
+    hasher: RandomState,
+    passes: Mutex<[HashSet<u64>; 2]>,
+}
+
+type Match<'a> = (&'a str, Stamp, wmall_proto::FileId);
+
+impl Matches {
+    fn passes(&self) -> MutexGuard<'_, [HashSet<u64>; 2]> {
+        self.passes.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn add(&self, key: Match<'_>) {
+        self.passes()[0].insert(self.hasher.hash_one(key));
+    }
+
+    /// Returns whether the file matched in the previous pass, and if so remembers it for the next.
+    fn contains(&self, key: Match<'_>) -> bool {
+        let found = self.passes()[1].contains(&self.hasher.hash_one(key));
+        if found {
+            self.add(key);
+        }
+        found
+    }
+
+    pub(super) fn start_pass(&self) {
+        let [current, previous] = &mut *self.passes();
+        *previous = std::mem::take(current);
+    }
+}
+
+/// Works on files concurrently, within the limits on files and memory.
+pub(super) struct Workers {
+    pub(super) report: Arc<Report>,
+    running: JoinSet<()>,
+    memory: Arc<Semaphore>,
+}
+
+impl Workers {
+    pub(super) fn new(report: Arc<Report>) -> Self {
+        Self { report, running: JoinSet::new(), memory: Arc::new(Semaphore::new(MEMORY_BYTES as usize)) }
+    }
+
+    /// Waits for capacity, then starts the work on one file. `size` is `None` for work that the progress bar does
+    /// not count. Fails if the pass has to stop.
+    pub(super) async fn start<F: Future<Output = Result<Outcome, Failure>> + Send + 'static>(
+        &mut self,
+        name: String,
+        size: Option<u64>,
+        work: impl FnOnce(String, Progress) -> F,
+    ) -> Result<(), Failure> {
+        while self.running.len() >= MAX_FILES {
+            self.join_one().await?;
+        }
+        // A small file is in memory twice: as read, and as a chunk.
+        let bytes = size.unwrap_or(0).saturating_mul(2).min(MEMORY_BYTES / 2) as u32;
+        let memory = self.memory.clone().acquire_many_owned(bytes).await;
+        self.report.check()?;
+        let (report, meter) = (self.report.clone(), self.report.meter());
+        let work = work(name.clone(), meter.clone());
+        let working = async move {
+            report.record(name, work.await);
+            if let Some(size) = size {
+                report.count_file();
+                meter(size);
+            }
+            drop(memory);
+        };
+        self.running.spawn(working.in_current_span());
+        Ok(())
+    }
+
+    async fn join_one(&mut self) -> Result<(), Failure> {
+        let joined = self.running.join_next().await.transpose();
+        joined.map(drop).map_err(|error| Failure::check("internal", error.to_string()))
+    }
+
+    /// Waits for all files in progress.
+    pub(super) async fn finish(&mut self) -> Result<(), Failure> {
+        while !self.running.is_empty() {
+            self.join_one().await?;
+        }
+        self.report.check()
+    }
+}

@@ -1,0 +1,155 @@
+//! `wmall sync`: chooses the direction, and runs one pass or, with `--watch`, many.
+
+use std::ffi::{OsStr, OsString};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use wmall_client::PutOptions;
+
+use super::filter::Filter;
+use super::job::{Job, Matches, Remote};
+use super::report::Report;
+use super::{Direction, check_source, pass, run, run_once, upload_job};
+use crate::cmd::context::Context;
+use crate::cmd::objects::transfer::AckArg;
+use crate::cmd::parse::{parse_bytes, parse_duration};
+use crate::exit::Failure;
+
+/// Shortest pause between two passes of `--watch`.
+const MIN_INTERVAL: Duration = Duration::from_millis(100);
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct SyncArgs {
+    /// Directory or BUCKET/PREFIX/ to copy from. Start a directory with ./ or / if it could be read as a bucket.
+    source: OsString,
+    /// BUCKET/PREFIX/ or directory to copy to.
+    dest: OsString,
+    /// Also remove what exists only in DEST. Rejected if SOURCE is empty.
+    #[arg(long)]
+    delete: bool,
+    /// List what would be copied or removed, and change nothing.
+    #[arg(long)]
+    dry_run: bool,
+    #[command(flatten)]
+    filter: Filter,
+    /// Keep running, and synchronise again after every --interval. Failed files are retried.
+    #[arg(long, conflicts_with = "dry_run")]
+    watch: bool,
+    /// Pause between two passes of --watch, at least 100ms.
+    #[arg(long, value_parser = parse_duration, default_value = "2s", value_name = "TIME", requires = "watch")]
+    interval: Duration,
+    /// Chunk size for uploads, from 64K to 16M. [default: that of the replaced object, or 4M]
+    #[arg(long, value_parser = parse_bytes, value_name = "N")]
+    chunk_size: Option<u64>,
+    /// How many replicas or shards of each chunk must be on disk before an upload succeeds.
+    #[arg(long, value_enum, default_value_t)]
+    ack: AckArg,
+}
+
+pub(crate) async fn sync(context: &Context, args: SyncArgs) -> Result<(), Failure> {
+    // A missing directory, as after a failed mount, would reverse a guess. That is too dangerous with `--delete`.
+    let is_directory = |path: &OsStr| Path::new(path).is_dir();
+    let (direction, directory, remote) =
+        sides(&args.source, &args.dest, (!args.delete).then_some(is_directory))?;
+    if direction == Direction::Upload {
+        check_source(&directory)?;
+        remote.check_for_upload()?;
+    }
+    let chunk_size = args.chunk_size.map(|n| u32::try_from(n).unwrap_or(u32::MAX));
+    let options = PutOptions { chunk_size, ack: args.ack.into(), ..PutOptions::default() };
+    let mut job = upload_job(context, directory, remote, options).await?;
+    (job.filter, job.dry_run, job.matches) = (args.filter, args.dry_run, args.watch.then(Matches::default));
+    let job = Arc::new(job);
+    if args.watch {
+        return watch(context, &job, direction, args.delete, args.interval.max(MIN_INTERVAL)).await;
+    }
+    run_once(context, &job, async |workers| pass(&job, workers, direction, args.delete).await).await
+}
+
+/// Decides which argument is the directory: the one that cannot be `BUCKET/PREFIX/`, or else, if
+/// `is_directory` is given, the one that exists.
+fn sides(
+    source: &OsStr,
+    dest: &OsStr,
+    is_directory: Option<impl Fn(&OsStr) -> bool>,
+) -> Result<(Direction, PathBuf, Remote), Failure> {
+    let remote = |side: &OsStr| side.to_str().and_then(|text| Remote::parse(text).ok());
+    let unclear = |why: &str| {
+        Failure::usage(format!("cannot tell the directory from the bucket: {why}"))
+            .hint("write the directory as ./DIR or /DIR, and the other side as BUCKET/PREFIX/ or BUCKET/")
+    };
+    let (from, to) = match (remote(source), remote(dest)) {
+        (Some(from), Some(to)) => {
+            match is_directory.map(|is_directory| (is_directory(source), is_directory(dest))) {
+                Some((true, false)) => (None, Some(to)),
+                Some((false, true)) => (Some(from), None),
+                _ => return Err(unclear("both could be BUCKET/PREFIX/")),
+            }
+        }
+        sides => sides,
+    };
+    match (from, to) {
+        (_, Some(to)) => Ok((Direction::Upload, source.into(), to)),
+        (Some(from), None) => Ok((Direction::Download, dest.into(), from)),
+        (None, None) => Err(unclear("neither is BUCKET/PREFIX/")),
+    }
+}
+
+/// Repeats the pass until the process is stopped. Prints a summary when something was copied or removed, or the
+/// failures differ from those of the previous pass.
+async fn watch(
+    context: &Context,
+    job: &Arc<Job>,
+    direction: Direction,
+    delete: bool,
+    interval: Duration,
+) -> Result<(), Failure> {
+    let (mut failures, mut error) = (None, None);
+    loop {
+        let begun = Instant::now();
+        job.matches.iter().for_each(Matches::start_pass);
+        let report = Report::new(context.format, false, context.quiet || failures.is_some());
+        let (summary, ended) = run(report, async |workers| {
+            if direction == Direction::Upload {
+                check_source(&job.directory)?;
+            }
+            pass(job, workers, direction, delete).await
+        })
+        .await?;
+        if summary.has_changes() || failures.as_ref() != Some(&summary.failures) {
+            summary.print(context, false)?;
+        }
+        let reason = ended.as_ref().err().map(|failure| failure.reason().to_string());
+        match ended {
+            Err(failure) if error != reason => drop(failure.report(context.format)),
+            Ok(()) if error.is_some() => context.confirm("synchronising works again"),
+            _ => {}
+        }
+        // Scanning a large directory in which nothing changes takes at most half of the time.
+        let idle_pass =
+            if summary.has_changes() || reason.is_some() { Duration::ZERO } else { begun.elapsed() };
+        (failures, error) = (Some(summary.failures), reason);
+        tokio::time::sleep(interval.max(idle_pass)).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_ambiguous_direction_is_rejected() {
+        let direction = |source: &str, dest: &str| {
+            let exists = |path: &OsStr| path.to_str().unwrap().starts_with("here");
+            sides(source.as_ref(), dest.as_ref(), Some(exists)).map(|(direction, ..)| direction).ok()
+        };
+        for (directory, remote) in [("./d", "b/"), ("/d/e", "here/p"), ("d", "b/p/"), ("here/d/", "b/p")] {
+            assert_eq!(direction(directory, remote), Some(Direction::Upload), "{directory}");
+            assert_eq!(direction(remote, directory), Some(Direction::Download), "{directory}");
+        }
+        for (source, dest) in [("a/", "b/"), ("here/a", "here/b"), ("./a", "b"), ("/a", "/b")] {
+            assert_eq!(direction(source, dest), None, "{source} {dest}");
+        }
+    }
+}

@@ -1,0 +1,177 @@
+//! Makes the objects under a prefix match a local directory.
+
+use std::io::{self, ErrorKind};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use wmall_client::{ClientError, Progress, PutOptions};
+use wmall_proto::chunk::DEFAULT_CHUNK_SIZE;
+use wmall_proto::file::ObjectRecord;
+use wmall_proto::rpc::Condition;
+use wmall_proto::{ErrorCode, RpcError};
+
+use super::compare::{Comparison, Pair, Parents};
+use super::content::{self, Stamp};
+use super::job::{Job, SMALL_BYTES, Workers};
+use super::report::Outcome;
+use super::walk::Local;
+use crate::exit::Failure;
+
+/// Number of attempts for a file that keeps changing.
+const ATTEMPTS: u32 = 3;
+
+/// Uploads the new and changed files. With `delete`, then removes the objects that have no file, so that a renamed
+/// file is never absent under both names.
+pub(super) async fn pass(job: &Arc<Job>, workers: &mut Workers, delete: bool) -> Result<(), Failure> {
+    let (mut comparison, mut has_files, mut has_extra) = (Comparison::new(job), false, false);
+    while let Some(Pair { name, local, remote }) = comparison.next().await? {
+        match local {
+            None => has_extra = true,
+            Some(Local::Special(_)) if !job.filter.selects(&name) => {}
+            Some(Local::Special(reason)) => workers.report.record(name, Ok(Outcome::Skipped(reason))),
+            Some(Local::Failed(failure)) => workers.report.record(name, Err(failure)),
+            Some(Local::File(stamp)) => {
+                has_files = true;
+                let work = |name, meter| update(job.clone(), name, stamp, remote, meter);
+                workers.start(name, Some(stamp.size), work).await?;
+            }
+        }
+    }
+    workers.finish().await?;
+    if !(delete && has_extra) {
+        return Ok(());
+    }
+    workers.report.allow_removals(has_files)?;
+    remove_extra(job, workers).await
+}
+
+async fn remove_extra(job: &Arc<Job>, workers: &mut Workers) -> Result<(), Failure> {
+    let mut comparison = Comparison::new(job);
+    if !comparison.files.has_next().await? {
+        return workers.report.allow_removals(false);
+    }
+    // Nothing is known about the files below an unreadable directory or a symbolic link, so their objects stay.
+    let mut unknown = Parents::default();
+    while let Some(Pair { name, local, remote }) = comparison.next().await? {
+        match (local, remote) {
+            (Some(Local::Failed(failure)), _) if name.is_empty() => return Err(failure),
+            (Some(Local::Special(_) | Local::Failed(_)), _) => unknown.add(&name),
+            (None, Some(object)) if unknown.above(&name).is_none() => {
+                workers.start(name, None, |name, _| remove(job.clone(), name, object, false)).await?;
+            }
+            _ => {}
+        }
+    }
+    Ok(())
+}
+
+/// Removes an object, unless it was overwritten after it was listed.
+pub(super) async fn remove(
+    job: Arc<Job>,
+    name: String,
+    object: ObjectRecord,
+    purge: bool,
+) -> Result<Outcome, Failure> {
+    let (bucket, name) = job.remote.object(&name)?;
+    if job.dry_run {
+        return Ok(Outcome::Removed);
+    }
+    match job.client.remove(bucket, name, Condition::Match(object.file), purge).await {
+        Err(error) if error.code() == ErrorCode::NotFound => Ok(Outcome::Skipped("it was removed meanwhile")),
+        removed => Ok(removed.map(|()| Outcome::Removed)?),
+    }
+}
+
+async fn update(
+    job: Arc<Job>,
+    name: String,
+    stamp: Stamp,
+    remote: Option<ObjectRecord>,
+    meter: Progress,
+) -> Result<Outcome, Failure> {
+    let mut chunk_size = job.put.chunk_size;
+    if let Some(object) = remote {
+        if job.is_same(&name, stamp, &object).await? {
+            return Ok(Outcome::Unchanged);
+        }
+        // Two versions share chunks only if they have the same chunk size.
+        if chunk_size.is_none() && stamp.size > SMALL_BYTES {
+            chunk_size = job.chunk_size_of(&name).await?;
+        }
+    }
+    let object = Some(job.remote.object(&name)?);
+    let options = PutOptions { object, chunk_size, progress: Some(meter), ..job.put.clone() };
+    upload(&job, job.directory.join(name), stamp, options).await
+}
+
+/// Uploads one file, whose attributes were `stamp` when it was listed. Retries if it changes meanwhile.
+pub(super) async fn upload(
+    job: &Job,
+    path: PathBuf,
+    mut stamp: Stamp,
+    options: PutOptions,
+) -> Result<Outcome, Failure> {
+    if job.dry_run {
+        return Ok(Outcome::Uploaded(stamp.size));
+    }
+    let mut attempts = 1..ATTEMPTS;
+    loop {
+        let wait = stamp.time_to_settle();
+        if !wait.is_zero() {
+            tokio::time::sleep(wait).await;
+        }
+        let error = match attempt(job, &path, stamp, options.clone()).await {
+            Ok(()) => return Ok(Outcome::Uploaded(stamp.size)),
+            Err(error) if error.code() == ErrorCode::Changed && attempts.next().is_some() => {
+                let path = path.clone();
+                match job.blocking(move || std::fs::symlink_metadata(path)).await {
+                    Ok(metadata) => {
+                        stamp = Stamp::of(&metadata);
+                        continue;
+                    }
+                    Err(error) => error,
+                }
+            }
+            Err(ClientError::Local { source, .. }) => source,
+            Err(error) => return Err(error.into()),
+        };
+        return match error.kind() {
+            ErrorKind::NotFound => Ok(Outcome::Skipped("it was removed meanwhile")),
+            _ => Err(Failure::local("cannot read it", &error)),
+        };
+    }
+}
+
+/// Uploads the file, and commits it only if it still matches `stamp` after it was read.
+async fn attempt(job: &Job, path: &Path, stamp: Stamp, mut options: PutOptions) -> Result<(), ClientError> {
+    let path = path.to_path_buf();
+    if stamp.size <= SMALL_BYTES {
+        let read = job.blocking(move || content::read_stable(&path, stamp)).await.map_err(unreadable)?;
+        return job.client.put(&mut &read.ok_or_else(changed)?[..], &options).await.map(drop);
+    }
+    let chunk_size = options.chunk_size.unwrap_or(DEFAULT_CHUNK_SIZE);
+    let opening = move || {
+        let file = content::open(&path)?;
+        if !stamp.still_describes(&file)? {
+            return Ok(None);
+        }
+        // The stamp of a recently changed file may miss a write, so two reads must give the same CID.
+        let expected = if stamp.is_recent() { content::cid(&file, stamp.size, chunk_size)? } else { None };
+        Ok(Some((file.try_clone()?, file, expected)))
+    };
+    let (handle, file, expected) = job.blocking(opening).await.map_err(unreadable)?.ok_or_else(changed)?;
+    options.before_commit = Some(Arc::new(move |cid, size| {
+        let same = size == stamp.size && expected.is_none_or(|expected| expected == cid);
+        if same && stamp.still_describes(&handle).map_err(unreadable)? { Ok(()) } else { Err(changed()) }
+    }));
+    job.client.put_seekable(&mut tokio::fs::File::from_std(file), &options).await.map(drop)
+}
+
+fn unreadable(source: io::Error) -> ClientError {
+    ClientError::Local { what: "reading the input", source }
+}
+
+fn changed() -> ClientError {
+    let error = RpcError::new(ErrorCode::Changed, "the file keeps changing, so it was not stored");
+    error.hint("run again when nothing writes to it; `wmall sync --watch` does so by itself").into()
+}

@@ -1,0 +1,144 @@
+//! Lists a local directory tree in the order of object names, without following symbolic links. Only the
+//! directories on the current path are in memory.
+
+use std::io::{self, ErrorKind};
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
+
+use super::content::Stamp;
+use super::filter::Filter;
+use crate::cmd::objects::part_file::is_part_name;
+use crate::exit::Failure;
+
+/// What a local path is.
+pub(super) enum Local {
+    File(Stamp),
+    /// A symbolic link, device, pipe, socket or unfinished download, with the reason to skip it.
+    Special(&'static str),
+    /// A file or directory that cannot be read, or whose name is not UTF-8.
+    Failed(Failure),
+}
+
+/// Iterates over the paths below a directory, relative to it. Directories appear only if they fail, with a
+/// trailing slash.
+pub(super) struct Walk<'a> {
+    root: &'a Path,
+    /// Device and inode of `root` at the start, if it existed.
+    identity: Option<(u64, u64)>,
+    filter: &'a Filter,
+    /// Paths still to visit, the next one last, and whether each is valid UTF-8.
+    pending: Vec<(String, bool)>,
+}
+
+fn identity(directory: &Path) -> Option<(u64, u64)> {
+    std::fs::metadata(directory).ok().map(|metadata| (metadata.dev(), metadata.ino()))
+}
+
+impl<'a> Walk<'a> {
+    pub(super) fn new(root: &'a Path, filter: &'a Filter) -> Self {
+        Self { root, identity: identity(root), filter, pending: vec![(String::new(), true)] }
+    }
+
+    fn read_directory(&mut self, directory: &str) -> io::Result<()> {
+        let mut paths = Vec::new();
+        for entry in std::fs::read_dir(self.root.join(directory))? {
+            let entry = entry?;
+            let (name, is_directory) = (entry.file_name(), entry.file_type().is_ok_and(|kind| kind.is_dir()));
+            let text = name.to_string_lossy();
+            // With its slash, a directory sorts where the names of its objects do.
+            let path = format!("{directory}{text}{}", if is_directory { "/" } else { "" });
+            let wanted = match is_directory {
+                true => !self.filter.excludes(&path),
+                // A symbolic link may stand for a directory, whose objects must be protected from `--delete`.
+                false if entry.file_type().is_ok_and(|kind| kind.is_symlink()) => {
+                    !self.filter.excludes(&path)
+                }
+                false => self.filter.selects(&path),
+            };
+            if wanted {
+                paths.push((path, name.to_str().is_some()));
+            }
+        }
+        paths.sort_unstable_by(|a, b| b.cmp(a));
+        self.pending.append(&mut paths);
+        Ok(())
+    }
+
+    fn visit(&mut self, path: &str) -> io::Result<Option<Local>> {
+        if path.is_empty() || path.ends_with('/') {
+            return self.read_directory(path).map(|()| None);
+        }
+        let metadata = std::fs::symlink_metadata(self.root.join(path))?;
+        Ok(Some(match metadata.file_type() {
+            _ if path.rsplit('/').next().is_some_and(is_part_name) => {
+                Local::Special("the name is reserved for unfinished downloads")
+            }
+            kind if kind.is_file() => Local::File(Stamp::of(&metadata)),
+            kind if kind.is_symlink() => Local::Special("it is a symbolic link"),
+            _ => Local::Special("it is not a regular file"),
+        }))
+    }
+}
+
+impl Iterator for Walk<'_> {
+    type Item = (String, Local);
+
+    fn next(&mut self) -> Option<Self::Item> {
+        loop {
+            let (path, is_utf8) = self.pending.pop()?;
+            if !is_utf8 {
+                let failure = Failure::check("bad_name", "the name is not valid UTF-8");
+                return Some((path, Local::Failed(failure.hint("rename it, or skip it with --exclude"))));
+            }
+            let visited = self.visit(&path);
+            // Without this check, a directory that was unmounted or renamed would look as if its files were deleted.
+            if !matches!(visited, Ok(Some(_)))
+                && self.identity.is_some()
+                && identity(self.root) != self.identity
+            {
+                self.pending.clear();
+                let reason = "the directory was moved or unmounted while it was being read";
+                return Some((String::new(), Local::Failed(Failure::check("local", reason))));
+            }
+            match visited {
+                Ok(Some(local)) => return Some((path, local)),
+                Ok(None) => {}
+                // It was removed after its directory was read.
+                Err(error) if error.kind() == ErrorKind::NotFound => {}
+                Err(error) => return Some((path, Local::Failed(Failure::local("cannot read it", &error)))),
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn paths_come_in_the_order_of_object_names() {
+        let root = tempfile::tempdir().unwrap();
+        let mut names = ["a/b", "a.txt", "a0", "a/b.c/d", "a/b-", "B", "é/x", "a b/c"];
+        for name in names {
+            std::fs::create_dir_all(root.path().join(name).parent().unwrap()).unwrap();
+            std::fs::write(root.path().join(name), "").unwrap();
+        }
+        names.sort_unstable();
+        let found: Vec<_> = Walk::new(root.path(), &Filter::default()).map(|(path, _)| path).collect();
+        assert_eq!(found, names);
+    }
+
+    #[test]
+    fn a_directory_that_is_replaced_midway_fails_as_a_whole() {
+        let (parent, filter) = (tempfile::tempdir().unwrap(), Filter::default());
+        let root = parent.path().join("root");
+        std::fs::create_dir(&root).unwrap();
+        ["a", "b", "c"].iter().for_each(|name| std::fs::write(root.join(name), "").unwrap());
+        let mut walk = Walk::new(&root, &filter);
+        assert!(matches!(walk.next(), Some((_, Local::File(_)))));
+        std::fs::rename(&root, parent.path().join("moved")).unwrap();
+        std::fs::create_dir(&root).unwrap();
+        assert!(matches!(walk.next(), Some((path, Local::Failed(_))) if path.is_empty()));
+        assert!(walk.next().is_none());
+    }
+}
