@@ -6,6 +6,8 @@
 
 mod archive;
 mod backfill;
+#[cfg(feature = "peers")]
+mod batches;
 mod child;
 mod consensus;
 mod disk;
@@ -16,6 +18,7 @@ mod ledger;
 mod memory;
 mod million;
 mod network;
+mod older;
 mod opaque;
 mod operators;
 #[cfg(feature = "peers")]
@@ -29,6 +32,7 @@ mod simulated;
 mod small;
 mod snapshots;
 mod state;
+mod sync;
 mod traced;
 mod upgrade;
 
@@ -78,7 +82,7 @@ impl Selection {
             Some("snapshots" | "recovery") => options.validators = 4,
             Some("backfill") => options.settings.down_grace = backfill::DOWN_GRACE,
             // With three nodes, each holds a replica of every chunk.
-            Some("million") => options.data = 3,
+            Some("million" | "batches") => options.data = 3,
             _ => {}
         }
         options
@@ -108,11 +112,17 @@ fn main() -> Result<()> {
     if which.wants("consensus") {
         consensus::run(&mut report)?;
     }
+    let needs_peers = which.is("peers") || which.is("batches");
+    anyhow::ensure!(
+        cfg!(feature = "peers") || !needs_peers,
+        "this build has no clients for other storage systems; run it with `make bench`"
+    );
+    #[cfg(feature = "peers")]
     if which.is("peers") {
-        #[cfg(feature = "peers")]
         runtime.block_on(peers::run(folder.path(), &mut report))?;
-        #[cfg(not(feature = "peers"))]
-        anyhow::bail!("this build has no clients for other storage systems; run `make bench BENCH=peers`");
+    }
+    if which.is("older") {
+        older::run(&runtime, folder.path(), Path::new(&binary), &mut report)?;
     }
     if which.is("state") {
         state::run(folder.path(), &mut report)?;
@@ -126,7 +136,9 @@ fn main() -> Result<()> {
     if which.is("operators") {
         runtime.block_on(operators::run(&mut report))?;
     }
-    if !["planner", "consensus", "state", "files", "traces", "operators"].iter().any(|alone| which.is(alone))
+    if !["planner", "consensus", "state", "files", "traces", "operators", "older"]
+        .iter()
+        .any(|alone| which.is(alone))
     {
         let net = folder.path().join("net");
         let mut devnet = runtime.block_on(Devnet::up(&net, Path::new(&binary), &which.cluster()))?;
@@ -171,6 +183,13 @@ fn measure(
     if which.is("peers") {
         report.bytes("put 1 GiB, Wmall Store", runtime.block_on(large::put_rate(devnet, None))?);
         report.bytes("get 1 GiB, Wmall Store", runtime.block_on(large::get_rate(devnet))?);
+    }
+    #[cfg(feature = "peers")]
+    if which.is("batches") {
+        runtime.block_on(batches::run(devnet, folder, report))?;
+    }
+    if which.is("sync") {
+        sync::run(devnet, folder, binary, report)?;
     }
     if which.is("archive") {
         runtime.block_on(archive::run(devnet, folder, binary, report))?;

@@ -61,7 +61,7 @@ pub(crate) fn of_client(binary: &Path, devnet: &Devnet, folder: &Path) -> Result
 }
 
 /// Runs a command to completion while polling its memory. Returns its peak memory in bytes and its stdout.
-fn watched(binary: &Path, args: &[&str]) -> Result<(u64, String)> {
+pub(crate) fn watched(binary: &Path, args: &[&str]) -> Result<(u64, String)> {
     let mut child = Command::new(binary).args(args).stdout(Stdio::piped()).spawn()?;
     let mut highest = 0;
     while child.try_wait()?.is_none() {

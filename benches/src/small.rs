@@ -7,7 +7,7 @@ use anyhow::Result;
 use tokio::runtime::Runtime;
 use tokio::task::JoinSet;
 use tracing::Instrument;
-use wmall_client::{Client, PutOptions, Source};
+use wmall_client::{Client, Download, PutOptions, Source};
 use wmall_devnet::Devnet;
 use wmall_proto::{BucketName, ObjectName};
 
@@ -45,9 +45,11 @@ pub(crate) fn in_turns(runtime: &Runtime, devnet: &Devnet) -> Result<()> {
         let before = cpu_seconds_of_all(devnet)?;
         turn += 1;
         let count = match turn {
-            1 => runtime.block_on(each(&clients, "warm", WARM, put)).map(|_| WARM)?,
-            2 => runtime.block_on(each(&clients, "file", FILES, put)).map(|_| FILES)?,
-            _ => runtime.block_on(each(&clients, "file", FILES * GETS, get)).map(|_| FILES * GETS)?,
+            1 => runtime.block_on(each(&clients, "warm", (WARM, FILES), put)).map(|_| WARM)?,
+            2 => runtime.block_on(each(&clients, "file", (FILES, FILES), put)).map(|_| FILES)?,
+            _ => {
+                runtime.block_on(each(&clients, "file", (FILES * GETS, FILES), get)).map(|_| FILES * GETS)?
+            }
         };
         Ok(vec![count as f64 / (cpu_seconds_of_all(devnet)? - before)])
     })
@@ -80,23 +82,23 @@ where
     P: Future<Output = Result<()>> + Send + 'static,
     G: Future<Output = Result<()>> + Send + 'static,
 {
-    each(clients, "warm", WARM, put).await?;
+    each(clients, "warm", (WARM, FILES), put).await?;
     let at_first = switches()?;
-    let puts = each(clients, "file", FILES, put).await?;
+    let puts = each(clients, "file", (FILES, FILES), put).await?;
     let between = switches()?;
-    let gets = each(clients, "file", FILES * GETS, get).await?;
+    let gets = each(clients, "file", (FILES * GETS, FILES), get).await?;
     let (of_puts, of_gets) = ((between - at_first) as f64, (switches()? - between) as f64);
     Ok(Small { puts, gets, switches: [of_puts / FILES as f64, of_gets / (FILES * GETS) as f64] })
 }
 
-/// Returns the content of a file, which is unique to its name.
+/// Returns the content of a file, which is unique to its name and incompressible.
 pub(crate) fn content(name: &str) -> Vec<u8> {
     let mut content = vec![0u8; SIZE];
-    content[..name.len()].copy_from_slice(name.as_bytes());
+    blake3::Hasher::new().update(name.as_bytes()).finalize_xof().fill(&mut content);
     content
 }
 
-async fn put((store, bucket): (Client, Arc<BucketName>), name: String) -> Result<()> {
+pub(crate) async fn put((store, bucket): (Client, Arc<BucketName>), name: String) -> Result<()> {
     let content = content(&format!("{bucket}/{name}"));
     let object = Some(((*bucket).clone(), ObjectName::new(name)?));
     let options = PutOptions { object, ..PutOptions::default() };
@@ -104,13 +106,17 @@ async fn put((store, bucket): (Client, Arc<BucketName>), name: String) -> Result
     Ok(())
 }
 
-async fn get((store, bucket): (Client, Arc<BucketName>), name: String) -> Result<()> {
+pub(crate) async fn get((store, bucket): (Client, Arc<BucketName>), name: String) -> Result<()> {
     let source = Source::Object((*bucket).clone(), ObjectName::new(name)?);
     fetch(store, source).instrument(wmall_traces::begin("get")).await
 }
 
 async fn fetch(store: Client, source: Source) -> Result<()> {
-    let mut download = store.get(&source, None).await?;
+    read(store.get(&source, None).await?).await
+}
+
+/// Reads a download to its end.
+pub(crate) async fn read(mut download: Download) -> Result<()> {
     let mut length = 0;
     while let Some(part) = download.next().await? {
         length += part.len();
@@ -119,8 +125,13 @@ async fn fetch(store: Client, source: Source) -> Result<()> {
     Ok(())
 }
 
-/// Distributes `count` calls among the clients, and times each call.
-async fn each<C, F, R>(clients: &[C], prefix: &'static str, count: usize, call: F) -> Result<Calls>
+/// Distributes `count` calls for `files` names among the clients, and times each call.
+pub(crate) async fn each<C, F, R>(
+    clients: &[C],
+    prefix: &'static str,
+    (count, files): (usize, usize),
+    call: F,
+) -> Result<Calls>
 where
     C: Clone + Send + 'static,
     F: Fn(C, String) -> R + Copy + Send + 'static,
@@ -129,12 +140,12 @@ where
     let started = Instant::now();
     let mut running: JoinSet<Result<Vec<Duration>>> = JoinSet::new();
     for (i, client) in clients.iter().enumerate() {
-        let client = client.clone();
+        let (client, step) = (client.clone(), clients.len());
         running.spawn(async move {
             let mut times = Vec::new();
-            for n in (i..count).step_by(CLIENTS) {
+            for n in (i..count).step_by(step) {
                 let at = Instant::now();
-                call(client.clone(), format!("{prefix}-{}", n % FILES)).await?;
+                call(client.clone(), format!("{prefix}-{}", n % files)).await?;
                 times.push(at.elapsed());
             }
             Ok(times)

@@ -12,10 +12,7 @@ use crate::small::CLIENTS;
 const NODES: usize = 3;
 
 pub(super) async fn run(garage: &Path, folder: &Path, fsync: bool, report: &mut Report) -> Result<()> {
-    let number = version(garage, "--version")?;
-    // `garage cargo:2.5.0 …`
-    let number = number.split_whitespace().find(|word| word.contains('.'));
-    let number = number.map_or("(unknown version)", |word| word.trim_start_matches("cargo:"));
+    let number = release(garage)?;
     let name = format!("Garage {number}, {}, S3", if fsync { "fsync" } else { "no fsync" });
     let mut processes = Processes::default();
     let (rpc, s3_ports): ([u16; NODES], [u16; NODES]) = (ports()?, ports()?);
@@ -56,11 +53,28 @@ pub(super) async fn run(garage: &Path, folder: &Path, fsync: bool, report: &mut 
     let (id, secret) = (field("Key ID:")?, field("Secret key:")?);
     until(|| on(0, &format!("bucket create {}", s3::BUCKET))).await?;
     on(0, &format!("bucket allow --read --write --owner {} --key {id}", s3::BUCKET)).await?;
+    // Garage writes a response's header and body separately. With Nagle's algorithm, the body of a small get waits
+    // 40 ms for the client's delayed acknowledgement.
+    processes.disable_nagle()?;
     // Spread the clients over the nodes.
     let clients: Vec<_> = (0..CLIENTS)
         .map(|client| s3::client(s3_ports[client % NODES], "garage", (&id, &secret)))
         .collect::<Result<_>>()?;
     s3::run(&clients, &name, report).await
+}
+
+/// Returns Garage's version. The conda-forge build reports only a commit, so its package record is read first.
+fn release(garage: &Path) -> Result<String> {
+    let records = garage.parent().into_iter().flat_map(|bin| std::fs::read_dir(bin.join("../conda-meta")));
+    // `garage-2.2.0-BUILD.json`
+    let packaged = records.flatten().flatten().find_map(|record| {
+        Some(record.file_name().to_str()?.strip_prefix("garage-")?.split('-').next()?.to_owned())
+    });
+    // `garage cargo:2.2.0 [features: …]`
+    let printed = version(garage, "--version")?;
+    let printed =
+        printed.split_whitespace().nth(1).unwrap_or("(unknown version)").trim_start_matches("cargo:");
+    Ok(packaged.unwrap_or_else(|| printed.into()))
 }
 
 fn config((rpc, s3): (u16, u16), fsync: bool) -> String {

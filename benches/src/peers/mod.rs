@@ -13,7 +13,9 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command};
 use std::time::{Duration, Instant};
 
-use anyhow::{Result, anyhow};
+use anyhow::{Context, Result, anyhow, ensure};
+use rustix::net::sockopt::set_tcp_nodelay;
+use rustix::process::{Pid, PidfdFlags, PidfdGetfdFlags, pidfd_getfd, pidfd_open};
 
 use crate::report::Report;
 use crate::small::Small;
@@ -47,6 +49,14 @@ pub(crate) async fn run(folder: &Path, report: &mut Report) -> Result<()> {
     Ok(())
 }
 
+/// Returns the puts and gets per second of SeaweedFS's native HTTP API with fsync, for `files` small files.
+pub(crate) async fn seaweed_native(directory: &Path, files: usize) -> Result<[f64; 2]> {
+    let weed = program("weed").context("SeaweedFS is not installed; run `make peers`")?;
+    let rates = seaweed::native(&weed, directory, files).await?;
+    std::fs::remove_dir_all(directory)?;
+    Ok(rates)
+}
+
 /// Finds a program in `PATH`.
 fn program(name: &str) -> Option<PathBuf> {
     std::env::split_paths(&std::env::var_os("PATH")?).map(|dir| dir.join(name)).find(|path| path.is_file())
@@ -67,6 +77,21 @@ impl Processes {
     fn start(&mut self, command: &mut Command, log: &Path) -> Result<()> {
         let log = File::create(log)?;
         self.0.push(command.stdout(log.try_clone()?).stderr(log).spawn()?);
+        Ok(())
+    }
+
+    /// Sets `TCP_NODELAY` on every TCP socket of the processes. Connections that they accept later inherit it.
+    fn disable_nagle(&self) -> Result<()> {
+        for child in &self.0 {
+            let process = pidfd_open(Pid::from_child(child), PidfdFlags::empty())?;
+            let mut sockets = 0;
+            for entry in std::fs::read_dir(format!("/proc/{}/fd", child.id()))? {
+                let number = entry?.file_name().to_string_lossy().parse()?;
+                let copy = pidfd_getfd(&process, number, PidfdGetfdFlags::empty());
+                sockets += usize::from(copy.and_then(|copy| set_tcp_nodelay(copy, true)).is_ok());
+            }
+            ensure!(sockets > 0, "cannot set TCP_NODELAY in process {}", child.id());
+        }
         Ok(())
     }
 }

@@ -17,81 +17,84 @@ use crate::small::{self, CLIENTS, SIZE};
 /// Replication setting: copies on two more servers in the same rack, three in total.
 const COPIES: &str = "002";
 
-pub(super) async fn run(weed: &Path, folder: &Path, fsync: bool, report: &mut Report) -> Result<()> {
-    let name = format!("{}, {}", short_version(weed)?, if fsync { "fsync" } else { "no fsync" });
-    let mut processes = Processes::default();
-    let [master, master_grpc, filer, filer_grpc, s3_port, s3_grpc] = ports()?;
-    let at = |port: u16, grpc: u16| format!("127.0.0.1:{port}.{grpc}");
-    let mut start = |role: &str, arguments: &[String]| -> Result<()> {
-        let home = folder.join(role);
-        std::fs::create_dir_all(&home)?;
-        let mut command = Command::new(weed);
-        command.arg(role.split('-').next().unwrap_or(role)).args(arguments).current_dir(&home);
-        // The S3 gateway takes only a bind address, not `-ip`.
-        let address = if role == "s3" { "-ip.bind=127.0.0.1" } else { "-ip=127.0.0.1" };
-        processes.start(command.arg(address), &folder.join(format!("{role}.log")))
-    };
-    start(
-        "master",
-        &[
-            format!("-port={master}"),
-            format!("-port.grpc={master_grpc}"),
-            "-mdir=.".into(),
-            format!("-defaultReplication={COPIES}"),
-            "-volumeSizeLimitMB=1024".into(),
-        ],
-    )?;
-    for server in 1..=3 {
-        let [port, grpc] = ports()?;
-        start(
-            &format!("volume-{server}"),
-            &[
-                format!("-port={port}"),
-                format!("-port.grpc={grpc}"),
-                "-dir=.".into(),
-                "-max=30".into(),
-                format!("-master={}", at(master, master_grpc)),
-            ],
-        )?;
+/// Access key and secret of the S3 gateway, which listens only on the loopback address.
+const CREDENTIALS: (&str, &str) = ("bench", "bench");
+
+/// A running SeaweedFS, which is killed on drop.
+struct Seaweed<'a> {
+    weed: &'a Path,
+    directory: &'a Path,
+    processes: Processes,
+    /// HTTP and gRPC ports of the master.
+    master: [u16; 2],
+}
+
+fn address([port, grpc]: [u16; 2]) -> String {
+    format!("127.0.0.1:{port}.{grpc}")
+}
+
+impl<'a> Seaweed<'a> {
+    /// Starts a master and three volume servers, and returns a client for their native API.
+    async fn up(weed: &'a Path, directory: &'a Path, fsync: bool) -> Result<(Self, NativeClient)> {
+        let mut cluster = Self { weed, directory, processes: Processes::default(), master: ports()? };
+        let copies = format!("-defaultReplication={COPIES}");
+        cluster.start("master", cluster.master, &["-mdir=.", &copies, "-volumeSizeLimitMB=1024"])?;
+        let master = format!("-master={}", address(cluster.master));
+        for server in 1..=3 {
+            cluster.start(&format!("volume-{server}"), ports()?, &["-dir=.", "-max=30", &master])?;
+        }
+        let client =
+            NativeClient { master: cluster.master[0], fsync, client: Client::new(), files: Arc::default() };
+        until(|| client.assign()).await.context("no volume server has joined")?;
+        Ok((cluster, client))
     }
-    start(
-        "filer",
-        &[
-            format!("-port={filer}"),
-            format!("-port.grpc={filer_grpc}"),
-            format!("-master={}", at(master, master_grpc)),
-        ],
-    )?;
-    start(
-        "s3",
-        &[
-            format!("-port={s3_port}"),
-            format!("-port.grpc={s3_grpc}"),
-            format!("-filer={}", at(filer, filer_grpc)),
-        ],
-    )?;
-    let own = NativeClient { master, fsync, client: Client::new(), files: Arc::default() };
-    until(|| own.assign()).await.context("no volume server has joined")?;
-    let shell = |command: String| {
-        let master = at(master, master_grpc);
-        async move { run_in_shell(weed, &master, &command) }
-    };
+
+    fn start(&mut self, role: &str, [port, grpc]: [u16; 2], arguments: &[&str]) -> Result<()> {
+        let home = self.directory.join(role);
+        std::fs::create_dir_all(&home)?;
+        let mut command = Command::new(self.weed);
+        command.arg(role.split('-').next().unwrap_or(role)).args(arguments).current_dir(&home);
+        command.args([format!("-port={port}"), format!("-port.grpc={grpc}")]);
+        command.env("AWS_ACCESS_KEY_ID", CREDENTIALS.0).env("AWS_SECRET_ACCESS_KEY", CREDENTIALS.1);
+        // The S3 gateway takes only a bind address, not `-ip`.
+        command.arg(if role == "s3" { "-ip.bind=127.0.0.1" } else { "-ip=127.0.0.1" });
+        self.processes.start(&mut command, &self.directory.join(format!("{role}.log")))
+    }
+}
+
+pub(super) async fn run(weed: &Path, directory: &Path, fsync: bool, report: &mut Report) -> Result<()> {
+    let name = format!("{}, {}", short_version(weed)?, if fsync { "fsync" } else { "no fsync" });
+    let (mut cluster, native) = Seaweed::up(weed, directory, fsync).await?;
+    let (master, filer, gateway) = (address(cluster.master), ports()?, ports()?);
+    cluster.start("filer", filer, &[&format!("-master={master}")])?;
+    cluster.start("s3", gateway, &[&format!("-filer={}", address(filer))])?;
+    let shell = async |command: String| run_in_shell(weed, &master, &command);
     until(|| shell(format!("s3.bucket.create -name {}", s3::BUCKET))).await?;
     if fsync {
         shell(format!("fs.configure -locationPrefix=/buckets/{} -fsync -apply", s3::BUCKET)).await?;
     }
     let clients: Vec<_> =
-        (0..CLIENTS).map(|_| s3::client(s3_port, "us-east-1", ("any", "any"))).collect::<Result<_>>()?;
+        (0..CLIENTS).map(|_| s3::client(gateway[0], "us-east-1", CREDENTIALS)).collect::<Result<_>>()?;
     s3::run(&clients, &format!("{name}, S3"), report).await?;
-    let clients = vec![own; CLIENTS];
-    let small = small::measure(&clients, |own, name| own.put(name), |own, name| own.get(name)).await?;
+    let small = small::measure(&vec![native; CLIENTS], NativeClient::put, NativeClient::get).await?;
     add(report, &format!("{name}, native HTTP"), &small);
     Ok(())
 }
 
+/// Returns the puts and gets per second of the native API with fsync, after a warm-up.
+pub(super) async fn native(weed: &Path, directory: &Path, files: usize) -> Result<[f64; 2]> {
+    let (_cluster, client) = Seaweed::up(weed, directory, true).await?;
+    let clients = vec![client; CLIENTS];
+    // A new master rejects some requests while it creates its volumes.
+    until(|| small::each(&clients, "warm", (32 * CLIENTS, files), NativeClient::put)).await?;
+    let puts = small::each(&clients, "file", (files, files), NativeClient::put).await?;
+    let gets = small::each(&clients, "file", (files, files), NativeClient::get).await?;
+    Ok([puts.per_second, gets.per_second])
+}
+
 fn short_version(weed: &Path) -> Result<String> {
     let line = version(weed, "version")?;
-    // `version 8000GB 4.48 …`
+    // `version 30GB 4.18 …`
     let number = line.split_whitespace().find(|word| word.contains('.'));
     Ok(format!("SeaweedFS {}", number.unwrap_or("(unknown version)")))
 }

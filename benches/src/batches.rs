@@ -1,0 +1,75 @@
+//! `BENCH=batches`: 20,000 files of 16 KiB through one client, against SeaweedFS's native HTTP API with fsync.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Instant;
+
+use anyhow::Result;
+use futures_util::{StreamExt, stream};
+use wmall_client::{Client, PutOptions, Source};
+use wmall_devnet::Devnet;
+use wmall_proto::pool::BucketRules;
+use wmall_proto::{BucketName, ObjectName};
+
+use crate::report::Report;
+use crate::small::{self, CLIENTS};
+use crate::{RUNS, median, peers};
+
+const FILES: usize = 20_000;
+
+pub(crate) async fn run(devnet: &Devnet, directory: &Path, report: &mut Report) -> Result<()> {
+    let client = devnet.connect().await?;
+    // The systems take turns, so that a change in the machine's speed affects both.
+    let mut rates: [Vec<[f64; 2]>; 3] = Default::default();
+    for run in 0..RUNS {
+        rates[0].push(peers::seaweed_native(&directory.join(format!("weed-{run}")), FILES).await?);
+        rates[1].push(streams(&client, bucket(&client, format!("streams-{run}")).await?).await?);
+        rates[2].push(tasks(&client, bucket(&client, format!("tasks-{run}")).await?).await?);
+    }
+    let [reference, streams, tasks] =
+        rates.map(|runs| [0, 1].map(|i| median(runs.iter().map(|run| run[i]).collect())));
+    for (i, (verb, wanted)) in [("put", 1.5), ("get", 1.0)].into_iter().enumerate() {
+        for (how, rate) in [(format!("{verb}_many"), streams[i]), (format!("{CLIENTS} tasks"), tasks[i])] {
+            let what = format!("{verb} of {FILES} files of 16 KiB, {how}");
+            let against = format!("SeaweedFS, native HTTP: {:.0}/s", reference[i]);
+            report.share(&what, format!("{rate:.0}/s"), against, rate / reference[i], wanted);
+        }
+    }
+    Ok(())
+}
+
+async fn bucket(client: &Client, name: String) -> Result<BucketName> {
+    let bucket = BucketName::new(name)?;
+    client.create_bucket(bucket.clone(), None, BucketRules::default()).await?;
+    Ok(bucket)
+}
+
+/// Returns the files per second of `put_many` and of `get_many`.
+async fn streams(client: &Client, bucket: BucketName) -> Result<[f64; 2]> {
+    let names: Vec<ObjectName> =
+        (0..FILES).map(|n| ObjectName::new(format!("file-{n}"))).collect::<Result<_, _>>()?;
+    let file = |name: &ObjectName| {
+        let options = PutOptions { object: Some((bucket.clone(), name.clone())), ..PutOptions::default() };
+        (options, small::content(&format!("{bucket}/{name}")))
+    };
+    let begun = Instant::now();
+    let mut results = client.put_many(stream::iter(&names).map(file));
+    while let Some(result) = results.next().await {
+        result?;
+    }
+    let (puts, begun) = (begun.elapsed(), Instant::now());
+    let mut downloads =
+        client.get_many(stream::iter(&names).map(|name| Source::Object(bucket.clone(), name.clone())));
+    while let Some(download) = downloads.next().await {
+        small::read(download?).await?;
+    }
+    Ok([puts, begun.elapsed()].map(|time| FILES as f64 / time.as_secs_f64()))
+}
+
+/// Returns the puts and the gets per second of concurrent tasks that make single calls on one client.
+async fn tasks(client: &Client, bucket: BucketName) -> Result<[f64; 2]> {
+    let clients = vec![(client.clone(), Arc::new(bucket)); CLIENTS];
+    let puts = small::each(&clients, "file", (FILES, FILES), small::put).await?;
+    let gets = small::each(&clients, "file", (FILES, FILES), small::get).await?;
+    Ok([puts.per_second, gets.per_second])
+}

@@ -1,0 +1,127 @@
+//! `BENCH=older`: compares transfers that are alone with those of an earlier release, `WMALL_OLD_BIN`.
+//!
+//! Each release runs its own cluster and its own CLI. The start of a process hides the latency of a small call, so
+//! that is also measured with the current SDK against both clusters.
+
+use std::io::Write;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+use std::sync::Arc;
+use std::time::Instant;
+
+use anyhow::{Context, Result, ensure};
+use tokio::runtime::Runtime;
+use wmall_client::{Client, ClientConfig};
+
+use crate::report::Report;
+use crate::{RUNS, median, small};
+
+/// Number of small transfers per release, by the CLI and by the SDK.
+const CLI_CALLS: usize = 100;
+const SDK_CALLS: usize = 2000;
+
+/// A devnet of one release, stopped on drop.
+struct Release {
+    binary: PathBuf,
+    directory: PathBuf,
+}
+
+impl Release {
+    fn up(binary: PathBuf, directory: PathBuf) -> Result<Self> {
+        let release = Self { binary, directory };
+        release.run(&[
+            "devnet",
+            "up",
+            "--detach",
+            "--scheme",
+            "3x",
+            "--dir",
+            &release.directory.to_string_lossy(),
+        ])?;
+        release.timed(&["bucket", "create", "b"])?;
+        Ok(release)
+    }
+
+    fn config(&self) -> PathBuf {
+        self.directory.join("client.toml")
+    }
+
+    fn run(&self, args: &[&str]) -> Result<()> {
+        let output = Command::new(&self.binary).args(args).stdin(Stdio::null()).output()?;
+        ensure!(output.status.success(), "wmall {args:?}: {}", String::from_utf8_lossy(&output.stderr));
+        Ok(())
+    }
+
+    /// Runs a client command, and returns its duration in seconds.
+    fn timed(&self, args: &[&str]) -> Result<f64> {
+        let begun = Instant::now();
+        self.run(&[&["--config", &self.config().to_string_lossy(), "-q"], args].concat())?;
+        Ok(begun.elapsed().as_secs_f64())
+    }
+}
+
+impl Drop for Release {
+    fn drop(&mut self) {
+        let _ = self.run(&["devnet", "down", "--dir", &self.directory.to_string_lossy()]);
+    }
+}
+
+pub(crate) fn run(runtime: &Runtime, directory: &Path, binary: &Path, report: &mut Report) -> Result<()> {
+    let old = std::env::var_os("WMALL_OLD_BIN")
+        .context("WMALL_OLD_BIN is not set; run `make bench BENCH=older`")?;
+    let releases =
+        [Release::up(old.into(), directory.join("old"))?, Release::up(binary.into(), directory.join("new"))?];
+    let (input, output) =
+        (directory.join("in").display().to_string(), directory.join("out").display().to_string());
+    for (what, rounds, blocks) in [("16 KiB, CLI", CLI_CALLS, 1), ("1 GiB, CLI", RUNS, 1 << 16)] {
+        compare(report, what, rounds, |round, release| {
+            let (name, mut file) = (format!("b/{blocks}-{round}"), std::fs::File::create(&input)?);
+            (0..blocks).try_for_each(|block| file.write_all(&small::content(&format!("{name}/{block}"))))?;
+            file.sync_all()?;
+            let times = [
+                releases[release].timed(&["put", &input, &name])?,
+                releases[release].timed(&["get", &name, "-O", &output])?,
+            ];
+            std::fs::remove_file(&output)?;
+            Ok(times)
+        })?;
+    }
+    let connect = |release: &Release| {
+        anyhow::Ok(runtime.block_on(Client::connect(&ClientConfig::load(&release.config())?))?)
+    };
+    let (clients, bucket) = ([connect(&releases[0])?, connect(&releases[1])?], Arc::new("b".parse()?));
+    compare(report, "16 KiB, SDK", SDK_CALLS, |round, release| {
+        let (client, begun) = ((clients[release].clone(), Arc::clone(&bucket)), Instant::now());
+        runtime.block_on(small::put(client.clone(), round.to_string()))?;
+        let (put, begun) = (begun.elapsed(), Instant::now());
+        runtime.block_on(small::get(client, round.to_string()))?;
+        Ok([put.as_secs_f64(), begun.elapsed().as_secs_f64()])
+    })
+}
+
+/// Reports the median times of a put and a get. `measure` gets the round and the release: 0 for the earlier one.
+/// The releases take turns, in alternating order.
+fn compare(
+    report: &mut Report,
+    what: &str,
+    rounds: usize,
+    measure: impl Fn(usize, usize) -> Result<[f64; 2]>,
+) -> Result<()> {
+    let mut times: [Vec<[f64; 2]>; 2] = Default::default();
+    for round in 0..rounds {
+        for release in [round % 2, 1 - round % 2] {
+            times[release].push(measure(round, release)?);
+        }
+    }
+    for (i, verb) in ["put", "get"].into_iter().enumerate() {
+        let [old, new] =
+            times.each_ref().map(|times| 1e3 * median(times.iter().map(|time| time[i]).collect()));
+        report.at_most(
+            &format!("{verb} of {what}, p50: {new:.2} ms against {old:.2} ms"),
+            100.0 * new / old,
+            110.0,
+            "%",
+        );
+    }
+    Ok(())
+}
