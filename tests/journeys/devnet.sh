@@ -12,6 +12,11 @@ typed 'client: Before you start'
 cp block-1.blk report.pdf
 typed 'client: Store files'
 cmp report.pdf downloads/report.pdf
+mkdir -p era/a
+cp report.pdf era/a/1.era
+echo 1 >era/index.txt
+typed 'client: Directories'
+diff -r era restored
 typed 'client: Accounts and transfers' 1,2
 fill ACCOUNT "$(field account chain key show alice.key)"
 typed 'client: Accounts and transfers' '3,$'

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::process::{Child, Output};
 use std::time::Duration;
 
+use crate::batch_load::BatchLoad;
 use crate::{Cluster, bytes, wmall};
 
 /// Number of object names. Small, so that each is overwritten many times.
@@ -33,6 +34,8 @@ pub struct Tally {
     pub acknowledged: u64,
     /// Commands that were interrupted, with an unknown outcome.
     pub cut: u64,
+    /// Small files that were acknowledged to a client that sends batches.
+    pub batched: u64,
 }
 
 enum Deed {
@@ -57,12 +60,14 @@ pub fn run(rounds: u64, seed: u64) -> Tally {
     let options = ["--disk-bytes", "512M", "--condemned-grace", "1s", "--upload-grace", "20s"];
     let cluster = Cluster::up_with(&options);
     cluster.run(&["bucket", "create", "b", "--undelete", "1s"]);
+    cluster.run(&["bucket", "create", "small"]);
     let mut world: BTreeMap<u64, Possible> = (0..NAMES).map(|n| (n, vec![None])).collect();
     let (mut rng, mut tally) = (Rng(seed), Tally::default());
     // A busy machine writes less per round, so it may need extra rounds before a segment is compacted.
     let is_compacted = || cluster.nodes().iter().any(|node| has_compacted(&cluster, node));
     for round in (0..3 * rounds).take_while(|round| *round < rounds || !is_compacted()) {
         let running = start_some(&cluster, &mut rng, round, &world);
+        let batches = BatchLoad::start(&cluster, "small", round);
         std::thread::sleep(Duration::from_millis(rng.roll(900)));
         cluster.nodes().iter().for_each(|node| cluster.devnet("kill", node, &[]));
         cluster.nodes().iter().for_each(|node| cluster.devnet("start", node, &[]));
@@ -78,6 +83,7 @@ pub fn run(rounds: u64, seed: u64) -> Tally {
         cluster.wait_status("all nodes up", Duration::from_secs(60), |s| {
             s["nodes"].as_array().unwrap().iter().all(|n| n["state"] == "up" && n["silent_ms"].is_number())
         });
+        tally.batched += batches.check();
         for (name, possible) in &mut world {
             *possible = vec![observe(&cluster, *name, possible)];
         }

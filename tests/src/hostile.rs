@@ -7,7 +7,8 @@ use std::time::Duration;
 
 use tokio::task::JoinSet;
 use wmall_proto::chunk::MAX_CHUNK_SIZE;
-use wmall_proto::rpc::{Ack, CheckRequest, DataRequest, MetadataRequest, PutRequest};
+use wmall_proto::rpc::batch::{MAX_DATA_BYTES, MAX_DATA_ITEMS};
+use wmall_proto::rpc::{Ack, CheckRequest, DataRequest, MetadataRequest, PutRequest, Request};
 use wmall_proto::{ChunkId, DiskId, ErrorCode, PoolId, Topology, UploadId};
 use wmall_transport::{Endpoint, Identity, Target};
 
@@ -98,6 +99,27 @@ impl Hostile {
 
     /// Starts puts of maximum-size chunks across a pool's placement groups, and sends none of their data.
     pub async fn announce_chunks(&self, topology: &Topology, pool: PoolId, chunks: u64) -> Held {
+        self.announce(topology, pool, chunks, DataRequest::Put).await
+    }
+
+    /// Like `announce_chunks`, with batches of the maximum size.
+    pub async fn announce_batches(&self, topology: &Topology, pool: PoolId, batches: u64) -> Held {
+        let batch = |put| {
+            DataRequest::PutBatch(vec![
+                PutRequest { length: (MAX_DATA_BYTES / MAX_DATA_ITEMS) as u32, ..put };
+                MAX_DATA_ITEMS
+            ])
+        };
+        self.announce(topology, pool, batches, batch).await
+    }
+
+    async fn announce(
+        &self,
+        topology: &Topology,
+        pool: PoolId,
+        chunks: u64,
+        request: impl Fn(PutRequest) -> DataRequest,
+    ) -> Held {
         let endpoint = self.endpoint();
         let mut held = Held::of(vec![endpoint.clone()]);
         for n in 0..chunks {
@@ -105,7 +127,7 @@ impl Hostile {
             let Some((_, row)) = topology.row_of(pool, &chunk) else { continue };
             let Some(node) = topology.node_of(row.slots[0]) else { continue };
             let target = Target::data(&node.name, &node.address);
-            let put = DataRequest::Put(PutRequest {
+            let put = request(PutRequest {
                 upload: UploadId::new(wmall_runtime::clock::now_ms(), [3; 10]),
                 pool,
                 chunk,
@@ -123,14 +145,19 @@ impl Hostile {
         held
     }
 
-    /// Requests the full cluster map repeatedly over several connections, and reads none of the responses.
-    pub async fn leave_answers(&self, target: &Target, connections: usize, calls: usize) -> Held {
+    /// Repeats a request over several connections, and reads none of the responses.
+    pub async fn leave_answers(
+        &self,
+        target: &Target,
+        request: &Request,
+        connections: usize,
+        calls: usize,
+    ) -> Held {
         let mut held = Held::of(Vec::new());
         for _ in 0..connections {
             let endpoint = self.endpoint();
             for _ in 0..calls {
-                let whole = MetadataRequest::GetTopology { known: 0 }.into();
-                let asked = endpoint.open(target, &whole, PATIENCE).await;
+                let asked = endpoint.open(target, request, PATIENCE).await;
                 held._connections.extend(asked.ok().map(|call| Box::new(call) as _));
             }
             held._endpoints.push(endpoint);
@@ -163,14 +190,13 @@ impl Hostile {
     }
 
     /// Sends calls as fast as they are served, until the result is dropped.
-    pub fn flood(&self, targets: &[Target], tasks: usize) -> Held {
+    pub fn flood(&self, targets: &[Target], request: &Request, tasks: usize) -> Held {
         let mut held = Held::of(vec![self.endpoint()]);
         for n in 0..tasks {
             let (endpoint, target) = (held._endpoints[0].clone(), targets[n % targets.len()].clone());
-            let answered = held.answered.clone();
+            let (answered, asked) = (held.answered.clone(), request.clone());
             held._tasks.spawn(async move {
                 loop {
-                    let asked = MetadataRequest::GetTopology { known: u64::MAX }.into();
                     let answer = endpoint.call(&target, &asked, PATIENCE).await;
                     let busy = answer.as_ref().is_err_and(|e| e.code == ErrorCode::Busy);
                     answered[0].fetch_add(u64::from(answer.is_ok() || busy), Ordering::Relaxed);

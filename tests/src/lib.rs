@@ -1,6 +1,7 @@
 //! Shared harness for the cluster tests: a devnet of real processes, driven through the CLI as a user would.
 //! `WMALL_BIN`, which `make` sets, names the binary under test.
 
+pub mod batch_load;
 pub mod beside;
 pub mod bridge;
 pub mod byzantine;
@@ -449,6 +450,12 @@ impl Cluster {
         let text = http_get(&self.ops(node), "/metrics").unwrap();
         let line = text.lines().find_map(|l| l.strip_prefix(name)?.strip_prefix(' '));
         line.unwrap_or_else(|| panic!("{node} has no {name}")).trim().parse::<f64>().unwrap() as u64
+    }
+
+    /// Returns how many calls of one kind all nodes have served successfully.
+    pub fn calls(&self, kind: &str) -> u64 {
+        let name = format!("wmall_calls_total{{call=\"{kind}\",outcome=\"ok\"}}");
+        self.nodes().iter().map(|node| self.metric(node, &name)).sum()
     }
 
     /// Returns the name of the metadata leader.

@@ -4,10 +4,12 @@
 
 use std::time::{Duration, Instant};
 
+use futures_util::future::join_all;
 use tokio::runtime::Runtime;
 use wmall_client::{Client, ClientConfig, PutOptions, Source};
 use wmall_proto::ErrorCode;
-use wmall_proto::rpc::{Ack, MetadataRequest};
+use wmall_proto::rpc::batch::{MAX_METADATA_ITEMS, MAX_PIECE_BYTES};
+use wmall_proto::rpc::{Ack, DataRequest, MetadataRequest, ReadRequest};
 use wmall_tests::hostile::Hostile;
 use wmall_tests::processes::resident_kib;
 use wmall_tests::{Cluster, bytes};
@@ -93,7 +95,8 @@ fn nobody_pays_for_a_hostile_neighbour() {
         drop(held);
 
         let before = resident_kib(&cluster.process(leader.node.as_str()));
-        let held = hostile.leave_answers(&leader, 4, 400).await;
+        let held =
+            hostile.leave_answers(&leader, &MetadataRequest::GetTopology { known: 0 }.into(), 4, 400).await;
         honest.work("unread answers", 2, 3 << 20).await;
         let after = resident_kib(&cluster.process(leader.node.as_str()));
         println!("the leader went from {before} to {after} KiB");
@@ -102,7 +105,9 @@ fn nobody_pays_for_a_hostile_neighbour() {
 
         let data: Vec<Target> = topology.nodes.values().map(data_target).collect();
         let targets: Vec<Target> = data.iter().cloned().chain([leader.clone()]).collect();
-        let held = hostile.flood(&targets, 64);
+        batches_are_no_stronger(&cluster, &hostile, &store, (&leader, &data[0])).await;
+
+        let held = hostile.flood(&targets, &MetadataRequest::GetTopology { known: u64::MAX }.into(), 64);
         honest.work("a flood of calls", 3, 3 << 20).await;
         let (answered, busy) = held.answered();
         println!("the flood had {answered} answers, {busy} of them busy");
@@ -124,6 +129,45 @@ fn nobody_pays_for_a_hostile_neighbour() {
         store.close().await;
     });
     lies_about_good_shards_change_nothing(&cluster, &runtime, &config);
+}
+
+/// Attacks with batches, beside an honest user whose concurrent small calls are batched too.
+async fn batches_are_no_stronger(
+    cluster: &Cluster,
+    hostile: &Hostile,
+    store: &Client,
+    (leader, data): (&Target, &Target),
+) {
+    let work = async |act: &str, round: u64| {
+        let honest = |n: u64| Honest { store: store.clone(), pool: "wide", puts: 1000 * round + 10 * n };
+        join_all((0..16).map(async |n| honest(n).work(act, 2, 5000).await)).await;
+    };
+    let options = PutOptions { ack: Ack::All, ..PutOptions::default() };
+    let put = store.put(&mut bytes(5, MAX_PIECE_BYTES).as_slice(), &options).await.unwrap();
+    let (manifest, pool) = store.manifest(&Source::File(put.id)).await.unwrap();
+
+    let held = hostile.announce_batches(&store.topology(), pool, 200).await;
+    work("announced batches", 1).await;
+    drop(held);
+
+    let read = ReadRequest {
+        pool,
+        chunk: manifest.chunks()[0],
+        disk: None,
+        slot: None,
+        offset: 0,
+        length: u32::MAX,
+    };
+    let before = resident_kib(&cluster.process(data.node.as_str()));
+    let held = hostile.leave_answers(data, &DataRequest::ReadBatch(vec![read; 8]).into(), 2, 400).await;
+    work("unread batches", 2).await;
+    let after = resident_kib(&cluster.process(data.node.as_str()));
+    assert!(after < before + GROWTH, "the data node grew from {before} to {after} KiB");
+    drop(held);
+
+    let names = vec![("b".parse().unwrap(), "n".parse().unwrap()); MAX_METADATA_ITEMS];
+    let _held = hostile.flood(std::slice::from_ref(leader), &MetadataRequest::Resolve(names).into(), 16);
+    work("a flood of batches", 3).await;
 }
 
 fn data_target(node: &wmall_proto::topology::NodeInfo) -> Target {

@@ -1,4 +1,4 @@
-//! Tests that operations on object names are linearizable. Eight clients put, get, remove and
+//! Tests that operations on object names are linearizable. Sixteen callers put, get, remove and
 //! compare-and-swap while leaders are killed, frozen, wiped and (as root) partitioned, members are rolled
 //! back to an old data directory, and the whole cluster is restored from a survivor. Every response must be
 //! one that a single register could have given.
@@ -19,8 +19,10 @@ use wmall_tests::history::{Answer, Ask, Operation, is_linearizable};
 use wmall_tests::netns::{Cut, Namespaces};
 use wmall_tests::{Cluster, restore_member, wait_until, wmall};
 
-const CLIENTS: u64 = 8;
-const NAMES: u64 = 3;
+const CLIENTS: u64 = 16;
+/// The first callers have their own clients. The others share one, which combines their calls into batches.
+const OWN_CLIENTS: u64 = 4;
+const NAMES: u64 = 6;
 const MEMBERS: [&str; 3] = ["metadata-1", "metadata-2", "metadata-3"];
 const RUN: Duration = Duration::from_millis(5500);
 const LONG: Duration = Duration::from_secs(30);
@@ -456,8 +458,10 @@ async fn every_answer_is_one_that_a_single_register_could_have_given() {
     for round in 0..runs {
         let (log, start, pause) = (Log::default(), Instant::now(), Arc::new(Pause::default()));
         let mut clients = JoinSet::new();
+        let shared = Client::connect(&config).await.unwrap();
         for number in 0..CLIENTS {
-            let store = Client::connect(&config).await.unwrap();
+            let store =
+                if number < OWN_CLIENTS { Client::connect(&config).await.unwrap() } else { shared.clone() };
             let (rng, next, seen) = (round * CLIENTS + number, round << 20, vec![None; NAMES as usize]);
             let client = Caller { store, number, rng, next, seen };
             clients.spawn(client.run(bucket.clone(), round, start, (log.clone(), pause.clone())));
