@@ -6,7 +6,7 @@
 
 use bincode::{Decode, Encode};
 
-use super::{CommitOutcome, CommitRequest, MetadataRequest, NameCommand, Response};
+use super::{CommitOutcome, CommitRequest, NameCommand};
 use crate::file::{FilePage, ObjectRecord};
 use crate::{ChunkId, ErrorCode, PoolId, RequestId, RpcError};
 
@@ -36,81 +36,28 @@ pub fn check_limit(what: &str, found: usize, limit: usize) -> Result<(), RpcErro
     Err(RpcError::new(ErrorCode::OutOfBounds, reason).hint("send smaller batches, or single calls"))
 }
 
-/// An item of [`MetadataRequest::WriteBatch`]. It may be retried in another batch or as a single call, with the
-/// same request id.
+/// An item of [`WriteBatch`](super::MetadataRequest::WriteBatch). It may be retried in another batch or as a
+/// single call, with the same request id.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub enum Write {
-    /// Equivalent to [`MetadataRequest::Commit`].
+    /// Equivalent to [`MetadataRequest::Commit`](super::MetadataRequest::Commit).
     Commit(RequestId, CommitRequest),
-    /// Equivalent to [`MetadataRequest::Name`].
+    /// Equivalent to [`MetadataRequest::Name`](super::MetadataRequest::Name).
     Name(RequestId, NameCommand),
 }
 
-impl Write {
-    /// Converts a single call into a batch item. Returns `None` for other calls and for large writes.
-    pub fn of(request: &MetadataRequest) -> Option<Self> {
-        match request {
-            MetadataRequest::Commit { request, commit: commit @ CommitRequest::File { chunks, .. } } => {
-                (chunks.len() <= MAX_COMMIT_CHUNKS).then(|| Self::Commit(*request, commit.clone()))
-            }
-            MetadataRequest::Name { command: NameCommand::Purge { .. }, .. } => None,
-            MetadataRequest::Name { request, command } => Some(Self::Name(*request, command.clone())),
-            _ => None,
-        }
-    }
-
-    /// Converts the item into the equivalent single call.
-    ///
-    /// # Errors
-    ///
-    /// Fails with [`ErrorCode::OutOfBounds`] if the write is too large for a batch.
-    pub fn into_request(self) -> Result<MetadataRequest, RpcError> {
-        match self {
-            Self::Commit(request, commit) => {
-                let (CommitRequest::Part { chunks, .. } | CommitRequest::File { chunks, .. }) = &commit;
-                check_limit("chunks per commit", chunks.len(), MAX_COMMIT_CHUNKS)?;
-                Ok(MetadataRequest::Commit { request, commit })
-            }
-            Self::Name(request, command) => Ok(MetadataRequest::Name { request, command }),
-        }
-    }
-}
-
-/// The result of a successful [`Write`]. It is not a nested [`Response`], so that decoding cannot recurse.
+/// The result of a successful [`Write`]. It is not a nested `Response`, so that decoding cannot recurse.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub enum Written {
-    /// See [`Response::Committed`].
+    /// See [`Response::Committed`](super::Response::Committed).
     Committed(CommitOutcome),
-    /// See [`Response::NeedChunks`].
+    /// See [`Response::NeedChunks`](super::Response::NeedChunks).
     NeedChunks(Vec<ChunkId>),
-    /// See [`Response::Done`].
+    /// See [`Response::Done`](super::Response::Done).
     Done,
 }
 
-impl TryFrom<Response> for Written {
-    type Error = RpcError;
-
-    fn try_from(response: Response) -> Result<Self, RpcError> {
-        match response {
-            Response::Committed(outcome) => Ok(Self::Committed(outcome)),
-            Response::NeedChunks(chunks) => Ok(Self::NeedChunks(chunks)),
-            Response::Done => Ok(Self::Done),
-            _ => Err(RpcError::new(ErrorCode::BadRequest, "the request id was used for a different call")),
-        }
-    }
-}
-
-impl From<Written> for Response {
-    fn from(written: Written) -> Self {
-        match written {
-            Written::Committed(outcome) => Self::Committed(outcome),
-            Written::NeedChunks(chunks) => Self::NeedChunks(chunks),
-            Written::Done => Self::Done,
-        }
-    }
-}
-
-/// An object that [`MetadataRequest::Resolve`] found.
+/// An object that [`Resolve`](super::MetadataRequest::Resolve) found.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct ResolvedObject {
     /// Metadata record of the object.

@@ -27,10 +27,11 @@ pub use request::{DataRequest, MetadataRequest, Request};
 
 use bincode::{Decode, Encode};
 
-use crate::RpcError;
+use self::batch::Written;
 use crate::chunk::MissingPiece;
 use crate::feed::PiecesKnown;
 use crate::ids::IdPage;
+use crate::{ErrorCode, RpcError};
 
 /// A successful response. A failure is an [`RpcError`].
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -120,7 +121,7 @@ pub enum Response {
     /// Response to [`UserCommand::Revoke`]: the principal whose certificates were revoked.
     Revoked(crate::identity::Actor),
     /// Response to [`MetadataRequest::WriteBatch`]: one result per item, in request order.
-    Written(Vec<Result<batch::Written, RpcError>>),
+    Written(Vec<Result<Written, RpcError>>),
     /// Response to [`MetadataRequest::Resolve`]: one result per name, in request order.
     Resolved(Vec<Result<batch::ResolvedObject, RpcError>>),
     /// Response to [`DataRequest::PutBatch`]: one result per chunk, in request order.
@@ -128,4 +129,27 @@ pub enum Response {
     /// Response to [`DataRequest::ReadBatch`]: the length of each piece or its error, in request order. The
     /// data of the successful reads follows, concatenated.
     ReadBatch(Vec<Result<u32, RpcError>>),
+}
+
+impl TryFrom<Response> for Written {
+    type Error = RpcError;
+
+    fn try_from(response: Response) -> Result<Self, RpcError> {
+        match response {
+            Response::Committed(outcome) => Ok(Self::Committed(outcome)),
+            Response::NeedChunks(chunks) => Ok(Self::NeedChunks(chunks)),
+            Response::Done => Ok(Self::Done),
+            _ => Err(RpcError::new(ErrorCode::BadRequest, "the request id was used for a different call")),
+        }
+    }
+}
+
+impl From<Written> for Response {
+    fn from(written: Written) -> Self {
+        match written {
+            Written::Committed(outcome) => Self::Committed(outcome),
+            Written::NeedChunks(chunks) => Self::NeedChunks(chunks),
+            Written::Done => Self::Done,
+        }
+    }
 }

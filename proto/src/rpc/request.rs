@@ -6,10 +6,12 @@ use bincode::enc::Encoder;
 use bincode::error::{AllowedEnumVariants, DecodeError, EncodeError};
 use bincode::{Decode, Encode};
 
+use super::batch::{MAX_COMMIT_CHUNKS, Write, check_limit};
 use super::{
     AttestRequest, CallKind, CheckRequest, CommitRequest, DoubtedPiece, Heartbeat, ListRequest,
     MemberCommand, NameCommand, PutRequest, Query, RaftCall, ReadRequest, Registration, UserCommand,
 };
+use crate::error::RpcError;
 use crate::feed::PoolChunk;
 use crate::ids::{DiskId, IdPage, RequestId};
 use crate::names::{BucketName, ObjectName};
@@ -159,7 +161,7 @@ pub enum MetadataRequest {
         value: String,
     },
     /// Runs many small commits and name commands. See [`super::batch`].
-    WriteBatch(Vec<super::batch::Write>),
+    WriteBatch(Vec<Write>),
     /// Looks up many objects by name, with a linearizable read. See [`super::batch`]. An empty list tests whether
     /// the cluster accepts batches.
     Resolve(Vec<(BucketName, ObjectName)>),
@@ -259,6 +261,36 @@ impl DataRequest {
             Self::PutBatch(_) => CallKind::PutBatch,
             Self::ReadBatch(_) => CallKind::ReadBatch,
             Self::ClaimPiece(_) => CallKind::ClaimPiece,
+        }
+    }
+}
+
+impl Write {
+    /// Converts a single call into a batch item. Returns `None` for other calls and for large writes.
+    pub fn of(request: &MetadataRequest) -> Option<Self> {
+        match request {
+            MetadataRequest::Commit { request, commit: commit @ CommitRequest::File { chunks, .. } } => {
+                (chunks.len() <= MAX_COMMIT_CHUNKS).then(|| Self::Commit(*request, commit.clone()))
+            }
+            MetadataRequest::Name { command: NameCommand::Purge { .. }, .. } => None,
+            MetadataRequest::Name { request, command } => Some(Self::Name(*request, command.clone())),
+            _ => None,
+        }
+    }
+
+    /// Converts the item into the equivalent single call.
+    ///
+    /// # Errors
+    ///
+    /// Fails with `OutOfBounds` if the write is too large for a batch.
+    pub fn into_request(self) -> Result<MetadataRequest, RpcError> {
+        match self {
+            Self::Commit(request, commit) => {
+                let (CommitRequest::Part { chunks, .. } | CommitRequest::File { chunks, .. }) = &commit;
+                check_limit("chunks per commit", chunks.len(), MAX_COMMIT_CHUNKS)?;
+                Ok(MetadataRequest::Commit { request, commit })
+            }
+            Self::Name(request, command) => Ok(MetadataRequest::Name { request, command }),
         }
     }
 }
