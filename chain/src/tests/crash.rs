@@ -140,13 +140,22 @@ async fn a_recovery_goes_on_wherever_the_power_failed() {
     (0..3).for_each(|i| lying::begin_lying(&chain.data(i)));
     let (mut disk, mut round) = (SimDisk::new(), 0);
     loop {
-        disk.fail_at(disk.operations() + 1 + round * (round + 1) / 2, Fault::PowerCut);
+        let cut = disk.operations() + 1 + round * (round + 1) / 2;
+        disk.fail_at(cut, Fault::PowerCut);
         chain.disks[3] = Some(disk.clone());
         chain.start(3);
         if chain.is_back(3).await {
-            break disk.fail_at(u64::MAX, Fault::PowerCut);
+            disk.fail_at(u64::MAX, Fault::PowerCut);
+            if disk.operations() < cut {
+                break;
+            }
+            // The power failed just as it came back, and it may not have noticed yet.
+            let running = chain.running[3].take().unwrap();
+            running.shutdown.request();
+            let _ = running.task.await.unwrap();
+        } else {
+            chain.running[3].take().unwrap().task.await.unwrap().unwrap_err();
         }
-        chain.running[3].take().unwrap().task.await.unwrap().unwrap_err();
         disk = disk.crash(Crash::Tear, round);
         round += 1;
     }
