@@ -21,7 +21,7 @@ use super::json::JsonLines;
 
 /// Maximum number of lines that one call site may log in a burst.
 const BURST: u32 = 10;
-/// Interval at which a call site earns one more line.
+/// After its burst, a log statement may write one line per this interval.
 const PAUSE: Duration = Duration::from_secs(1);
 
 /// The token bucket of one call site.
