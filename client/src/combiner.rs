@@ -1,11 +1,11 @@
 //! Combines concurrent calls of one kind into batches.
 //!
 //! While few calls are in flight, each call runs at once by itself. Otherwise it joins a queue, which is sent as
-//! one batch when a call or batch in flight finishes, when the queue is full, or after [`LINGER`]. The batch size
-//! therefore adapts to the load, and a call that is alone never waits.
+//! one batch when it is full, or when nothing is in flight and no more calls are [expected](Combiner::expect).
+//! The batch size therefore adapts to the load.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use futures_util::future::BoxFuture;
 use tokio::runtime::Handle;
@@ -14,7 +14,7 @@ use tokio::sync::oneshot;
 /// Number of single calls that may be in flight before further calls are combined.
 const MAX_SINGLES: usize = 3;
 /// Longest time that a call waits in the queue, so that a stuck call does not hold up others.
-const LINGER: Duration = Duration::from_millis(10);
+const MAX_WAIT: Duration = Duration::from_millis(30);
 
 /// Sends a batch and replies to its callers. A caller that gets no reply makes a single call instead.
 pub(crate) type Sender<I, O> = Box<dyn FnOnce(Vec<(I, Caller<O>)>) -> BoxFuture<'static, ()> + Send>;
@@ -45,6 +45,7 @@ pub(crate) struct Combiner<I, O> {
 }
 
 struct State<I, O> {
+    /// Number of calls in flight, singly or in batches.
     in_flight: usize,
     queue: Vec<(I, Caller<O>)>,
     /// Set while the queue is not empty.
@@ -52,31 +53,56 @@ struct State<I, O> {
     bytes: usize,
     /// Number of times that the queue was flushed. Identifies the queue that a timer was set for.
     flushes: u64,
-    /// Whether the last batch was large. Its callers tend to return together, and should share a batch again.
-    busy: bool,
+    /// Number of calls that are expected to join, and until when.
+    expected: (usize, Instant),
 }
 
-/// Marks a single call or a batch as in flight. Dropping it flushes the queue.
-struct InFlight<I: Send + 'static, O: Send + 'static>(Arc<Combiner<I, O>>);
+impl<I, O> State<I, O> {
+    fn expected(&self) -> usize {
+        if Instant::now() < self.expected.1 { self.expected.0 } else { 0 }
+    }
+}
+
+/// Marks a number of calls as in flight, until it is dropped.
+struct InFlight<I: Send + 'static, O: Send + 'static>(Arc<Combiner<I, O>>, usize);
 
 impl<I: Send + 'static, O: Send + 'static> Drop for InFlight<I, O> {
     fn drop(&mut self) {
         let mut state = self.0.state();
-        state.in_flight -= 1;
-        self.0.flush(state);
+        state.in_flight -= self.1;
+        if state.expected() == 0 {
+            self.0.flush(state);
+        } else if !state.queue.is_empty() {
+            self.0.flush_at(state.flushes, state.expected.1);
+        }
     }
 }
 
 impl<I: Send + 'static, O: Send + 'static> Combiner<I, O> {
     /// Must be called within a Tokio runtime.
     pub(crate) fn new(limits: (usize, usize)) -> Arc<Self> {
-        let state =
-            State { in_flight: 0, queue: Vec::new(), sender: None, bytes: 0, flushes: 0, busy: false };
+        let state = State {
+            in_flight: 0,
+            queue: Vec::new(),
+            sender: None,
+            bytes: 0,
+            flushes: 0,
+            expected: (0, Instant::now()),
+        };
         Arc::new(Self { limits, runtime: Handle::current(), state: Mutex::new(state) })
     }
 
     fn state(&self) -> MutexGuard<'_, State<I, O>> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Announces that `calls` calls will probably join `within` this time, so that the queue waits for them. One large
+    /// batch costs much less than several small ones. A few calls are not worth waiting for.
+    pub(crate) fn expect(&self, calls: usize, within: Duration) {
+        let mut state = self.state();
+        if calls + state.expected() > MAX_SINGLES {
+            state.expected = (calls + state.expected(), Instant::now() + within.min(MAX_WAIT));
+        }
     }
 
     /// Queues a call of `bytes` bytes for a batch, or tells the caller to run it alone. The batch is sent by the
@@ -93,7 +119,8 @@ impl<I: Send + 'static, O: Send + 'static> Combiner<I, O> {
             self.flush(state);
             state = self.state();
         }
-        if state.queue.is_empty() && state.in_flight < MAX_SINGLES && !state.busy {
+        state.expected.0 = state.expected().saturating_sub(1);
+        if state.queue.is_empty() && state.in_flight < MAX_SINGLES && state.expected.0 == 0 {
             self.run_alone(state, Caller(caller));
         } else {
             state.sender.get_or_insert_with(sender);
@@ -104,35 +131,39 @@ impl<I: Send + 'static, O: Send + 'static> Combiner<I, O> {
         async { result.await.unwrap_or(Joined::Single { _in_flight: None }) }
     }
 
-    fn mark_in_flight(self: &Arc<Self>, mut state: MutexGuard<'_, State<I, O>>) -> InFlight<I, O> {
-        state.in_flight += 1;
-        InFlight(self.clone())
+    fn mark_in_flight(
+        self: &Arc<Self>,
+        mut state: MutexGuard<'_, State<I, O>>,
+        calls: usize,
+    ) -> InFlight<I, O> {
+        state.in_flight += calls;
+        InFlight(self.clone(), calls)
     }
 
     fn run_alone(self: &Arc<Self>, state: MutexGuard<'_, State<I, O>>, caller: Caller<O>) {
-        let _ = caller.0.send(Joined::Single { _in_flight: Some(Box::new(self.mark_in_flight(state))) });
+        let _ = caller.0.send(Joined::Single { _in_flight: Some(Box::new(self.mark_in_flight(state, 1))) });
     }
 
-    /// Flushes a full queue, and sets the timer of a new one.
+    /// Flushes a queue that is full or complete, and sets the timer of a new one.
     fn schedule(self: &Arc<Self>, state: MutexGuard<'_, State<I, O>>) {
-        if state.queue.len() >= self.limits.0 {
+        if state.queue.len() >= self.limits.0 || state.in_flight + state.expected.0 == 0 {
             self.flush(state);
         } else if state.queue.len() == 1 {
-            let (combiner, flushes, idle) = (self.clone(), state.flushes, state.in_flight == 0);
-            drop(state);
-            self.runtime.spawn(async move {
-                // With nothing in flight, wait only for the tasks that are ready to run.
-                if idle {
-                    tokio::task::yield_now().await
-                } else {
-                    tokio::time::sleep(LINGER).await
-                }
-                let state = combiner.state();
-                if state.flushes == flushes {
-                    combiner.flush(state);
-                }
-            });
+            let deadline = if state.in_flight == 0 { state.expected.1 } else { Instant::now() + MAX_WAIT };
+            self.flush_at(state.flushes, deadline);
         }
+    }
+
+    /// Flushes the queue at `deadline`, unless it has been flushed more than `flushes` times by then.
+    fn flush_at(self: &Arc<Self>, flushes: u64, deadline: Instant) {
+        let combiner = self.clone();
+        self.runtime.spawn(async move {
+            tokio::time::sleep_until(deadline.into()).await;
+            let state = combiner.state();
+            if state.flushes == flushes {
+                combiner.flush(state);
+            }
+        });
     }
 
     /// Sends the queued calls, except those whose callers have given up.
@@ -140,9 +171,9 @@ impl<I: Send + 'static, O: Send + 'static> Combiner<I, O> {
         let Some(send) = state.sender.take() else { return };
         let mut queue = std::mem::take(&mut state.queue);
         queue.retain(|(_, caller)| !caller.0.is_closed());
-        (state.bytes, state.flushes, state.busy) = (0, state.flushes + 1, queue.len() > MAX_SINGLES);
+        (state.bytes, state.flushes) = (0, state.flushes + 1);
         if queue.len() > 1 {
-            let in_flight = self.mark_in_flight(state);
+            let in_flight = self.mark_in_flight(state, queue.len());
             self.runtime.spawn(async move {
                 send(queue).await;
                 drop(in_flight);
@@ -208,6 +239,17 @@ mod tests {
                 }
             }
             assert_eq!(doubler.batches.lock().unwrap().iter().map(Vec::len).max(), Some(largest));
+        }
+    }
+
+    #[tokio::test]
+    async fn expected_calls_share_a_batch_and_missing_ones_do_not_block_it() {
+        for arriving in [6, 2] {
+            let doubler = Doubler::new();
+            doubler.combiner.state().expected = (6, Instant::now() + Duration::from_secs(1));
+            join_all((0..arriving).map(|n| doubler.call(n, 1))).await;
+            assert_eq!(*doubler.batches.lock().unwrap(), [Vec::from_iter(0..arriving)]);
+            assert!(matches!(doubler.call(1, 1).now_or_never(), Some(Joined::Single { .. })));
         }
     }
 

@@ -12,6 +12,13 @@ use wmall_proto::{BucketName, ChunkId, ObjectName, PoolId, RpcError, UploadId};
 
 use crate::combiner::Combiner;
 
+/// Timeout for one attempt to store a chunk, singly or in a batch.
+pub(crate) const PUT_TIMEOUT: Duration = Duration::from_secs(12);
+/// How long the second stage of an operation waits for the calls that have just finished the first.
+const NEXT_STAGE_WITHIN: Duration = Duration::from_millis(2);
+/// How long the first stage waits for its callers to start their next operation, in durations of its last batch.
+const RETURN_WITHIN_BATCHES: u32 = 4;
+
 /// A small chunk of a replicated pool, waiting to be stored.
 pub(crate) struct SmallPut {
     pub(crate) upload: UploadId,
@@ -69,6 +76,18 @@ impl Queues {
             probing: tokio::sync::Mutex::default(),
             accepted: Mutex::default(),
         }
+    }
+
+    /// Announces the calls that follow a batch of `chunks` puts: their commits, and then their callers' next puts.
+    pub(crate) fn expect_after_puts(&self, chunks: usize, took: Duration) {
+        self.writes.expect(chunks, NEXT_STAGE_WITHIN);
+        self.puts.expect(chunks, took * RETURN_WITHIN_BATCHES);
+    }
+
+    /// Announces the calls that follow a batch of lookups: reads of the `small` files, and then the next lookups.
+    pub(crate) fn expect_after_names(&self, names: usize, small: usize, took: Duration) {
+        self.reads.expect(small, NEXT_STAGE_WITHIN);
+        self.names.expect(names, took * RETURN_WITHIN_BATCHES);
     }
 
     /// Returns whether the cluster accepts batches, or `None` if it has to be asked.

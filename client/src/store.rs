@@ -110,6 +110,15 @@ impl Wait {
     }
 }
 
+/// Ends the wait when it is dropped. A cancelled call would otherwise leave its deadline to the next call.
+pub(crate) struct EndsWait<'a>(pub(crate) &'a ClientInner);
+
+impl Drop for EndsWait<'_> {
+    fn drop(&mut self) {
+        *self.0.waiting() = None;
+    }
+}
+
 impl Client {
     /// Loads the client's certificate and key, binds a socket and fetches the cluster map. Must be called
     /// within a Tokio runtime.
@@ -221,10 +230,6 @@ impl ClientInner {
         self.wait.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(crate) fn end_wait(&self) {
-        *self.waiting() = None;
-    }
-
     /// Returns when the current wait for the metadata nodes times out. Starts a wait if there is none.
     pub(crate) fn deadline(&self) -> Instant {
         let mut waiting = self.waiting();
@@ -235,7 +240,7 @@ impl ClientInner {
 
     /// Sends a request to the leader, retrying until the deadline.
     pub(crate) async fn ask(&self, request: MetadataRequest) -> Result<Response, RpcError> {
-        let request = Request::from(request);
+        let (request, ends_wait) = (Request::from(request), EndsWait(self));
         let answer = loop {
             let begun = self.running.now();
             let answer = self.members.call_until(&request, self.deadline()).await;
@@ -245,15 +250,15 @@ impl ClientInner {
             if !failed || self.running.stopped_since(begun).is_none() {
                 break answer;
             }
-            self.end_wait();
+            *self.waiting() = None;
         };
         // Any member can serve the cluster map, so getting it does not show that there is a leader, and its
         // time counts against the next request. Any other response, or an error, ends the wait.
         let is_map = matches!(request, Request::Metadata(MetadataRequest::GetTopology { .. }));
         let map_at = (answer.is_ok() && is_map).then(Instant::now);
-        let mut waiting = self.waiting();
-        *waiting = waiting.filter(|_| map_at.is_some()).map(|wait| Wait { map_at, ..wait });
-        drop(waiting);
+        let continued = self.waiting().filter(|_| map_at.is_some()).map(|wait| Wait { map_at, ..wait });
+        drop(ends_wait);
+        *self.waiting() = continued;
         answer
     }
 
@@ -288,9 +293,8 @@ impl ClientInner {
 
     async fn command_once(self: &Arc<Self>, request: &Request) -> Result<Response, Refused> {
         let deadline = self.deadline().min(Instant::now() + LONGEST_RETRY);
-        let answer = self.write_until(request, deadline).await;
-        self.end_wait();
-        answer.inspect_err(|Refused { error, .. }| {
+        let _ends_wait = EndsWait(self);
+        self.write_until(request, deadline).await.inspect_err(|Refused { error, .. }| {
             // This machine may have been asleep, which stops its monotonic clock.
             if error.code == ErrorCode::RequestExpired {
                 self.map.forget_time();
@@ -310,9 +314,8 @@ impl ClientInner {
     pub(crate) async fn read_stale(&self, query: Query) -> Result<QueryReply, RpcError> {
         let request = MetadataRequest::Read { linearizable: false, query }.into();
         let left = self.deadline().saturating_duration_since(Instant::now());
-        let answer = self.members.call_any(&request, left).await;
-        self.end_wait();
-        match answer? {
+        let _ends_wait = EndsWait(self);
+        match self.members.call_any(&request, left).await? {
             Response::Read(reply) => Ok(reply),
             _ => Err(unexpected()),
         }

@@ -256,3 +256,14 @@ async fn retried_writes_take_effect_once(raw: &Raw) {
         "it was removed again"
     );
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_cancelled_call_does_not_use_up_the_timeout_of_the_next() {
+    let cluster = Cluster::up_with(&["--metadata", "1", "--data", "1"]);
+    let config =
+        ClientConfig { timeout_ms: 3000, ..ClientConfig::load(Path::new(&cluster.config())).unwrap() };
+    let client = Client::connect(&config).await.unwrap();
+    assert!(futures_util::FutureExt::now_or_never(client.buckets()).is_none());
+    tokio::time::sleep(Duration::from_millis(config.timeout_ms)).await;
+    assert_eq!(client.buckets().await.unwrap(), []);
+}

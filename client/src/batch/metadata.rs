@@ -3,14 +3,14 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use wmall_proto::rpc::batch::{ResolvedObject, Write};
+use wmall_proto::rpc::batch::{MAX_PIECE_BYTES, ResolvedObject, Write};
 use wmall_proto::rpc::{MetadataRequest, Query, QueryReply, Request, Response};
 use wmall_proto::{BucketName, ErrorCode, ObjectName, RpcError};
 use wmall_transport::Refused;
 
 use crate::combiner::{Caller, Joined};
 use crate::queues::{Attempt, Name, Resolved};
-use crate::store::{ClientInner, unexpected};
+use crate::store::{ClientInner, EndsWait, unexpected};
 
 /// Timeout for a batch, unless half of the client's timeout is shorter. The rest of the time is left for single
 /// calls.
@@ -49,9 +49,9 @@ impl ClientInner {
     ) -> Result<ResolvedObject, RpcError> {
         // Start the wait now, so that a single call after a failed batch shares its timeout.
         self.deadline();
+        let _ends_wait = EndsWait(self);
         let joined = self.combine(&self.queues.names, ((bucket.clone(), name.clone()), 0), send_names).await;
         if let Joined::Done(result) = joined {
-            self.end_wait();
             return result;
         }
         match self.read(Query::Object { bucket: bucket.clone(), name: name.clone() }).await? {
@@ -86,9 +86,13 @@ async fn send_writes(store: Arc<ClientInner>, calls: Vec<(Write, Caller<Attempt>
 
 async fn send_names(store: Arc<ClientInner>, calls: Vec<(Name, Caller<Resolved>)>) {
     let (names, callers): (Vec<_>, Vec<_>) = calls.into_iter().unzip();
+    let started = Instant::now();
     let Ok(Response::Resolved(results)) = store.send_batch(MetadataRequest::Resolve(names)).await else {
         return;
     };
+    let small =
+        results.iter().flatten().filter(|found| (1..=MAX_PIECE_BYTES as u64).contains(&found.record.size));
+    store.queues.expect_after_names(results.len(), small.count(), started.elapsed());
     // A single lookup returns a longer chunk list atomically with the name, before the file can be deleted.
     let is_truncated =
         |found: &ResolvedObject| (found.file.chunks.len() as u64) < found.file.record.chunk_count();

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::Instant;
 
 use futures_util::future::join_all;
 use wmall_proto::rpc::{Ack, DataRequest, PutOutcome, PutRequest, Response};
@@ -10,11 +10,8 @@ use wmall_proto::{NodeName, RpcError};
 
 use crate::combiner::{Caller, Joined};
 use crate::map::SlotTarget;
-use crate::queues::{SmallPut, Stored};
+use crate::queues::{PUT_TIMEOUT, SmallPut, Stored};
 use crate::store::{ClientInner, unexpected};
-
-/// Timeout for one batch, which is that of one attempt of a single put.
-const TIMEOUT: Duration = Duration::from_secs(12);
 
 /// A chunk, with the slots of its replica set that are responsive.
 struct Placed {
@@ -70,7 +67,7 @@ fn by_primary(mut rest: Vec<Placed>) -> Vec<Vec<Placed>> {
 
 /// Sends a group to its primary, and records which nodes and disks failed.
 async fn send_group(store: &ClientInner, group: Vec<Placed>) {
-    let begun = store.running.now();
+    let (begun, started) = (store.running.now(), Instant::now());
     let answer = call(store, &group).await;
     // Do not blame a node if this process was suspended during the call.
     let blame = store.running.stopped_since(begun).is_none();
@@ -80,6 +77,7 @@ async fn send_group(store: &ClientInner, group: Vec<Placed>) {
         }
     };
     let results = answer.inspect_err(|error| avoid(&group[0].slots[0], error)).unwrap_or_default();
+    store.queues.expect_after_puts(results.iter().flatten().count(), started.elapsed());
     for (chunk, result) in group.into_iter().zip(results) {
         let Ok(outcome) = result else { continue };
         for failure in &outcome.failures {
@@ -106,7 +104,7 @@ async fn call(store: &ClientInner, group: &[Placed]) -> Result<Vec<Result<PutOut
         shard: None,
     };
     let request = DataRequest::PutBatch(group.iter().map(request).collect()).into();
-    let mut call = store.endpoint.open(&group[0].slots[0].target, &request, TIMEOUT).await?;
+    let mut call = store.endpoint.open(&group[0].slots[0].target, &request, PUT_TIMEOUT).await?;
     for chunk in group {
         // A node that rejects the batch stops reading, and its response has the reason.
         if call.write(chunk.put.bytes.clone()).await.is_err() {

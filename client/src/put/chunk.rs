@@ -15,11 +15,9 @@ use wmall_proto::{ChunkId, ErrorCode, PgRow, PoolId, RpcError, Topology, UploadI
 use super::refusals::Refusals;
 use crate::combiner::Joined;
 use crate::map::SlotTarget;
-use crate::queues::SmallPut;
+use crate::queues::{PUT_TIMEOUT, SmallPut};
 use crate::store::{ClientInner, unexpected};
 
-/// Timeout for one attempt.
-const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(12);
 /// Total time allowed for one chunk, not counting time in which this process was suspended.
 const CHUNK_DEADLINE: Duration = Duration::from_secs(40);
 /// Delay between attempts.
@@ -227,7 +225,7 @@ impl ChunkPut {
         bytes: &Bytes,
     ) -> Result<PutOutcome, RpcError> {
         let request = DataRequest::Put(request).into();
-        let mut call = self.store.endpoint.open(&primary.target, &request, ATTEMPT_TIMEOUT).await?;
+        let mut call = self.store.endpoint.open(&primary.target, &request, PUT_TIMEOUT).await?;
         // A node that rejects the chunk stops reading. Ignore the write error: the response has the reason.
         let _ = call.write(bytes.clone()).await;
         match call.finish().await?.response {
