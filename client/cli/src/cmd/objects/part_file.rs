@@ -15,7 +15,7 @@ use std::sync::Arc;
 
 use rustix::fs::{AtFlags, FileType, FlockOperation, Mode, OFlags};
 use rustix::io::Errno;
-use tokio::io::AsyncSeekExt;
+use tokio::io::{AsyncSeekExt, BufWriter};
 use wmall_client::{ClientError, Download, Progress};
 use wmall_manifest::Manifest;
 use wmall_proto::ChunkId;
@@ -23,6 +23,8 @@ use wmall_runtime::out_file::{MAX_NAME_PREFIX_BYTES, SUFFIX};
 
 /// Smallest file whose interrupted download is kept for a later run.
 pub(crate) const MIN_RESUMED_BYTES: u64 = 16 << 20;
+/// Bytes per write. A download arrives in small parts, and each write is handed to another thread.
+const WRITE_BYTES: usize = 1 << 20;
 
 /// A locked part file.
 pub(crate) struct PartFile {
@@ -112,7 +114,8 @@ impl PartFile {
         let checking = tokio::task::spawn_blocking(move || missing_ranges(&file, older.as_ref(), &chunks));
         let missing = checking.await.map_err(io::Error::other).flatten().map_err(failed)?;
         let total: u64 = missing.iter().map(|range| range.end - range.start).sum();
-        let mut writer = tokio::fs::File::from_std(self.file.try_clone().map_err(failed)?);
+        let writer = tokio::fs::File::from_std(self.file.try_clone().map_err(failed)?);
+        let mut writer = BufWriter::with_capacity(WRITE_BYTES, writer);
         let mut done = self.size - total;
         for range in missing {
             writer.seek(SeekFrom::Start(range.start)).await.map_err(failed)?;
