@@ -361,6 +361,12 @@ fn a_data_node_runs_on_a_file_system_without_fallocate() {
     let files = cluster.put_files(0..20, 10_000, &[]);
     cluster.devnet("kill", "data-1", &[]);
     cluster.devnet("start", "data-1", &[]);
+    // Slots move to the new disk, and a piece that is still being moved counts as missing there.
+    cluster.wait_status("the moves have finished", Duration::from_secs(120), |s| {
+        let disk = &s["nodes"][0]["disks"][1];
+        let is_idle = ["moving", "waiting"].iter().all(|what| s["repair"][what] == 0);
+        is_idle && disk["slots"].as_u64() > Some(400) && disk["dirty_groups"] == 0
+    });
     cluster.assert_deep(&files);
     assert!(disk.path().join("disk/segments").read_dir().unwrap().count() > 0, "the disk holds pieces");
     assert!(std::fs::metadata(disk.path().join("disk/ballast")).unwrap().len() > 0);
