@@ -1,8 +1,8 @@
 //! Combines concurrent calls of one kind into batches.
 //!
 //! While few calls are in flight, each call runs at once by itself. Otherwise it joins a queue, which is sent as
-//! one batch when it is full, or when nothing is in flight and no more calls are [expected](Combiner::expect).
-//! The batch size therefore adapts to the load.
+//! one batch when it is full, or when a call or batch in flight has finished and all [expected](Combiner::expect)
+//! calls have joined. No call waits longer than [`MAX_WAIT`].
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -144,7 +144,8 @@ impl<I: Send + 'static, O: Send + 'static> Combiner<I, O> {
         let _ = caller.0.send(Joined::Single { _in_flight: Some(Box::new(self.mark_in_flight(state, 1))) });
     }
 
-    /// Flushes a queue that is full or complete, and sets the timer of a new one.
+    /// Flushes the queue if it is full, or if no calls are in flight or expected. Otherwise the first queued call
+    /// starts a timer.
     fn schedule(self: &Arc<Self>, state: MutexGuard<'_, State<I, O>>) {
         if state.queue.len() >= self.limits.0 || state.in_flight + state.expected.0 == 0 {
             self.flush(state);
@@ -154,7 +155,8 @@ impl<I: Send + 'static, O: Send + 'static> Combiner<I, O> {
         }
     }
 
-    /// Flushes the queue at `deadline`, unless it has been flushed more than `flushes` times by then.
+    /// Starts a timer that flushes the queue at `deadline`. `flushes` is the current flush count; any other flush
+    /// changes the count, which cancels the timer.
     fn flush_at(self: &Arc<Self>, flushes: u64, deadline: Instant) {
         let combiner = self.clone();
         self.runtime.spawn(async move {

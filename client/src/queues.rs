@@ -14,9 +14,11 @@ use crate::combiner::Combiner;
 
 /// Timeout for one attempt to store a chunk, singly or in a batch.
 pub(crate) const PUT_TIMEOUT: Duration = Duration::from_secs(12);
-/// How long the second stage of an operation waits for the calls that have just finished the first.
+/// How long the commit queue waits for the callers of a finished put batch, and the read queue for the callers of a
+/// finished lookup batch.
 const NEXT_STAGE_WITHIN: Duration = Duration::from_millis(2);
-/// How long the first stage waits for its callers to start their next operation, in durations of its last batch.
+/// How long the put and lookup queues wait for the callers of a finished batch to call again, as a multiple of that
+/// batch's latency.
 const RETURN_WITHIN_BATCHES: u32 = 4;
 
 /// A small chunk of a replicated pool, waiting to be stored.

@@ -21,7 +21,7 @@ use super::json::JsonLines;
 
 /// Maximum number of lines that one call site may log in a burst.
 const BURST: u32 = 10;
-/// After its burst, a log statement may write one line per this interval.
+/// Minimum interval between lines from one call site, once it has used up its burst.
 const PAUSE: Duration = Duration::from_secs(1);
 
 /// The token bucket of one call site.
