@@ -3,7 +3,7 @@
 SHELL := /bin/bash
 .SHELLFLAGS := -eu -o pipefail -c
 .DEFAULT_GOAL := help
-.PHONY: help demo test test-all test-real test-deploy quick check fix audit bench bench-chain soak vectors fuzz dist tools test-tools deploy-tools peers
+.PHONY: help demo test test-all test-real test-deploy s3-conformance quick check fix audit bench bench-chain soak vectors fuzz dist tools test-tools deploy-tools peers
 
 # TLS seeds its random numbers from the operating system. The library's default, CPU jitter, costs every process 70 ms.
 export AWS_LC_SYS_NO_JITTER_ENTROPY := 1
@@ -20,7 +20,7 @@ HELM    := 4.2.0
 KUBE    := 1.34
 WEED    := 4.18
 GARAGE  := 2.2.0
-PEERS   := $(if $(filter peers batches,$(BENCH)),peers)
+PEERS   := $(if $(filter peers batches gateway,$(BENCH)),peers)
 # Prebuilt tools, for this checkout only.
 TOOLS   := $(CURDIR)/target/tools
 # Directory of input files for `make test-real`.
@@ -52,6 +52,7 @@ test: tools check ## Run lints, unit tests, a short simulation and the main clus
 	$(RUN) test
 
 test-all: test-tools test ## Run `make test`, then the tests that need external programs or root
+	$(TOOLS)/s3/bin/ruff check --no-cache tests/s3
 	$(RUN) test-all
 
 test-real: tools ## Upload, download and verify your own files: make test-real DATA=directory
@@ -64,6 +65,13 @@ test-deploy: deploy-tools ## Test the Debian package, containers, Helm chart and
 	@# Reuses the test binary. `make dist` builds the release binary.
 	$(CARGO) build $(PROFILE) $(ALL)
 	PATH="$(TOOLS)/helm/bin:$(TOOLS)/kube/bin:$(TOOLS)/hadolint/bin:$$PATH" ./deploy/test.sh $(BIN)
+
+s3-conformance: tools ## Run a checkout of ceph/s3-tests against a gateway: make s3-conformance S3TESTS=directory
+	@test -f "$(S3TESTS)/pytest.ini" || { echo "usage: make s3-conformance S3TESTS=checkout-of-ceph/s3-tests" >&2; exit 2; }
+	$(CARGO) build $(PROFILE) $(ALL)
+	python3 -m venv $(TOOLS)/s3-tests
+	$(TOOLS)/s3-tests/bin/pip install -q -r "$(S3TESTS)/requirements.txt" -c tests/s3/requirements.txt pytest-timeout
+	PATH="$(TOOLS)/s3-tests/bin:$$PATH" ./tests/s3/conformance.sh $(BIN) "$(S3TESTS)" target/s3-conformance
 
 quick: ## Run lints and the fast tests, without cluster tests or simulation
 	$(CARGO) fmt --all --check
@@ -92,7 +100,7 @@ bench: tools $(PEERS) ## Run benchmarks and their baselines; results are in docs
 	$(CARGO) build --release -p wmall-cli
 	$(if $(filter older,$(BENCH)),test -x $(OLD_BIN) || PROFILE=release ./tests/older.sh $(OLD) $(OLD_BIN))
 	PATH="$(TOOLS)/peers/bin:$$PATH" WMALL_BIN=$(RELEASE) WMALL_OLD_BIN=$(OLD_BIN) \
-	  $(CARGO) run --release -p wmall-benches $(if $(filter peers batches state,$(BENCH)),--features peers) -- $(BENCH)
+	  $(CARGO) run --release -p wmall-benches $(if $(filter peers batches gateway ranges state,$(BENCH)),--features peers) -- $(BENCH)
 
 bench-chain: ## Run all ledger and archive benchmarks at all sizes (about 40 minutes, 11 GiB of memory)
 	for name in ledger opaque state archive recovery snapshots; do $(MAKE) bench BENCH=$$name; done
@@ -151,7 +159,10 @@ tools: # Install the build tools
 test-tools: tools # Install the additional tools for `test-all` and `soak`
 	@$(NEED); need promtool prometheus; need amtool prometheus-alertmanager; \
 	need systemd-analyze systemd; need chromium chromium; need node nodejs; need npm npm; need curl curl; need openssl openssl; \
+	need rclone rclone; need restic restic; need aria2c aria2; \
 	if [ "$$(id -u)" = 0 ]; then need mount mount; need mkfs.ext4 e2fsprogs; need ip iproute2; need faketime faketime; fi
+	@cmp -s tests/s3/requirements.txt $(TOOLS)/s3/requirements.txt || { python3 -m venv $(TOOLS)/s3 \
+	  && $(TOOLS)/s3/bin/pip install -q -r tests/s3/requirements.txt && cp tests/s3/requirements.txt $(TOOLS)/s3/; }
 	@mkdir -p $(TOOLS)/browser && cd $(TOOLS)/browser \
 	  && { cmp -s $(CURDIR)/tests/browser/package-lock.json package-lock.json && test -d node_modules \
 	  || { cp $(CURDIR)/tests/browser/package*.json . && npm ci --silent --no-audit --no-fund; }; }

@@ -89,10 +89,15 @@ impl Client {
     ///
     /// Only the [common errors](Client#errors).
     pub async fn tokens(&self) -> Result<Vec<TokenRecord>, ClientError> {
-        match self.inner.read(Query::Tokens).await? {
-            QueryReply::Tokens(tokens) => Ok(tokens),
-            _ => Err(unexpected().into()),
+        let (of_gateways, mut all) =
+            (self.supports_gateways().await?.then_some(Query::GatewayTokens), Vec::new());
+        for query in std::iter::once(Query::Tokens).chain(of_gateways) {
+            let QueryReply::Tokens(tokens) = self.inner.read(query).await? else {
+                return Err(unexpected().into());
+            };
+            all.extend(tokens);
         }
+        Ok(all)
     }
 
     /// Deletes a join token, so that it can no longer be used.

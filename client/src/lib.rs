@@ -42,6 +42,7 @@ mod combiner;
 mod config;
 mod deprecated;
 mod error;
+mod gateway;
 mod get;
 mod identity;
 mod latency;
@@ -63,7 +64,8 @@ pub use config::ClientConfig;
 #[allow(deprecated)]
 pub use deprecated::Store;
 pub use error::ClientError;
+
 pub use get::{Download, Source};
-pub use put::{BeforeCommit, PutOptions, PutSummary};
+pub use put::{BeforeCommit, ObjectWriter, PutOptions, PutSummary};
 pub use store::{Client, Progress};
 pub use verify::{VerifyReport, VerifyTrouble};

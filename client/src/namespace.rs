@@ -65,7 +65,7 @@ impl Client {
         self.administer(UserCommand::ChangeBucket { name, change }).await
     }
 
-    async fn name(&self, command: NameCommand) -> Result<(), ClientError> {
+    pub(crate) async fn name(&self, command: NameCommand) -> Result<(), ClientError> {
         self.inner.command(|request| MetadataRequest::Name { request, command }).await?;
         Ok(())
     }

@@ -1,14 +1,18 @@
 //! The store client: its connection to the cluster, and retries of calls to the metadata nodes.
 
+use std::borrow::Cow;
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use tokio::task::JoinHandle;
+use tokio_util::task::AbortOnDropHandle;
+use wmall_proto::access_key::KeyId;
 use wmall_proto::clock::LONGEST_RETRY_MS;
 use wmall_proto::pool::Bucket;
 use wmall_proto::rpc::{MetadataRequest, Query, QueryReply, Request, Response};
-use wmall_proto::{BucketName, ErrorCode, Pool, PoolId, PoolName, RequestId, RpcError, Scheme, Topology};
+use wmall_proto::{
+    BucketName, ErrorCode, Pool, PoolId, PoolName, RequestId, Role, RpcError, Scheme, Topology,
+};
 use wmall_transport::{Endpoint, Identity, Members, Refused, RenewBy, Renewal};
 
 use crate::config::{CHAIN_ONLY, ClientConfig};
@@ -77,12 +81,12 @@ pub struct Client {
 pub(crate) struct ClientInner {
     pub(crate) endpoint: Endpoint,
     pub(crate) members: Arc<Members>,
-    pub(crate) map: TopologyCache,
-    /// Background task that renews the certificate of a long-lived client.
-    renewal: JoinHandle<()>,
+    pub(crate) map: Arc<TopologyCache>,
     pub(crate) running: Arc<Running>,
-    /// Background task that ticks `running`.
-    looking: JoinHandle<()>,
+    /// Background tasks that renew the certificate and tick `running`.
+    tasks: Arc<[AbortOnDropHandle<()>; 2]>,
+    /// Set if a gateway acts for an access key, or with `Some(None)` for an anonymous caller.
+    pub(crate) acting_for: Option<Option<KeyId>>,
     pub(crate) timeout: Duration,
     pub(crate) queues: Queues,
     /// The current wait for the metadata nodes, if any.
@@ -182,12 +186,12 @@ impl Client {
         });
         let inner = Arc::new(ClientInner {
             queues: Queues::new(),
-            renewal,
+            tasks: Arc::new([renewal, looking].map(AbortOnDropHandle::new)),
+            acting_for: None,
             running,
-            looking,
             endpoint,
             members,
-            map: TopologyCache::new(),
+            map: Arc::new(TopologyCache::new()),
             timeout: Duration::from_millis(config.timeout_ms),
             wait: Mutex::default(),
             buckets: Mutex::default(),
@@ -195,9 +199,28 @@ impl Client {
         Ok(Self { inner })
     }
 
+    /// Returns a client with the rights of an access key, or of an anonymous caller. It shares this client's
+    /// connections, and works only with a gateway's certificate.
+    pub fn acting_for(&self, key: Option<KeyId>) -> Self {
+        let ClientInner { endpoint, members, map, running, tasks, timeout, .. } = &*self.inner;
+        let inner = ClientInner {
+            endpoint: endpoint.clone(),
+            members: members.clone(),
+            map: map.clone(),
+            running: running.clone(),
+            tasks: tasks.clone(),
+            acting_for: Some(key),
+            timeout: *timeout,
+            queues: Queues::new(),
+            wait: Mutex::default(),
+            buckets: Mutex::default(),
+        };
+        Self { inner: Arc::new(inner) }
+    }
+
     /// Closes the connections of this client and all its clones. Calls in progress fail.
     pub async fn close(&self) {
-        self.inner.renewal.abort();
+        self.inner.tasks[0].abort();
         self.inner.endpoint.close().await;
     }
 
@@ -218,14 +241,17 @@ impl Client {
     }
 }
 
-impl Drop for ClientInner {
-    fn drop(&mut self) {
-        self.renewal.abort();
-        self.looking.abort();
-    }
-}
-
 impl ClientInner {
+    /// Wraps a request in `ActFor` if this client acts for somebody else and the request depends on scopes.
+    pub(crate) fn wrap<'a>(&self, request: &'a Request) -> Cow<'a, Request> {
+        match self.acting_for {
+            Some(key) if !Role::Gateway.may_call(request.kind()) => Cow::Owned(
+                MetadataRequest::ActFor { key, request: wmall_proto::codec::encode(request) }.into(),
+            ),
+            _ => Cow::Borrowed(request),
+        }
+    }
+
     fn waiting(&self) -> MutexGuard<'_, Option<Wait>> {
         self.wait.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -243,7 +269,7 @@ impl ClientInner {
         let (request, ends_wait) = (Request::from(request), EndsWait(self));
         let answer = loop {
             let begun = self.running.now();
-            let answer = self.members.call_until(&request, self.deadline()).await;
+            let answer = self.members.call_until(&self.wrap(&request), self.deadline()).await;
             // If this process was suspended, the failure says nothing about the nodes, so retry. Every
             // request is safe to repeat.
             let failed = answer.as_ref().is_err_and(|e| e.code.is_transient());
@@ -315,7 +341,7 @@ impl ClientInner {
         let request = MetadataRequest::Read { linearizable: false, query }.into();
         let left = self.deadline().saturating_duration_since(Instant::now());
         let _ends_wait = EndsWait(self);
-        match self.members.call_any(&request, left).await? {
+        match self.members.call_any(&self.wrap(&request), left).await? {
             Response::Read(reply) => Ok(reply),
             _ => Err(unexpected()),
         }
@@ -469,6 +495,7 @@ pub(crate) fn unexpected() -> RpcError {
 fn renumber(request: &mut Request, id: RequestId) {
     if let Request::Metadata(
         MetadataRequest::Commit { request, .. }
+        | MetadataRequest::Store { request, .. }
         | MetadataRequest::Name { request, .. }
         | MetadataRequest::Administer { request, .. },
     ) = request

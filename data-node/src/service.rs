@@ -90,6 +90,7 @@ impl Service {
                 let sent = self.read_batch(&holder, &reads, &mut replier).await;
                 return replier.conclude(sent).await;
             }
+            DataRequest::ReadLeaf(read) => self.read_leaf(&holder, read).await,
             DataRequest::PutBatch(puts) => {
                 self.puts.put_batch(&holder, puts, &mut body).await.map(Response::PutBatch)
             }

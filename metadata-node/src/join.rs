@@ -26,7 +26,7 @@ pub(crate) struct Lifetimes {
 impl Lifetimes {
     fn of(self, role: Role) -> Duration {
         match role {
-            Role::Metadata | Role::Data | Role::Validator => self.node,
+            Role::Metadata | Role::Data | Role::Validator | Role::Gateway => self.node,
             Role::Client | Role::Admin | Role::Viewer => self.user,
         }
     }

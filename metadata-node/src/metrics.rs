@@ -7,7 +7,9 @@ use prometheus::{Gauge, GaugeVec, IntGauge, IntGaugeVec};
 use wmall_client::{CHAIN_CHECKS, finding_codes};
 use wmall_proto::capacity::CapacityLevel;
 use wmall_proto::grade::Grade;
-use wmall_proto::health::{Finding, MEMBER_SILENT_MS, Severity, TABLE, health_with};
+use wmall_proto::health::{
+    Finding, GATEWAY_CHECKS, GatewayStatus, MEMBER_SILENT_MS, Severity, TABLE, gateway_health, health_with,
+};
 use wmall_proto::status::{ClusterStatus, NodeState};
 use wmall_runtime::metrics::{Metrics, MetricsError, set};
 use wmall_state::Margins;
@@ -197,10 +199,16 @@ impl ClusterMetrics {
 
     /// Updates the metrics for health findings and mutes. Chain findings have series only if this member
     /// polls the chain's validators.
-    pub(crate) fn show_health(&self, status: &ClusterStatus, of_chain: Option<&[Finding]>) {
-        let found = health_with(status, of_chain.unwrap_or_default());
+    pub(crate) fn show_health(
+        &self,
+        status: &ClusterStatus,
+        gateways: &[GatewayStatus],
+        of_chain: Option<&[Finding]>,
+    ) {
+        let found = health_with(status, &[&gateway_health(gateways), of_chain.unwrap_or_default()].concat());
+        let of_gateways = GATEWAY_CHECKS.iter().map(|check| (check.code, Severity::Warning));
         let chain = CHAIN_CHECKS.iter().filter(|_| of_chain.is_some()).map(|p| (p.code, p.severity));
-        for (code, severity) in TABLE.iter().map(|p| (p.code, p.severity)).chain(chain) {
+        for (code, severity) in TABLE.iter().map(|p| (p.code, p.severity)).chain(of_gateways).chain(chain) {
             let is_broken = found.iter().any(|finding| finding.code == code);
             self.health.with_label_values(&[code, severity_name(severity)]).set(i64::from(is_broken));
         }

@@ -27,8 +27,8 @@ use crate::dashboard::Dashboard;
 use crate::init::others;
 use crate::join::{Enrollment, Lifetimes};
 use crate::leader::{
-    Challenger, ClusterClock, Collector, Failures, Graces, Liveness, Proposer, Reach, ReadIndex, RepairRules,
-    Repairer, Volumes,
+    Challenger, ClusterClock, Collector, Failures, GatewayReports, Graces, Liveness, Proposer, Reach,
+    ReadIndex, RepairRules, Repairer, Volumes,
 };
 use crate::members::Members;
 use crate::ops::MetadataOps;
@@ -80,6 +80,7 @@ pub(crate) struct Parts {
     reads: ReadIndex,
     repairer: Repairer,
     failures: Arc<Failures>,
+    gateways: Arc<GatewayReports>,
     pub(crate) enrollment: Arc<Enrollment>,
     pub(crate) dashboard: Option<Arc<Dashboard>>,
 }
@@ -141,6 +142,7 @@ impl Parts {
             reads,
             repairer,
             failures: Arc::default(),
+            gateways: Arc::default(),
             enrollment,
             dashboard: None,
         };
@@ -166,6 +168,7 @@ impl Parts {
             name: self.config.raw.name.clone(),
             peers: self.peers.clone(),
             failures: self.failures.clone(),
+            gateways: self.gateways.clone(),
         }
     }
 

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use wmall_kv::StoreError;
 use wmall_proto::capacity::{CapacityLevel, CapacityPlan, CapacityReport, Forecast, PlannedCapacity};
 use wmall_proto::grade::{Grade, GradeCounts};
-use wmall_proto::health::MEMBER_BEHIND;
+use wmall_proto::health::{GatewayStatus, MEMBER_BEHIND};
 use wmall_proto::ids::ClusterId;
 use wmall_proto::job::{Job, JobState, JobView};
 use wmall_proto::status::{
@@ -17,7 +17,9 @@ use wmall_proto::topology::{NodeInfo, Topology};
 use wmall_proto::{DiskId, ErrorCode, NodeName, RpcError};
 use wmall_state::{Counters, Margins, NO_EPOCH, State, UnavailableDisks, slots_and_sources};
 
-use crate::leader::{Clocks, ClusterClock, Failures, Liveness, Repairer, Space, Volumes, refusing_pools};
+use crate::leader::{
+    Clocks, ClusterClock, Failures, GatewayReports, Liveness, Repairer, Space, Volumes, refusing_pools,
+};
 use crate::raft::Peers;
 use crate::types::Raft;
 
@@ -38,6 +40,7 @@ pub(crate) struct StatusSource {
     pub(crate) name: NodeName,
     pub(crate) peers: Arc<Peers>,
     pub(crate) failures: Arc<Failures>,
+    pub(crate) gateways: Arc<GatewayReports>,
 }
 
 impl StatusSource {
@@ -50,6 +53,12 @@ impl StatusSource {
     pub(crate) fn with_margins(&self, now: Instant) -> Result<(ClusterStatus, Margins), StoreError> {
         let (chunks, margins) = self.state.grades_and_margins(&self.silent(now))?;
         Ok((self.with_grades(chunks, now), margins))
+    }
+
+    pub(crate) fn gateways(&self) -> Result<Vec<GatewayStatus>, StoreError> {
+        Ok(self
+            .gateways
+            .statuses(self.state.gateways()?, self.liveness.led_for(Instant::now()).unwrap_or_default()))
     }
 
     fn silent(&self, now: Instant) -> UnavailableDisks {

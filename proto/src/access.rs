@@ -39,6 +39,8 @@ pub enum Role {
     Admin,
     /// An operator with read-only access to the cluster's state. Requires feature level 2.
     Viewer,
+    /// An S3 and HTTP gateway, which acts for access keys. Requires feature level 5.
+    Gateway,
 }
 
 impl Role {
@@ -48,9 +50,26 @@ impl Role {
         matches!(self, Self::Metadata | Self::Data | Self::Admin)
     }
 
+    /// The first six entries of [`Self::EVERY`]. Deprecated: it cannot grow, because an array's length is part of its
+    /// type.
+    pub const ALL: [Self; 6] = *Self::EVERY.first_chunk().expect("there are at least six roles");
+
     /// All roles.
-    pub const ALL: [Self; 6] =
-        [Self::Metadata, Self::Data, Self::Validator, Self::Client, Self::Admin, Self::Viewer];
+    pub const EVERY: &[Self] = &[
+        Self::Metadata,
+        Self::Data,
+        Self::Validator,
+        Self::Client,
+        Self::Admin,
+        Self::Viewer,
+        Self::Gateway,
+    ];
+
+    /// Returns the role under which the cluster map and the audit log record this one. Clients of format 2 read both,
+    /// and cannot decode later roles.
+    pub fn recorded_as(self) -> Self {
+        if self == Self::Gateway { Self::Viewer } else { self }
+    }
 
     /// Returns the role's name as it appears in a certificate's URI.
     pub fn as_str(self) -> &'static str {
@@ -61,12 +80,15 @@ impl Role {
             Self::Client => "client",
             Self::Admin => "admin",
             Self::Viewer => "viewer",
+            Self::Gateway => "gateway",
         }
     }
 
     /// Returns true if a principal with this role may make `call`.
     pub fn may_call(self, call: CallKind) -> bool {
         use CallKind as C;
+        // The reports of gateways are an addition to the status.
+        let call = if call == C::Gateways { C::Status } else { call };
         match self {
             Self::Metadata => {
                 matches!(
@@ -115,6 +137,7 @@ impl Role {
                     | C::PutBatch
                     | C::ReadBatch
                     | C::ClaimPiece
+                    | C::ReadLeaf
             ),
             Self::Admin => matches!(
                 call,
@@ -142,6 +165,22 @@ impl Role {
                     | C::PutBatch
                     | C::ReadBatch
                     | C::ClaimPiece
+                    | C::ReadLeaf
+            ),
+            Self::Gateway => matches!(
+                call,
+                C::Renew
+                    | C::GetTopology
+                    | C::Status
+                    | C::ActFor
+                    | C::LookUpKey
+                    | C::GatewayBeat
+                    | C::Put
+                    | C::ReadPiece
+                    | C::CheckPiece
+                    | C::PutBatch
+                    | C::ReadBatch
+                    | C::ReadLeaf
             ),
             Self::Viewer => {
                 matches!(call, C::Renew | C::GetTopology | C::Read | C::Status | C::OpenDashboard)
@@ -159,7 +198,7 @@ impl fmt::Display for Role {
 impl FromStr for Role {
     type Err = ();
     fn from_str(text: &str) -> Result<Self, ()> {
-        Self::ALL.into_iter().find(|r| r.as_str() == text).ok_or(())
+        Self::EVERY.iter().copied().find(|r| r.as_str() == text).ok_or(())
     }
 }
 
@@ -168,17 +207,17 @@ mod tests {
     use super::*;
 
     /// The roles that may make each call, by initial letter (`w` for viewer). Every call needs an entry.
-    const TABLE: [(CallKind, &str); 35] = [
+    const TABLE: [(CallKind, &str); 41] = [
         (CallKind::Raft, "m"),
-        (CallKind::GetTopology, "mdvcaw"),
+        (CallKind::GetTopology, "mdvcawg"),
         (CallKind::Read, "vcaw"),
-        (CallKind::Status, "mvcaw"),
+        (CallKind::Status, "mvcawg"),
         (CallKind::Commit, "vca"),
         (CallKind::Name, "vca"),
         (CallKind::Administer, "vca"),
         (CallKind::Member, "ma"),
         (CallKind::Snapshot, "ma"),
-        (CallKind::Renew, "mdvcaw"),
+        (CallKind::Renew, "mdvcawg"),
         (CallKind::Issuer, "m"),
         (CallKind::JoinAddress, "a"),
         (CallKind::ListSnapshots, "a"),
@@ -196,14 +235,20 @@ mod tests {
         (CallKind::Challenge, "m"),
         (CallKind::ListPieces, "a"),
         (CallKind::Attest, "vca"),
-        (CallKind::Put, "dvca"),
-        (CallKind::ReadPiece, "dvca"),
-        (CallKind::CheckPiece, "vca"),
+        (CallKind::Put, "dvcag"),
+        (CallKind::ReadPiece, "dvcag"),
+        (CallKind::CheckPiece, "vcag"),
         (CallKind::WriteBatch, "vca"),
         (CallKind::Resolve, "vca"),
-        (CallKind::PutBatch, "dvca"),
-        (CallKind::ReadBatch, "vca"),
+        (CallKind::PutBatch, "dvcag"),
+        (CallKind::ReadBatch, "vcag"),
         (CallKind::ClaimPiece, "vca"),
+        (CallKind::ActFor, "g"),
+        (CallKind::LookUpKey, "g"),
+        (CallKind::Store, ""),
+        (CallKind::GatewayBeat, "g"),
+        (CallKind::Gateways, "mvcawg"),
+        (CallKind::ReadLeaf, "vcag"),
     ];
 
     #[test]
@@ -214,7 +259,7 @@ mod tests {
                 Role::Viewer => 'w',
                 role => role.as_str().as_bytes()[0] as char,
             };
-            let found: String = Role::ALL.iter().filter(|r| r.may_call(kind)).map(letter).collect();
+            let found: String = Role::EVERY.iter().filter(|r| r.may_call(kind)).map(letter).collect();
             assert_eq!(found, *expected, "{}", kind.as_str());
         }
     }

@@ -6,6 +6,7 @@
 
 mod bounds;
 mod disks;
+mod gateways;
 mod processes;
 mod space;
 mod spans;
@@ -15,6 +16,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 pub use bounds::*;
+pub use gateways::{GATEWAY_CHECKS, GatewayCheck, GatewayReport, GatewayStatus, Validity, gateway_health};
 pub use processes::heard;
 pub use spans::span;
 pub use table::TABLE;
@@ -95,17 +97,17 @@ pub fn keep_deletion_held(findings: &mut [Finding]) {
     }
 }
 
-/// Like [`health`], but also includes the chain's findings. The cluster's mutes apply to these too.
-pub fn health_with(status: &ClusterStatus, of_chain: &[Finding]) -> Vec<Finding> {
+/// Like [`health`], but also includes the findings of the chain and the gateways. The cluster's mutes apply to these too.
+pub fn health_with(status: &ClusterStatus, others: &[Finding]) -> Vec<Finding> {
     let finding = |promise: &Promise| {
         let &Promise { code, severity, advice, broken, .. } = promise;
         Some(Finding { code, severity, what: broken(status)?, advice, muted: false })
     };
-    let mut findings: Vec<Finding> = TABLE.iter().filter_map(finding).chain(of_chain.to_vec()).collect();
+    let mut findings: Vec<Finding> = TABLE.iter().filter_map(finding).chain(others.to_vec()).collect();
     for finding in &mut findings {
         finding.muted = status.mutes.iter().any(|mute| mute.code == finding.code);
     }
-    if of_chain.iter().any(|finding| finding.code == "ARCHIVE_GAP") {
+    if others.iter().any(|finding| finding.code == "ARCHIVE_GAP") {
         keep_deletion_held(&mut findings);
     }
     findings.sort_by_key(|f| (f.muted, std::cmp::Reverse(f.severity)));

@@ -7,8 +7,10 @@
 #![warn(missing_docs)]
 
 pub mod access;
+pub mod access_key;
 pub mod address;
 pub mod attestation;
+pub mod attributes;
 pub mod batch_signature;
 pub mod capacity;
 pub mod challenge;

@@ -19,6 +19,7 @@ pub const LEVELS: &[(u32, &str)] = &[
     (2, "the `viewer` role: read-only operators who can see the cluster but not its files or users"),
     (3, "importing objects with their original times (`wmall migrate`), and purging removed objects"),
     (4, "batches, which store and read many small files in one call"),
+    (5, "gateways: access keys, public buckets, object attributes and multipart uploads"),
 ];
 
 /// Error hint for data that was written by the first release.
@@ -37,6 +38,8 @@ pub const IMPORTS: u32 = 3;
 pub const FIXED_ERROR_COST: u32 = 3;
 /// The first level with [batches](crate::rpc::batch).
 pub const BATCHES: u32 = 4;
+/// The first level with gateways, [access keys](crate::access_key) and [attributes](crate::attributes).
+pub const GATEWAYS: u32 = 5;
 /// Oldest feature level that this release supports.
 const OLDEST: u32 = 1;
 const NEWEST: u32 = LEVELS[LEVELS.len() - 1].0;

@@ -8,6 +8,14 @@ head -c 3000000 /dev/urandom >block-1.blk
 typed 'README: Try it by hand'
 cmp block-1.blk back.blk
 
+(
+  PATH=$(dirname "$0")/../../target/tools/s3/bin:$PATH
+  export AWS_EC2_METADATA_DISABLED=true no_proxy='*'
+  typed 'gateway: Try it'
+  cmp block-1.blk shared.blk
+  cmp block-1.blk public.blk
+)
+
 typed 'client: Before you start'
 cp block-1.blk report.pdf
 typed 'client: Store files'

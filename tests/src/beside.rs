@@ -9,7 +9,7 @@ use crate::{binary, wmall};
 /// Time limit for a validator to exit.
 const LIMIT: Duration = Duration::from_secs(180);
 
-/// A validator process that is killed on drop, unless it has already exited.
+/// A validator or gateway process that is killed on drop, unless it has already exited.
 pub struct Beside {
     child: Child,
     log: PathBuf,
@@ -33,6 +33,11 @@ impl Beside {
     /// Starts a validator from this configuration. Its log is written next to the configuration.
     pub fn run(config: &Path) -> Self {
         Self::spawn(Command::new(binary()).args(["validator", "run", "--config"]).arg(config), config)
+    }
+
+    /// Like [`Self::run`], for a gateway.
+    pub fn gateway(config: &Path) -> Self {
+        Self::spawn(Command::new(binary()).args(["gateway", "run", "--config"]).arg(config), config)
     }
 
     /// Starts a validator with an injected fault. `program` is the test's `CARGO_BIN_EXE_byzantine_node`.

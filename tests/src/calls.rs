@@ -1,9 +1,12 @@
 //! Sample requests and responses of every kind, for tests of role permissions and of the wire format.
 
+use wmall_proto::access_key::{KeyGrant, KeyId, Secret};
 use wmall_proto::attestation::{Attestation, SignedAttestation};
+use wmall_proto::attributes::{Attributes, Purpose};
 use wmall_proto::capacity::CapacityLevel;
 use wmall_proto::challenge::{Challenge, ChallengeAnswer, SliceProof};
 use wmall_proto::feed::{FeedPage, PiecesKnown};
+use wmall_proto::health::GatewayStatus;
 use wmall_proto::identity::Actor;
 use wmall_proto::join::IssuedCertificate;
 use wmall_proto::range::{Range, RangeClaim, RangeSum, RangeVerdict};
@@ -61,7 +64,7 @@ pub fn one_of_each(now_ms: u64) -> Vec<Request> {
         MetadataRequest::GetTopology { known: u64::MAX },
         MetadataRequest::Read { linearizable: false, query: Query::Chunk(chunk) },
         MetadataRequest::Status,
-        MetadataRequest::Commit { request, commit },
+        MetadataRequest::Commit { request, commit: commit.clone() },
         MetadataRequest::Name { request, command: NameCommand::Repin(FileId([0; 32])) },
         MetadataRequest::Administer {
             request,
@@ -98,6 +101,11 @@ pub fn one_of_each(now_ms: u64) -> Vec<Request> {
         MetadataRequest::ChangeSetting { key: "a.b".into(), value: "c".into() },
         MetadataRequest::WriteBatch(vec![Write::Name(request, NameCommand::Repin(FileId([0; 32])))]),
         MetadataRequest::Resolve(vec![("none".parse().unwrap(), "n".parse().unwrap())]),
+        MetadataRequest::ActFor { key: None, request: vec![] },
+        MetadataRequest::LookUpKey(KeyId([1; 9])),
+        MetadataRequest::Store { request, commit, annotation: (Purpose::Object, Attributes::default()) },
+        MetadataRequest::GatewayBeat(None),
+        MetadataRequest::Gateways,
     ];
     let put = PutRequest {
         upload: UploadId::new(now_ms, [3; 10]),
@@ -119,8 +127,9 @@ pub fn one_of_each(now_ms: u64) -> Vec<Request> {
         DataRequest::ReadPiece(read.clone()),
         DataRequest::CheckPiece(CheckRequest { pool, chunk, disk: None, slot: None, digest: None }),
         DataRequest::PutBatch(vec![put.clone()]),
-        DataRequest::ReadBatch(vec![read]),
+        DataRequest::ReadBatch(vec![read.clone()]),
         DataRequest::ClaimPiece(put),
+        DataRequest::ReadLeaf(read),
     ];
     let all: Vec<Request> =
         metadata.into_iter().map(Request::from).chain(data.into_iter().map(Request::from)).collect();
@@ -190,5 +199,16 @@ pub fn an_answer_of_each() -> Vec<Response> {
         Response::Resolved(vec![Err(RpcError::new(ErrorCode::NotFound, "a"))]),
         Response::PutBatch(vec![Ok(PutOutcome { receipts: vec![], failures: vec![] })]),
         Response::ReadBatch(vec![Ok(1)]),
+        Response::Key(KeyGrant {
+            user: NodeName::new("a").unwrap(),
+            scopes: vec![],
+            secret: Secret([2; 20]),
+        }),
+        Response::Leaf(SliceProof { bytes: vec![1], siblings: vec![] }),
+        Response::Gateways(vec![GatewayStatus {
+            name: NodeName::new("a").unwrap(),
+            silent_ms: 1,
+            report: Some(Default::default()),
+        }]),
     ]
 }

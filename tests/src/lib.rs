@@ -21,6 +21,7 @@ pub mod power;
 pub mod processes;
 pub mod prometheus;
 pub mod reader;
+pub mod s3;
 pub mod schemas;
 pub mod segments;
 pub mod status;
@@ -46,6 +47,7 @@ pub fn role_of(node: &str) -> &'static str {
     match node.split('-').next() {
         Some("metadata") => "metadata-node",
         Some("validator") => "validator",
+        Some("gateway") => "gateway",
         _ => "data-node",
     }
 }

@@ -255,7 +255,7 @@ async fn every_call_of_every_role_is_answered_or_denied_as_the_table_says() {
         Target::data(&data.name, &data.address),
         Target { role: Role::Metadata, node: metadata.name.clone(), address: metadata.address.clone() },
     ];
-    for role in Role::ALL {
+    for &role in Role::EVERY {
         // Use a new name, to test what any principal with this role may do, not what a particular node may.
         let folder = root.join(format!("matrix-{role}"));
         let name = NodeName::new("matrix").unwrap();

@@ -85,6 +85,7 @@ const EDGES: &[(&str, &[&str])] = &[
             "wmall-chain-runtime",
         ],
     ),
+    ("wmall-gateway", &["wmall-proto", "wmall-manifest", "wmall-client", "wmall-transport", "wmall-runtime"]),
     ("wmall-devnet", &["*"]),
     ("wmall-cli", &["*"]),
     ("wmall-tests", &["*"]),

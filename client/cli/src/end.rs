@@ -30,6 +30,7 @@ impl Watched {
         let lives_on = matches!(
             command,
             Command::MetadataNode(RoleCommand::Run { .. })
+                | Command::Gateway(RoleCommand::Run { .. })
                 | Command::DataNode(RoleCommand::Run { .. })
                 | Command::Validator(ValidatorCommand::Role(RoleCommand::Run { .. }))
                 | Command::Devnet(DevnetCommand::Up { .. } | DevnetCommand::Demo { .. })
@@ -37,6 +38,7 @@ impl Watched {
         let changes_folders = matches!(
             command,
             Command::MetadataNode(_)
+                | Command::Gateway(_)
                 | Command::DataNode(_)
                 | Command::Validator(_)
                 | Command::Devnet(_)

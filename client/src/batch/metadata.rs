@@ -27,17 +27,17 @@ impl ClientInner {
             Request::Metadata(request) => Write::of(request),
             Request::Data(_) => None,
         };
-        let Some(write) = write else { return self.members.try_until(request, deadline).await };
+        let Some(write) = write else { return self.members.try_until(&self.wrap(request), deadline).await };
         match self.combine(&self.queues.writes, (write, 0), send_writes).await {
             Joined::Done(Attempt::Final(result)) => {
                 result.map(Response::from).map_err(|error| Refused { error, may_have_effect: false })
             }
             // The request id stays the same, so the write takes effect at most once.
             Joined::Done(Attempt::Uncertain) => {
-                let retried = self.members.try_until(request, deadline).await;
+                let retried = self.members.try_until(&self.wrap(request), deadline).await;
                 retried.map_err(|refused| Refused { may_have_effect: true, ..refused })
             }
-            _single @ Joined::Single { .. } => self.members.try_until(request, deadline).await,
+            _single @ Joined::Single { .. } => self.members.try_until(&self.wrap(request), deadline).await,
         }
     }
 
@@ -54,14 +54,24 @@ impl ClientInner {
         if let Joined::Done(result) = joined {
             return result;
         }
-        match self.read(Query::Object { bucket: bucket.clone(), name: name.clone() }).await? {
-            QueryReply::Object { record, pool, file } => Ok(ResolvedObject { record, pool, file }),
+        let (bucket, name) = (bucket.clone(), name.clone());
+        // Only gateways need the attributes, and earlier releases do not know that query.
+        let query = if self.acting_for.is_some() {
+            Query::Described(bucket, name)
+        } else {
+            Query::Object { bucket, name }
+        };
+        match self.read(query).await? {
+            QueryReply::Described(found) => Ok(*found),
+            QueryReply::Object { record, pool, file } => {
+                Ok(ResolvedObject { record, pool, file, attributes: None })
+            }
             _ => Err(unexpected()),
         }
     }
 
     async fn send_batch(&self, request: MetadataRequest) -> Result<Response, RpcError> {
-        self.members.call_once(&request.into(), TIMEOUT.min(self.timeout / 2)).await
+        self.members.call_once(&self.wrap(&request.into()), TIMEOUT.min(self.timeout / 2)).await
     }
 }
 

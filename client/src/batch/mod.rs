@@ -52,7 +52,8 @@ impl ClientInner {
         if let Some(accepted) = self.queues.accepted() {
             return accepted;
         }
-        let answer = self.members.open(&MetadataRequest::Resolve(Vec::new()).into(), PROBE_TIMEOUT).await;
+        let probe = MetadataRequest::Resolve(Vec::new()).into();
+        let answer = self.members.open(&self.wrap(&probe), PROBE_TIMEOUT).await;
         // An older release cannot decode the request, and answers `BadRequest`.
         let inconclusive = answer.as_ref().is_err_and(|error| error.code.is_transient());
         self.queues.set_accepted(answer.is_ok(), if inconclusive { PROBE_RETRY } else { PROBE_EVERY });

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use wmall_chain_api::StatusView;
 use wmall_proto::Address;
-use wmall_proto::health::{CHAIN_HALTS, CODES, Finding, Severity};
+use wmall_proto::health::{CHAIN_HALTS, CODES, Finding, GATEWAY_CHECKS, Severity};
 
 use wmall_base::human::{show_bytes, show_ms};
 
@@ -223,9 +223,10 @@ pub const CHAIN_CHECKS: &[ChainPromise] = &[
     },
 ];
 
-/// Returns the codes of all health findings: first the storage cluster's, then the ledger's.
+/// Returns the codes of all health findings: the storage cluster's, the ledger's, and the gateways'.
 pub fn finding_codes() -> Vec<&'static str> {
-    CODES.into_iter().chain(CHAIN_CHECKS.iter().map(|promise| promise.code)).collect()
+    let of_chain = CHAIN_CHECKS.iter().map(|promise| promise.code);
+    CODES.into_iter().chain(of_chain).chain(GATEWAY_CHECKS.iter().map(|check| check.code)).collect()
 }
 
 /// Runs all of [`CHAIN_CHECKS`] on the result of [`ChainClient::statuses`](crate::ChainClient::statuses), and

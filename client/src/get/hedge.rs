@@ -44,7 +44,7 @@ impl Wanted {
 
 impl ClientInner {
     /// Fetches the only chunk of a small file. The first attempt may be part of a batch.
-    pub(super) async fn fetch_small(
+    pub(crate) async fn fetch_small(
         self: &Arc<Self>,
         pool: PoolId,
         chunk: ChunkId,

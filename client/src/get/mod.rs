@@ -120,14 +120,14 @@ impl Client {
         let (page, pool) = match source {
             Source::File(id) => (self.inner.file_page(*id, 0).await?, None),
             Source::Object(bucket, name) => {
-                let ResolvedObject { record, pool, file } = self.inner.resolve(bucket, name).await?;
+                let ResolvedObject { record, pool, file, .. } = self.inner.resolve(bucket, name).await?;
                 if record.file != file.id {
                     return Err(unexpected().into());
                 }
                 (file, Some(pool))
             }
         };
-        let FilePage { id, record, mut chunks, .. } = page;
+        let id = page.id;
         // Any metadata node may have responded, and none is trusted: verify against the requested id.
         if matches!(source, Source::File(asked) if *asked != id) {
             return Err(RpcError::new(
@@ -136,6 +136,20 @@ impl Client {
             )
             .into());
         }
+        self.complete_manifest(page, pool).await
+    }
+
+    /// Fetches the rest of a chunk list, and verifies it. `pool` defaults to the first that stores the file.
+    ///
+    /// # Errors
+    ///
+    /// As [`Client::manifest`].
+    pub async fn complete_manifest(
+        &self,
+        page: FilePage,
+        pool: Option<PoolId>,
+    ) -> Result<(Manifest, PoolId), ClientError> {
+        let FilePage { id, record, mut chunks, .. } = page;
         let count = record.chunk_count();
         while (chunks.len() as u64) < count {
             let next = self.inner.file_page(id, chunks.len() as u64).await?;

@@ -12,6 +12,7 @@ mod claim;
 mod options;
 mod refusals;
 mod upload;
+mod writer;
 
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncSeek, AsyncSeekExt};
 use wmall_manifest::{Chunker, check_chunk_size};
@@ -20,6 +21,7 @@ use wmall_proto::{ErrorCode, RpcError, UploadId};
 
 pub use options::{BeforeCommit, PutOptions, PutSummary};
 use upload::{Put, Upload};
+pub use writer::ObjectWriter;
 
 use crate::error::ClientError;
 use crate::store::Client;

@@ -8,12 +8,13 @@ use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 use tracing::Instrument;
 use wmall_manifest::{Block, Manifest};
+use wmall_proto::attributes::{Attributes, Purpose};
 use wmall_proto::chunk::{ChunkCommit, MAX_CHUNKS_PER_COMMIT};
 use wmall_proto::rpc::batch::MAX_PIECE_BYTES;
 use wmall_proto::rpc::{Ack, CommitOutcome, CommitRequest, MetadataRequest, Response};
 use wmall_proto::{BucketName, ChunkId, ErrorCode, PoolId, RpcError, UploadId};
 
-use super::chunk::ChunkPut;
+use super::chunk::{ChunkPut, Receipts};
 use super::options::{PutOptions, PutSummary};
 use crate::error::ClientError;
 use crate::store::{ClientInner, Progress, unexpected};
@@ -48,6 +49,8 @@ pub(super) struct Upload {
     tickets: u32,
     progress: Option<Progress>,
     bytes_done: u64,
+    /// Set to commit the file with attributes.
+    pub(super) annotation: Option<(Purpose, Attributes)>,
 }
 
 /// A chunk that is durable in the cluster.
@@ -91,7 +94,21 @@ impl Upload {
             tickets: 0,
             progress: options.progress.clone(),
             bytes_done: 0,
+            annotation: None,
         }
+    }
+
+    /// Lowers the limit on the bytes in flight. It must hold at least one chunk.
+    pub(super) fn with_window(self, bytes: usize) -> Self {
+        Self { room: Arc::new(Semaphore::new(bytes)), ..self }
+    }
+
+    /// Adds a chunk that is committed in the upload's pool, without sending it.
+    pub(super) async fn claim(&mut self, id: ChunkId, length: usize) -> Result<(), ClientError> {
+        let (number, commit) = (self.ids.len(), Receipts::default().into_commit(id, length, Vec::new()));
+        self.ids.push(id);
+        self.record(Ok(Ok(Durable { number, commit, claimed: true })))?;
+        self.commit_full_parts().await
     }
 
     /// Starts uploading a chunk, first waiting until it fits in the window.
@@ -259,7 +276,13 @@ impl Upload {
 
     /// Sends a commit. Returns `None` if chunks have to be sent again.
     async fn commit(&self, commit: CommitRequest) -> Result<Option<CommitOutcome>, ClientError> {
-        match self.store.command(|request| MetadataRequest::Commit { request, commit }).await {
+        let request = |request| match (&commit, self.annotation.clone()) {
+            (CommitRequest::File { .. }, Some(annotation)) => {
+                MetadataRequest::Store { request, commit, annotation }
+            }
+            _ => MetadataRequest::Commit { request, commit },
+        };
+        match self.store.command(request).await {
             Ok(Response::Committed(outcome)) => Ok(Some(outcome)),
             Ok(Response::NeedChunks(_)) => Ok(None),
             Ok(_) => Err(unexpected().into()),

@@ -5,6 +5,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures_util::stream::{self, StreamExt};
 use wmall_journal::IoFault;
+use wmall_manifest::prove_slice;
+use wmall_proto::challenge::LEAF;
 use wmall_proto::feed::PoolChunk;
 use wmall_proto::rpc::batch::{MAX_DATA_BYTES, MAX_DATA_ITEMS, MAX_PIECE_BYTES, check_limit};
 use wmall_proto::rpc::{ReadRequest, Response};
@@ -118,6 +120,26 @@ impl Service {
             replier.write(piece).await?;
         }
         Ok(())
+    }
+
+    /// Returns the leaf that contains an offset, with its proof. The tree is not stored, so the whole piece is read.
+    pub(super) async fn read_leaf(
+        &self,
+        holder: &Holder,
+        request: ReadRequest,
+    ) -> Result<Response, RpcError> {
+        let Found { disk, located, .. } = self.find_range(holder, &request)?;
+        let turn = turn(&self.rooms.reads, holder).await?;
+        let proving = move || {
+            let _turn = turn;
+            let piece = disk.read(&located, 0, located.length as usize).map_err(|error| {
+                RpcError::new(ErrorCode::Unavailable, format!("cannot read from disk {}: {error}", disk.name))
+            })?;
+            let past_the_end =
+                || RpcError::new(ErrorCode::RangeOutOfBounds, "the offset is at the end of the piece");
+            prove_slice(&to_send(piece.into()), request.offset / LEAF as u32).ok_or_else(past_the_end)
+        };
+        tokio::task::spawn_blocking(proving).await.map_err(RpcError::internal)?.map(Response::Leaf)
     }
 
     /// Reserves memory for the next part of a piece and reads it. Returns `None` at the end.

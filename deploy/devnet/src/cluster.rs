@@ -39,6 +39,8 @@ pub struct UpOptions {
     pub data: u32,
     /// Number of validators: 4 to 21, or 0 for no chain.
     pub validators: u32,
+    /// Number of gateways: at most 8.
+    pub gateways: u32,
     /// Number of zones to spread the data nodes over. `None` gives each node its own zone.
     pub zones: Option<u32>,
     /// Settings that the nodes share.
@@ -60,6 +62,7 @@ impl Default for UpOptions {
             metadata: 3,
             data: 5,
             validators: 0,
+            gateways: 0,
             zones: None,
             settings: Settings { max_bytes: 8 << 30, ..Settings::default() },
             schemes: Vec::new(),
@@ -213,7 +216,7 @@ impl Devnet {
         }
         if wipe && matches!(node.kind, NodeKind::Validator { .. }) {
             crate::chain::wipe(&self.layout, &node.name, &config)?;
-        } else if wipe {
+        } else if wipe && node.kind != NodeKind::Gateway {
             let disk = self.layout.node(&node.name).join("disk-1");
             fs::remove_dir_all(&disk).map_err(at(&disk))?;
             let loaded = wmall_data_node::Config::load(&config);
@@ -233,7 +236,7 @@ impl Devnet {
         let members = store.status().await?.members;
         let ids = self.state.nodes.iter().filter_map(|n| match n.kind {
             NodeKind::MetadataNode { id, .. } => Some(id),
-            NodeKind::DataNode { .. } | NodeKind::Validator { .. } => None,
+            NodeKind::DataNode { .. } | NodeKind::Validator { .. } | NodeKind::Gateway => None,
         });
         let id = ids.chain(members.iter().map(|m| m.id)).max().unwrap_or(0) + 1;
         if let Some(old) = members.iter().find(|m| m.name == node.name.as_str()) {
@@ -294,6 +297,7 @@ impl Devnet {
                 fs::remove_dir_all(&path).map_err(at(&path))?;
             }
         }
+        let _ = fs::remove_file(root.join(crate::gateway::ENV_FILE));
         let _ = fs::remove_file(self.layout.client());
         lock.remove();
         // Remove the directory only if it is empty: any remaining files belong to the user.
@@ -376,6 +380,12 @@ impl Devnet {
         if options.validators > 0 && options.settings.segment_blocks > 0 {
             make_archive(&store, &self.layout, &self.state.nodes).await?;
         }
+        for i in 0..self.state.nodes.len() {
+            if self.state.nodes[i].kind == NodeKind::Gateway {
+                self.wait_started(i)?;
+            }
+        }
+        crate::gateway::write_env(&store, &self.layout, &self.state.nodes).await?;
         store.close().await;
         let active = wait_until_active(&self.layout.client(), deadline).await;
         active.map_err(|what| self.not_ready(what))
@@ -454,6 +464,9 @@ pub(crate) fn plan(options: &UpOptions) -> Result<Vec<NodePlan>, DevnetError> {
     if options.data == 0 || options.data > 64 {
         return Err(DevnetError::Plan(format!("a devnet needs 1 to 64 data nodes, not {}", options.data)));
     }
+    if options.gateways > 8 {
+        return Err(DevnetError::Plan("a devnet can have at most 8 gateways".into()));
+    }
     let zones = options.zones.unwrap_or(options.data);
     if zones == 0 || zones > options.data {
         return Err(DevnetError::Plan(format!(
@@ -491,6 +504,15 @@ pub(crate) fn plan(options: &UpOptions) -> Result<Vec<NodePlan>, DevnetError> {
         let kind = NodeKind::Validator { rpc: port()? };
         plans.push(NodePlan { name: name("validator", i)?, kind, address: address.into(), ops: Some(ops) });
     }
+    for i in 1..=options.gateways {
+        let (address, ops) = (port()?, port()?);
+        plans.push(NodePlan {
+            name: name("gateway", i)?,
+            kind: NodeKind::Gateway,
+            address: address.into(),
+            ops: Some(ops),
+        });
+    }
     Ok(plans)
 }
 
@@ -508,6 +530,6 @@ pub(crate) fn init_node(layout: &Layout, plan: &NodePlan) -> Result<(), DevnetEr
             wmall_data_node::init(&config, false).map(|_| ()).map_err(|e| failed(&e))
         }
         // A validator was already initialized when its key was generated for the genesis.
-        NodeKind::Validator { .. } => Ok(()),
+        NodeKind::Validator { .. } | NodeKind::Gateway => Ok(()),
     }
 }

@@ -15,9 +15,12 @@ use crate::cluster::{Devnet, UpOptions};
 use crate::demo_chain;
 pub use crate::demo_chain::Say;
 use crate::error::{DevnetError, at};
+use crate::layout::NodeKind;
 
 /// Seed and size in bytes of the sample files that are generated if the user supplies none.
 const GENERATED: [(u64, u64); 5] = [(1, 80), (2, 215_000), (3, 1_250_000), (4, 9_000_000), (5, 24_000_000)];
+
+const FETCH_TIMEOUT: Duration = Duration::from_secs(300);
 
 struct Stored {
     path: PathBuf,
@@ -30,9 +33,11 @@ pub async fn run(folder: &Path, binary: &Path, files: &[PathBuf], say: Say<'_>) 
     let started = Instant::now();
     fs::create_dir_all(folder).map_err(at(folder))?;
     let files = if files.is_empty() { generate(folder)? } else { files.to_vec() };
-    say("1. Starting a local cluster: 3 metadata nodes, 5 data nodes and 4 validators, each in its own \
-         process.");
-    let mut options = UpOptions { validators: 4, detach: false, ..UpOptions::default() };
+    say(
+        "1. Starting a local cluster: 3 metadata nodes, 5 data nodes, 4 validators and a gateway, each in its \
+         own process.",
+    );
+    let mut options = UpOptions { validators: 4, gateways: 1, detach: false, ..UpOptions::default() };
     options.settings.segment_blocks = demo_chain::SEGMENT_BLOCKS;
     let up = Devnet::up(folder, binary, &options).await;
     let mut devnet = up.inspect_err(|_| {
@@ -85,7 +90,10 @@ async fn scenes(devnet: &mut Devnet, files: &[PathBuf], say: Say<'_>) -> Result<
     say("6. Verifying a Merkle proof that a chunk belongs to a file, using only the file's content ID \
          (CID):");
     prove(&store, &stored, say).await?;
-    say("7. Waiting for the cluster to detect the crashed node:");
+    say("7. Making the bucket public, and fetching a block by its URL, as geth or curl would:");
+    store.set_public(bucket.clone(), true).await?;
+    fetch(devnet, &bucket, &stored, say).await?;
+    say("8. Waiting for the cluster to detect the crashed node:");
     let deadline = Instant::now() + Duration::from_secs(15);
     let status = loop {
         let status = store.status().await?;
@@ -180,5 +188,33 @@ async fn prove(store: &Client, stored: &[Stored], say: Say<'_>) -> Result<(), De
         proof.count(),
         file.id
     ));
+    Ok(())
+}
+
+/// Downloads the first file from the gateway over anonymous HTTP.
+async fn fetch(
+    devnet: &Devnet,
+    bucket: &BucketName,
+    stored: &[Stored],
+    say: Say<'_>,
+) -> Result<(), DevnetError> {
+    let gateway =
+        devnet.nodes().into_iter().map(|node| node.entry).find(|node| node.kind == NodeKind::Gateway);
+    let Some((gateway, file)) = gateway.zip(stored.first()) else { return Ok(()) };
+    let name = file.path.file_name().unwrap_or_default().to_string_lossy();
+    let url = format!("http://{}/{bucket}/{}", gateway.address, wmall_gateway::encode_path(&name));
+    say(&format!("   GET {url}"));
+    let get = move || -> Result<blake3::Hash, Box<dyn std::error::Error + Send + Sync>> {
+        let agent =
+            ureq::Agent::config_builder().proxy(None).timeout_global(Some(FETCH_TIMEOUT)).build().new_agent();
+        Ok(blake3::Hasher::new().update_reader(agent.get(url).call()?.into_body().into_reader())?.finalize())
+    };
+    let hash = tokio::task::spawn_blocking(get).await.map_err(Into::into).flatten();
+    let hash =
+        hash.map_err(|error| DevnetError::Node(format!("cannot fetch {name} from the gateway: {error}")))?;
+    if hash != blake3::hash(&fs::read(&file.path).map_err(at(&file.path))?) {
+        return Err(DevnetError::Node(format!("the gateway's copy of {name} differs from the original")));
+    }
+    say("   identical to the original; the gateway verified every byte against the content ID");
     Ok(())
 }

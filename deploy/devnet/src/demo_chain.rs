@@ -54,7 +54,7 @@ pub(crate) async fn scenes(devnet: &mut Devnet, files: &[PathBuf], say: Say<'_>)
     let config = config.chain.ok_or_else(|| failed("the devnet has no chain"))?;
     let chain = ChainClient::new(&config, LIMIT).map_err(failed)?;
     let key = KeyFile::load(&root.join("accounts/operator.key")).map_err(failed)?;
-    say("8. Writing the files to the ledger. Four validators agree on blocks and archive them in the \
+    say("9. Writing the files to the ledger. Four validators agree on blocks and archive them in the \
          cluster:");
     let last = ingest(&chain, &key, files, say).await?;
     let status = wait_for(&chain, "the blocks to be archived", |s| s.persisted_height >= last).await?;
@@ -64,7 +64,7 @@ pub(crate) async fn scenes(devnet: &mut Devnet, files: &[PathBuf], say: Say<'_>)
     let primary = |s: &StatusView| s.seat.map(u64::from) == Some(view % validators);
     let name = wait_for(&chain, "the primary validator to respond", primary).await?.name;
     say(&format!(
-        "9. Killing the primary (leading) validator, {name}, with SIGKILL. Another validator takes over:"
+        "10. Killing the primary (leading) validator, {name}, with SIGKILL. Another validator takes over:"
     ));
     devnet.kill(&name)?;
     let begun = Instant::now();
@@ -77,7 +77,7 @@ pub(crate) async fn scenes(devnet: &mut Devnet, files: &[PathBuf], say: Say<'_>)
          {ms} ms"
     ));
 
-    say("10. Restarting the killed validator with only its key. It recovers from the archive and its \
+    say("11. Restarting the killed validator with only its key. It recovers from the archive and its \
          peers:");
     let begun = Instant::now();
     devnet.start(&name, true).await?;
@@ -93,7 +93,7 @@ pub(crate) async fn scenes(devnet: &mut Devnet, files: &[PathBuf], say: Say<'_>)
         "   {name} caught up to block {height} in {ms} ms; blocks up to {archived} came from the archive"
     ));
 
-    say("11. Verifying a block as a light client, trusting only the ledger's genesis (its initial \
+    say("12. Verifying a block as a light client, trusting only the ledger's genesis (its initial \
          configuration):");
     let (block, ends) = chain.export(height).await.map_err(failed)?;
     let mut light = LightClient::new(chain.genesis()).map_err(failed)?;

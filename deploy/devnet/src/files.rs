@@ -34,6 +34,17 @@ pub fn write_cluster(root: &Path, nodes: &[NodePlan], settings: &Settings) -> Re
         match &node.kind {
             // A validator uses this identity to archive blocks in the store.
             NodeKind::Validator { .. } => issue(Role::Validator)?,
+            NodeKind::Gateway => {
+                issue(Role::Gateway)?;
+                let mut raw = wmall_gateway::Config::new(
+                    node.name.clone(),
+                    node.address.to_bind(),
+                    addresses(&metadata),
+                );
+                (raw.ops, raw.allow_plain_http) =
+                    (node.ops.map(OpsConfig::at), !raw.listen.ip().is_loopback());
+                write(&config, raw.to_text())?;
+            }
             NodeKind::MetadataNode { .. } => {
                 issue(Role::Metadata)?;
                 let (certificate, key) = issuer.to_pem();
@@ -70,13 +81,13 @@ fn metadata_config(
         NodeKind::MetadataNode { id, .. } => {
             Some(wmall_metadata_node::MemberEntry { id, name: n.name.clone(), address: n.address.clone() })
         }
-        NodeKind::DataNode { .. } | NodeKind::Validator { .. } => None,
+        NodeKind::DataNode { .. } | NodeKind::Validator { .. } | NodeKind::Gateway => None,
     };
     let members = metadata.iter().filter_map(member).collect();
     let life_ms = settings.certificate_life.as_millis() as u64;
     let (join, dashboard) = match &node.kind {
         NodeKind::MetadataNode { join, dashboard, .. } => (Some(join), *dashboard),
-        NodeKind::DataNode { .. } | NodeKind::Validator { .. } => (None, None),
+        NodeKind::DataNode { .. } | NodeKind::Validator { .. } | NodeKind::Gateway => (None, None),
     };
     let defaults = wmall_metadata_node::RawConfig::new(node.name.clone(), node.address.to_bind(), members);
     // User certificates keep their longer default validity, unless a custom validity period was requested.

@@ -105,6 +105,7 @@ fn run_node(
                 ran.map_err(|e| format!("{name}: {e}"))
             });
         }
+        NodeKind::Gateway => return Err(DevnetError::Plan("a gateway needs a process of its own".into())),
         NodeKind::DataNode { .. } => {
             let config = wmall_data_node::Config::load(&path);
             let config = config.map_err(|e| DevnetError::Node(e.to_string()))?;

@@ -35,6 +35,8 @@ pub enum NodeKind {
         /// Address of the validator's RPC endpoint for clients.
         rpc: SocketAddr,
     },
+    /// An S3 and HTTP gateway, which serves at the node's address.
+    Gateway,
 }
 
 impl NodeKind {
@@ -44,6 +46,7 @@ impl NodeKind {
             Self::MetadataNode { .. } => "metadata-node",
             Self::DataNode { .. } => "data-node",
             Self::Validator { .. } => "validator",
+            Self::Gateway => "gateway",
         }
     }
 }

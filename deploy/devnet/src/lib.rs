@@ -14,6 +14,7 @@ mod demo_chain;
 mod error;
 mod files;
 mod founding;
+mod gateway;
 mod in_process;
 mod layout;
 mod process;

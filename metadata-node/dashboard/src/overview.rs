@@ -30,8 +30,8 @@ pub struct Overview<'a> {
     pub jobs: &'a [JobView],
     /// Validators polled so far, or `None` if the dashboard has no chain configured.
     pub validators: Option<&'a [Validator]>,
-    /// Health findings derived from the validators' responses.
-    pub chain_findings: &'a [Finding],
+    /// Health findings of the chain and the gateways.
+    pub other_findings: &'a [Finding],
 }
 
 struct GradeRow {
@@ -120,7 +120,7 @@ pub fn overview_page(overview: &Overview<'_>) -> String {
 /// Renders the sections that are updated live. Each has its own element id.
 pub fn overview_sections(overview: &Overview<'_>) -> String {
     let status = overview.head.status;
-    let findings = health_with(status, overview.chain_findings);
+    let findings = health_with(status, overview.other_findings);
     let grades = Grade::ALL.map(|grade| GradeRow {
         name: grade.as_str(),
         icon: icon(grade),

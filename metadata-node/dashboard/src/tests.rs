@@ -28,7 +28,7 @@ fn status() -> ClusterStatus {
 
 fn page(status: &ClusterStatus, samples: &[Sample], age_ms: u64) -> String {
     let head = Head { member: "metadata-1", user: "admin eve", status, age_ms };
-    overview_page(&Overview { head, samples, events: &[], jobs: &[], chain_findings: &[], validators: None })
+    overview_page(&Overview { head, samples, events: &[], jobs: &[], other_findings: &[], validators: None })
 }
 
 #[test]
@@ -102,7 +102,7 @@ fn validators_are_shown_with_their_seats_and_the_silent_ones_too() {
             samples: &[],
             events: &[],
             jobs: &[],
-            chain_findings: &[],
+            other_findings: &[],
             validators,
         })
     };

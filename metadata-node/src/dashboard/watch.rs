@@ -7,6 +7,8 @@ use std::time::{Duration, Instant};
 
 use tokio::sync::{Notify, watch};
 use wmall_dashboard::Sample;
+use wmall_proto::health::GatewayStatus;
+use wmall_proto::release::GATEWAYS;
 use wmall_proto::rpc::{MetadataRequest, Response};
 use wmall_proto::status::ClusterStatus;
 use wmall_transport::Endpoint;
@@ -27,6 +29,7 @@ const LIMIT: Duration = Duration::from_secs(3);
 #[derive(Clone)]
 pub(super) struct Seen {
     pub(super) status: Arc<ClusterStatus>,
+    pub(super) gateways: Arc<[GatewayStatus]>,
     pub(super) at: Instant,
 }
 
@@ -51,8 +54,8 @@ impl StatusWatch {
     pub(super) async fn run(&self) {
         let mut sampled = None::<Instant>;
         loop {
-            let seen = self.ask().await.map(|status| Seen { status: Arc::new(status), at: Instant::now() });
-            if let Some(Seen { status, at }) = &seen
+            let seen = self.poll().await;
+            if let Some(Seen { status, at, .. }) = &seen
                 && sampled.is_none_or(|last| at.duration_since(last) >= HISTORY)
             {
                 sampled = Some(*at);
@@ -68,6 +71,24 @@ impl StatusWatch {
             } else {
                 let _ = tokio::time::timeout(HISTORY, self.asked.notified()).await;
             }
+        }
+    }
+
+    async fn poll(&self) -> Option<Seen> {
+        let status = Arc::new(self.ask().await?);
+        let gateways =
+            if status.feature_level >= GATEWAYS { self.ask_for_gateways().await? } else { Vec::new() };
+        Some(Seen { status, gateways: gateways.into(), at: Instant::now() })
+    }
+
+    async fn ask_for_gateways(&self) -> Option<Vec<GatewayStatus>> {
+        if is_leader(&self.source.raft) {
+            return self.source.gateways().ok();
+        }
+        let leader = target(&leader(&self.source.raft)?)?;
+        match self.endpoint.call(&leader, &MetadataRequest::Gateways.into(), LIMIT).await {
+            Ok(Response::Gateways(gateways)) => Some(gateways),
+            _ => None,
         }
     }
 

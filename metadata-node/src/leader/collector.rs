@@ -117,7 +117,8 @@ impl Collector {
         let due = self.state.due(now, PAGE).map_err(RpcError::internal)?;
         if !due.is_empty() {
             // A bucket is removed in steps and stays due until the last one.
-            more |= due.len() == PAGE || due.iter().any(|(_, what)| matches!(what, Due::Bucket(_)));
+            more |= due.len() == PAGE
+                || due.iter().any(|(_, what)| matches!(what, Due::Bucket(_) | Due::Multipart(_)));
             self.proposer.propose(None, Command::Expire(due)).await?;
         }
         let lists = self.state.waiting_lists(MAX_RELEASED_CHUNKS).map_err(RpcError::internal)?;

@@ -6,6 +6,7 @@
 mod challenge;
 mod clock;
 mod collector;
+mod gateways;
 mod liveness;
 mod propose;
 mod reach;
@@ -19,6 +20,7 @@ pub(crate) use challenge::{Challenger, outcomes as challenge_outcomes};
 pub(crate) use clock::{Clocks, ClusterClock};
 pub(crate) use collector::new_epoch;
 pub use collector::{Collector, Graces};
+pub(crate) use gateways::GatewayReports;
 pub use liveness::Liveness;
 pub use propose::Proposer;
 pub(crate) use propose::not_leader;

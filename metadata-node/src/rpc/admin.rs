@@ -1,5 +1,6 @@
 //! Handlers for administrative requests: members, tokens, users and buckets.
 
+use wmall_proto::access_key::AccessKey;
 use wmall_proto::identity::{Actor, MAX_SCOPES, TokenRecord};
 use wmall_proto::rpc::{MemberCommand, Response, UserCommand};
 use wmall_proto::{ErrorCode, RequestId, Role, RpcError};
@@ -52,6 +53,12 @@ impl Service {
         {
             self.state.check_role(*role)?;
         }
+        if matches!(
+            command,
+            UserCommand::CreateKey { .. } | UserCommand::RemoveKey(_) | UserCommand::SetPublic(..)
+        ) {
+            self.state.check_gateways()?;
+        }
         let command = match command {
             UserCommand::CreatePool { name, scheme, pg_bits } => {
                 return self.create_pool(request, by, name, scheme, pg_bits).await;
@@ -65,6 +72,13 @@ impl Service {
                 check_token(&token, ttl_ms)?;
                 Command::CreateToken(token)
             }
+            UserCommand::CreateKey { id, secret, user, scopes, ttl_ms } => {
+                let created_ms = self.clock.now_ms();
+                let expires_ms = ttl_ms.map(|ttl_ms| created_ms.saturating_add(ttl_ms));
+                Command::CreateKey(AccessKey { id, user, scopes, created_ms, expires_ms }, secret)
+            }
+            UserCommand::RemoveKey(id) => Command::RemoveKey(id),
+            UserCommand::SetPublic(name, public) => Command::SetPublic(name, public),
             UserCommand::DropToken(id) => Command::DropToken(id),
             UserCommand::Revoke { name, role } => Command::Revoke { name, role, by: Some(by.clone()) },
             UserCommand::SetScopes(user) => Command::SetScopes(user),

@@ -58,10 +58,19 @@ pub(crate) fn authorize(
         .hint("an operator can grant scopes: `wmall user set NAME SCOPE…`"))
 }
 
+/// Returns the bucket whose current objects a request reads, if a public bucket allows that request.
+pub(crate) fn bucket_read_by(request: &MetadataRequest) -> Option<&BucketName> {
+    let MetadataRequest::Read { query, .. } = request else { return None };
+    match query {
+        Query::Described(bucket, _) | Query::Tagged { bucket, .. } | Query::Public(bucket) => Some(bucket),
+        _ => None,
+    }
+}
+
 fn need_of(request: &MetadataRequest) -> Need<'_> {
     match request {
         MetadataRequest::Read { query, .. } => of_query(query),
-        MetadataRequest::Commit { commit, .. } => match commit {
+        MetadataRequest::Commit { commit, .. } | MetadataRequest::Store { commit, .. } => match commit {
             CommitRequest::Part { bucket, .. } => Need::Bucket(bucket.as_ref(), Access::Write),
             CommitRequest::File { object, .. } => {
                 Need::Bucket(object.as_ref().map(|(bucket, _)| bucket), Access::Write)
@@ -73,6 +82,10 @@ fn need_of(request: &MetadataRequest) -> Need<'_> {
         MetadataRequest::WriteBatch(_) | MetadataRequest::Resolve(_) => Need::Role,
         // The role table alone governs these requests.
         MetadataRequest::Raft(_)
+        | MetadataRequest::ActFor { .. }
+        | MetadataRequest::LookUpKey(_)
+        | MetadataRequest::GatewayBeat(_)
+        | MetadataRequest::Gateways
         | MetadataRequest::GetTopology { .. }
         | MetadataRequest::Status
         | MetadataRequest::Renew { .. }
@@ -113,10 +126,17 @@ fn of_query(query: &Query) -> Need<'_> {
         Query::Object { bucket, .. }
         | Query::Objects { bucket, .. }
         | Query::Delimited { bucket, .. }
+        | Query::Described(bucket, _)
+        | Query::Tagged { bucket, .. }
+        | Query::Public(bucket)
+        | Query::Multiparts { bucket, .. }
+        | Query::Parts { bucket, .. }
         | Query::Trash { bucket, .. }
         | Query::Bucket(bucket) => Need::Bucket(Some(bucket), Access::Read),
         Query::Buckets { .. } => Need::Bucket(None, Access::Read),
-        Query::Tokens | Query::Users { .. } | Query::Audit { .. } => Need::Operator,
+        Query::Tokens | Query::GatewayTokens | Query::Keys(_) | Query::Users { .. } | Query::Audit { .. } => {
+            Need::Operator
+        }
     }
 }
 
@@ -125,6 +145,8 @@ fn of_name(command: &NameCommand) -> Need<'_> {
         NameCommand::Import { .. } => return Need::Operator,
         NameCommand::Remove { bucket, .. }
         | NameCommand::Restore { bucket, .. }
+        | NameCommand::BeginMultipart(bucket, ..)
+        | NameCommand::AbortMultipart(bucket, ..)
         | NameCommand::Purge { bucket, .. } => Some(bucket),
         NameCommand::Unpin { .. } | NameCommand::Repin(_) => None,
     };
@@ -133,15 +155,17 @@ fn of_name(command: &NameCommand) -> Need<'_> {
 
 fn of_command(command: &UserCommand) -> Need<'_> {
     match command {
-        UserCommand::ChangeBucket { name, .. } | UserCommand::RemoveBucket { name, .. } => {
-            Need::Bucket(Some(name), Access::Admin)
-        }
+        UserCommand::ChangeBucket { name, .. }
+        | UserCommand::RemoveBucket { name, .. }
+        | UserCommand::SetPublic(name, _) => Need::Bucket(Some(name), Access::Admin),
         UserCommand::CreateBucket { .. } => Need::Bucket(None, Access::Admin),
         UserCommand::CreatePool { .. }
         | UserCommand::AllowDeletion { .. }
         | UserCommand::CreateToken { .. }
         | UserCommand::DropToken(_)
         | UserCommand::Revoke { .. }
+        | UserCommand::CreateKey { .. }
+        | UserCommand::RemoveKey(_)
         | UserCommand::SetScopes(_)
         | UserCommand::Operate(_) => Need::Operator,
     }

@@ -2,6 +2,7 @@
 //! anything reaches the Raft log, and are never checked again.
 
 use wmall_manifest::check_chunk_size;
+use wmall_proto::attributes::{Attributes, Purpose};
 use wmall_proto::chunk::{ChunkCommit, MAX_PIECES_PER_COMMIT};
 use wmall_proto::clock::UPLOAD_SKEW_MS;
 use wmall_proto::identity::Actor;
@@ -23,13 +24,24 @@ impl Service {
         request: RequestId,
         by: Actor,
         mut commit: CommitRequest,
+        annotation: Option<(Purpose, Attributes)>,
     ) -> Result<Response, RpcError> {
         self.must_lead()?;
+        if let Some((_, attributes)) = &annotation {
+            self.state.check_gateways()?;
+            attributes.check()?;
+        }
         let topology = self.state.topology();
         if let Err(error) = self.check_commit(&topology, &mut commit).await {
             return Err(self.confirmed(&topology, error).await);
         }
-        let command = Command::from_commit(by.clone(), commit);
+        let command = match (Command::from_commit(by.clone(), commit), annotation) {
+            (command, None) => command,
+            (Command::CommitFile { file, chunks }, Some(annotation)) if file.object.is_some() => {
+                Command::Store { file, chunks, annotation }
+            }
+            _ => return Err(RpcError::new(ErrorCode::BadRequest, "only an object can have attributes")),
+        };
         self.proposer.propose_for(Some(request), by, command).await
     }
 

@@ -1,9 +1,11 @@
 //! The RPC service. Validates what must not reach the Raft log unchecked (names, signatures, limits), then
 //! either serves a read or proposes a command and waits for its result.
 
+mod acting;
 mod admin;
 mod authorize;
 mod batch;
+mod caller;
 mod commit;
 mod limits;
 mod nodes;
@@ -29,7 +31,7 @@ use wmall_runtime::ops::Telemetry;
 use wmall_runtime::report::report;
 use wmall_transport::{Handler, Incoming, Peer};
 
-use self::authorize::authorize;
+use self::caller::Caller;
 use self::limits::bounded;
 use self::refusals::Refusals;
 use crate::dashboard::Dashboard;
@@ -81,7 +83,13 @@ impl Handler for Service {
             return;
         }
         let answer = match request {
-            Request::Metadata(request) => self.answer(&peer, request).await,
+            Request::Metadata(MetadataRequest::ActFor { key, request }) => {
+                match self.unwrap(peer, key, &request).await {
+                    Ok((caller, request)) => self.answer(&caller, request).await,
+                    Err(error) => Err(error),
+                }
+            }
+            Request::Metadata(request) => self.answer(&Caller::direct(peer), request).await,
             Request::Data(_) => {
                 let reason = "this request must be sent to a data node; a metadata node stores no pieces";
                 Err(RpcError::new(ErrorCode::BadRequest, reason))
@@ -91,10 +99,16 @@ impl Handler for Service {
         replier.send(answer).await;
     }
 
+    fn refuse(&self, peer: &Peer, kind: CallKind, error: RpcError) -> RpcError {
+        self.record_denial(peer, kind, error)
+    }
+}
+
+impl Service {
     /// Records a denied request in the audit log, on the leader only. That is enough, because a caller that
     /// another member rejects also tries the leader.
-    fn refuse(&self, peer: &Peer, kind: CallKind, error: RpcError) -> RpcError {
-        let by = peer.actor();
+    fn record_denial(&self, peer: &Peer, kind: CallKind, error: RpcError) -> RpcError {
+        let by = Actor { role: peer.role.recorded_as(), name: peer.node.clone() };
         let is_noted = error.code == ErrorCode::Denied && crate::raft::is_leader(&self.raft);
         if is_noted && self.refusals.admit(&by, Instant::now()) {
             let act = format!("refused: {}, since {}", kind.as_str(), error.reason);
@@ -104,24 +118,30 @@ impl Handler for Service {
         }
         error
     }
-}
 
-impl Service {
-    async fn answer(
-        &self,
-        peer: &wmall_transport::Peer,
-        request: MetadataRequest,
-    ) -> Result<Response, RpcError> {
-        self.authorize(peer, &request)?;
+    async fn answer(&self, caller: &Caller, request: MetadataRequest) -> Result<Response, RpcError> {
+        self.authorize(caller, &request)?;
+        let peer = &caller.peer;
         match request {
             MetadataRequest::Raft(call) => raft::answer(&self.raft, &self.peers, call).await,
             MetadataRequest::GetTopology { known } => Ok(Response::Topology(self.topology(known))),
             MetadataRequest::Read { linearizable, query } => self.read(linearizable, &query).await,
             MetadataRequest::Status => self.cluster_status().await,
-            MetadataRequest::Commit { request, commit } => self.commit(request, peer.actor(), commit).await,
+            MetadataRequest::Commit { request, commit } => {
+                self.commit(request, peer.actor(), commit, None).await
+            }
+            MetadataRequest::Store { request, commit, annotation } => {
+                self.commit(request, peer.actor(), commit, Some(annotation)).await
+            }
+            MetadataRequest::GatewayBeat(report) => self.gateway_beat(&peer.node, report).await,
+            MetadataRequest::Gateways => self.gateways(),
+            MetadataRequest::LookUpKey(id) => self.look_up_key(&id).await,
+            MetadataRequest::ActFor { .. } => {
+                Err(RpcError::internal("a request for an access key was not unwrapped"))
+            }
             MetadataRequest::Name { request, command } => self.name(request, peer.actor(), command).await,
-            MetadataRequest::WriteBatch(writes) => self.write_batch(peer, writes).await,
-            MetadataRequest::Resolve(names) => self.resolve(peer, names).await,
+            MetadataRequest::WriteBatch(writes) => self.write_batch(caller, writes).await,
+            MetadataRequest::Resolve(names) => self.resolve(caller, names).await,
             MetadataRequest::Administer { request, command } => {
                 self.administer(request, peer.actor(), command).await
             }
@@ -196,12 +216,6 @@ impl Service {
                 self.proposer.propose_for(None, peer.actor(), Command::MarkDirty(disk)).await
             }
         }
-    }
-
-    /// Checks the caller's scopes, and records a denial in the audit log.
-    fn authorize(&self, peer: &Peer, request: &MetadataRequest) -> Result<(), RpcError> {
-        authorize(peer.role, request, || self.state.scopes(&peer.node).map_err(|e| store_failed(&e)))
-            .map_err(|error| self.refuse(peer, request.kind(), error))
     }
 
     pub(crate) fn silent(&self, topology: &Topology) -> UnavailableDisks {

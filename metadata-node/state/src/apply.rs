@@ -179,7 +179,12 @@ impl<'a> Context<'a> {
             Command::AllowDeletion { epoch } => self.allow_deletion(epoch),
             Command::RemoveBucket { name, purge } => self.remove_bucket(&name, purge),
             Command::CommitPart { part, chunks } => self.commit_part(part, chunks),
-            Command::CommitFile { file, chunks } => self.commit_file(file, chunks),
+            Command::CommitFile { file, chunks } => self.commit_file(file, chunks, None),
+            Command::Store { file, chunks, annotation } => self.commit_file(file, chunks, Some(annotation)),
+            Command::CreateKey(key, secret) => self.create_key(key, secret),
+            Command::RemoveKey(id) => self.remove_key(&id),
+            Command::SetGateway(name, is_running) => self.set_gateway(&name, is_running),
+            Command::SetPublic(name, public) => self.set_public(&name, public),
             Command::Register { registration, replaces, older } => {
                 self.register(registration, replaces, &older)
             }

@@ -120,6 +120,12 @@ pub(crate) fn audit_text(command: &Command) -> Option<String> {
             let scopes: Vec<String> = user.scopes.iter().map(ToString::to_string).collect();
             format!("user set {} [{}]", user.name, scopes.join(" "))
         }
+        Command::CreateKey(key, _) => {
+            let scopes: Vec<String> = key.scopes.iter().map(ToString::to_string).collect();
+            format!("key create {} --user {} [{}]", key.id, key.user, scopes.join(" "))
+        }
+        Command::RemoveKey(id) => format!("key rm {id}"),
+        Command::SetPublic(name, public) => format!("bucket set {name} --public={public}"),
         Command::Note { act } => act.clone(),
         _ => return None,
     };

@@ -3,6 +3,8 @@
 
 use bincode::{Decode, Encode};
 use wmall_placement::{PlannedMove, Reason};
+use wmall_proto::access_key::{AccessKey, KeyId, Secret};
+use wmall_proto::attributes::{Attributes, Purpose};
 use wmall_proto::capacity::{CapacityLevel, UsageSample};
 use wmall_proto::chunk::{ChunkCommit, PieceDigest};
 use wmall_proto::identity::{Actor, TokenId, TokenRecord, User};
@@ -93,6 +95,8 @@ pub enum Due {
     Pin(FileId),
     /// A purged bucket that still has noncurrent versions to delete.
     Bucket(BucketName),
+    /// A multipart upload that is abandoned, or that has ended and still has parts to release.
+    Multipart(UploadId),
 }
 
 /// An unreferenced chunk to delete, provided that it is still condemned by the same Raft entry.
@@ -426,6 +430,16 @@ pub enum Command {
         /// it.
         address: Option<Address>,
     },
+    /// Like `CommitFile`, for an object with attributes or a part of a multipart upload.
+    Store { file: FileCommit, chunks: Vec<PromisedChunk>, annotation: (Purpose, Attributes) },
+    /// Creates an access key.
+    CreateKey(AccessKey, Secret),
+    /// Removes an access key.
+    RemoveKey(KeyId),
+    /// Makes a bucket public or private.
+    SetPublic(BucketName, bool),
+    /// Records whether a gateway should be running.
+    SetGateway(NodeName, bool),
 }
 
 impl PromisedChunk {
@@ -450,10 +464,16 @@ impl Command {
             | Self::CreateBucket { .. }
             | Self::CommitPart { .. }
             | Self::CommitFile { .. }
+            | Self::Store { .. }
+            | Self::CreateKey(..)
+            | Self::Name(NameCommand::BeginMultipart(..))
             | Self::Name(NameCommand::Restore { .. } | NameCommand::Repin(_) | NameCommand::Import { .. }) => true,
             Self::Name(NameCommand::Remove { .. } | NameCommand::Unpin { .. } | NameCommand::Purge { .. })
             // A shorter undelete period or a smaller quota helps to free space.
             | Self::ChangeBucket { .. }
+            | Self::Name(NameCommand::AbortMultipart(..))
+            | Self::RemoveKey(_)
+            | Self::SetPublic(..) | Self::SetGateway(..)
             | Self::RemoveBucket { .. }
             | Self::Expire(_)
             | Self::DeleteChunks(_)

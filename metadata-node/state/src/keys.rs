@@ -1,6 +1,7 @@
 //! Key layout of the state database. A key starts with one letter for the record type. Numbers are
 //! big-endian, so that keys sort in numeric order.
 
+use wmall_proto::access_key::KeyId;
 use wmall_proto::identity::{Actor, TokenId};
 use wmall_proto::{BucketName, ChunkId, DiskId, FileId, NodeName, ObjectName, PgId, PoolId, UploadId};
 
@@ -62,6 +63,59 @@ pub(crate) fn object(bucket: &BucketName, name: &ObjectName) -> Vec<u8> {
     let mut out = objects(bucket);
     out.extend_from_slice(name.as_str().as_bytes());
     out
+}
+
+/// Key of the attributes of the object or noncurrent version that is stored under `owner`.
+pub(crate) fn attributes(owner: &[u8]) -> Vec<u8> {
+    key(b'A', &[owner])
+}
+
+/// Key whose presence makes a bucket public.
+pub(crate) fn public(bucket: &BucketName) -> Vec<u8> {
+    key(b'B', &[bucket.as_str().as_bytes()])
+}
+
+pub(crate) const ACCESS_KEYS: &[u8] = b"K";
+
+pub(crate) fn access_key(id: &KeyId) -> Vec<u8> {
+    key(b'K', &[&id.0])
+}
+
+/// Key prefix of the index of a user's access keys.
+pub(crate) fn access_keys_of(user: &NodeName) -> Vec<u8> {
+    key(b'Q', &[user.as_str().as_bytes(), &[0]])
+}
+
+pub(crate) fn access_key_of(user: &NodeName, id: &KeyId) -> Vec<u8> {
+    [&access_keys_of(user)[..], &id.0].concat()
+}
+
+pub(crate) const GATEWAYS: &[u8] = b"G";
+
+pub(crate) fn gateway(name: &NodeName) -> Vec<u8> {
+    key(b'G', &[name.as_str().as_bytes()])
+}
+
+pub(crate) fn multipart(id: &UploadId) -> Vec<u8> {
+    key(b'm', &[&id.0])
+}
+
+/// Key prefix of the listing of a bucket's multipart uploads. It uses `made_at`, so that a later bucket of the same
+/// name does not inherit them.
+pub(crate) fn multiparts_of(made_at: u64) -> Vec<u8> {
+    key(b'N', &[&made_at.to_be_bytes()])
+}
+
+pub(crate) fn listed_multipart(made_at: u64, name: &ObjectName, id: &UploadId) -> Vec<u8> {
+    [&multiparts_of(made_at), name.as_str().as_bytes(), &[0], &id.0].concat()
+}
+
+pub(crate) fn parts_of(id: &UploadId) -> Vec<u8> {
+    key(b'P', &[&id.0])
+}
+
+pub(crate) fn multipart_part(id: &UploadId, number: u32) -> Vec<u8> {
+    key(b'P', &[&id.0, &number.to_be_bytes()])
 }
 
 pub(crate) fn file(id: &FileId) -> Vec<u8> {
@@ -136,6 +190,7 @@ pub(crate) fn due(at_ms: u64, what: &Due) -> Vec<u8> {
         Due::Trash(bucket, name, version) => {
             key(b'e', &[&at_ms.to_be_bytes(), &trash(bucket, name, *version)])
         }
+        Due::Multipart(id) => key(b'e', &[&at_ms.to_be_bytes(), &multipart(id)]),
         Due::Pin(file) => key(b'e', &[&at_ms.to_be_bytes(), b"f", &file.0]),
         Due::Bucket(name) => key(b'e', &[&at_ms.to_be_bytes(), b"b", name.as_str().as_bytes()]),
     }
@@ -144,6 +199,7 @@ pub(crate) fn due(at_ms: u64, what: &Due) -> Vec<u8> {
 pub(crate) fn parse_due(key: &[u8]) -> Option<(u64, Due)> {
     let (at, rest) = key.get(1..)?.split_first_chunk::<8>()?;
     let what = match rest.first()? {
+        b'm' => Due::Multipart(UploadId(rest[1..].try_into().ok()?)),
         b'f' => Due::Pin(FileId(rest[1..].try_into().ok()?)),
         b'b' => Due::Bucket(BucketName::new(std::str::from_utf8(&rest[1..]).ok()?).ok()?),
         _ => {

@@ -6,12 +6,14 @@ use schemars::JsonSchema;
 use std::collections::{BTreeMap, BTreeSet};
 
 use wmall_kv::StoreError;
+use wmall_proto::attributes::Part;
 use wmall_proto::chunk::{ChunkRecord, MAX_PIECES_PER_COMMIT, PieceDigest};
 use wmall_proto::file::{ObjectRecord, Pin, TrashRecord};
 use wmall_proto::identity::AuditRecord;
 use wmall_proto::pool::{Bucket, Pool};
 use wmall_proto::{ChunkId, DiskId, FileId, PoolId};
 
+use crate::commands::multipart::StoredMultipart;
 use crate::derived::{Counters, PoolCounters};
 use crate::keys;
 use crate::lists::{Release, StoredFile, list_lengths};
@@ -61,7 +63,9 @@ pub struct Auditor {
     /// Number of stored shard digests, by pool. `striped` holds the expected number per chunk.
     digests: BTreeMap<PoolId, u64>,
     striped: BTreeMap<PoolId, u64>,
-    /// Number of objects and noncurrent versions that point to each file.
+    /// Bytes in multipart uploads, by their bucket's `made_at`.
+    multipart_bytes: BTreeMap<u64, u64>,
+    /// Number of objects, noncurrent versions and multipart parts that point to each file.
     names: BTreeMap<FileId, u64>,
     buckets: BTreeMap<String, Bucket>,
     contents: BTreeMap<String, Contents>,
@@ -132,6 +136,11 @@ impl Auditor {
                 let line: AuditRecord = decode(value)?;
                 self.acts.insert(line.number, (line.hash(), line.before));
             }
+            Some(b'P') => *self.names.entry(decode::<Part>(value)?.file).or_default() += 1,
+            Some(b'm') => {
+                let upload: StoredMultipart = decode(value)?;
+                *self.multipart_bytes.entry(upload.made_at).or_default() += upload.bytes;
+            }
             Some(b'h') => self.events += 1,
             Some(b'w') => self.condemned += 1,
             Some(b'g') => self.groups += decode::<u64>(value)?,
@@ -182,6 +191,7 @@ impl Auditor {
                 part.bucket.as_ref().is_some_and(|(b, made)| b.as_str() == name && *made == bucket.made_at)
             };
             let staged = self.parts.iter().filter(|(_, part)| meant(part)).map(|(_, part)| part.bytes());
+            let staged = staged.chain(self.multipart_bytes.get(&bucket.made_at).copied());
             check(&format!("staged upload bytes in bucket {name}"), bucket.staged_bytes, staged.sum());
         }
         Audit {

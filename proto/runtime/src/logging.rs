@@ -44,7 +44,7 @@ fn checked_filter<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, 
 
 impl Default for LogConfig {
     fn default() -> Self {
-        Self { format: LogFormat::default(), filter: "info,openraft=warn,lsm_tree=warn".into() }
+        Self { format: LogFormat::default(), filter: "info,openraft=warn,lsm_tree=warn,s3s=off".into() }
     }
 }
 

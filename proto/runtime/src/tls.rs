@@ -38,8 +38,8 @@ impl TlsFiles {
         crate::config::beside(file, &mut self.key);
     }
 
-    /// Loads the files and builds a TLS acceptor. The error is a message for the operator.
-    fn acceptor(&self) -> Result<TlsAcceptor, String> {
+    /// Loads the files, and returns a TLS acceptor with its certificate. The error is a message for the operator.
+    fn acceptor(&self) -> Result<(TlsAcceptor, Vec<u8>), String> {
         let at = |path: &Path, why: &dyn std::fmt::Display| format!("{}: {why}", path.display());
         let pem = |path: &Path| crate::text::read_trimmed(path).map_err(|e| at(path, &e));
         let certificates: Result<Vec<_>, _> =
@@ -63,6 +63,7 @@ impl TlsFiles {
                 server.with_client_cert_verifier(verifier)
             }
         };
+        let own = certificates.first().map(|own| own.to_vec()).unwrap_or_default();
         let server = server.with_single_cert(certificates, key);
         let mut server = server.map_err(|e| at(&self.certificate, &e))?;
         if self.callers.is_some() {
@@ -70,7 +71,7 @@ impl TlsFiles {
             server.session_storage = Arc::new(NoServerSessionStorage {});
             server.send_tls13_tickets = 0;
         }
-        Ok(TlsAcceptor::from(Arc::new(server)))
+        Ok((TlsAcceptor::from(Arc::new(server)), own))
     }
 }
 
@@ -79,12 +80,14 @@ pub struct Tls {
     files: TlsFiles,
     read_at: [Option<SystemTime>; 2],
     acceptor: TlsAcceptor,
+    certificate: Vec<u8>,
 }
 
 impl Tls {
     /// Loads the certificate and key. The error is a message for the operator.
     pub fn new(files: TlsFiles) -> Result<Self, String> {
-        Ok(Self { read_at: modified(&files), acceptor: files.acceptor()?, files })
+        let (read_at, (acceptor, certificate)) = (modified(&files), files.acceptor()?);
+        Ok(Self { files, read_at, acceptor, certificate })
     }
 
     /// Returns the acceptor for the next connection, reloading the files if they have changed. If the new
@@ -94,7 +97,7 @@ impl Tls {
         if now != self.read_at {
             self.read_at = now;
             match self.files.acceptor() {
-                Ok(acceptor) => self.acceptor = acceptor,
+                Ok(loaded) => (self.acceptor, self.certificate) = loaded,
                 Err(error) => {
                     tracing::error!(
                         name: "the_new_certificate_can_t_be_used_the_old_one_stays",
@@ -105,6 +108,12 @@ impl Tls {
             }
         }
         &self.acceptor
+    }
+
+    /// Returns the certificate that the next connection gets, in DER.
+    pub fn certificate(&mut self) -> &[u8] {
+        self.acceptor();
+        &self.certificate
     }
 
     /// Starts the handshake. The connection's first read drives it, so a slow client does not block other

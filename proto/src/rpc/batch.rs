@@ -7,6 +7,7 @@
 use bincode::{Decode, Encode};
 
 use super::{CommitOutcome, CommitRequest, NameCommand};
+use crate::attributes::{Attributes, Purpose};
 use crate::file::{FilePage, ObjectRecord};
 use crate::{ChunkId, ErrorCode, PoolId, RequestId, RpcError};
 
@@ -44,6 +45,8 @@ pub enum Write {
     Commit(RequestId, CommitRequest),
     /// Equivalent to [`MetadataRequest::Name`](super::MetadataRequest::Name).
     Name(RequestId, NameCommand),
+    /// Equivalent to [`MetadataRequest::Store`](super::MetadataRequest::Store).
+    Store(RequestId, CommitRequest, (Purpose, Attributes)),
 }
 
 /// The result of a successful [`Write`]. It is not a nested `Response`, so that decoding cannot recurse.
@@ -66,4 +69,6 @@ pub struct ResolvedObject {
     pub pool: PoolId,
     /// The object's file, with up to [`MAX_RESOLVED_CHUNKS`] of its chunk ids.
     pub file: FilePage,
+    /// The object's attributes, if a gateway wrote it.
+    pub attributes: Option<Attributes>,
 }

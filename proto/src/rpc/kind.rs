@@ -31,6 +31,11 @@ pub enum CallKind {
     ChangeSetting,
     WriteBatch,
     Resolve,
+    ActFor,
+    LookUpKey,
+    Store,
+    GatewayBeat,
+    Gateways,
     // Calls to data nodes.
     Challenge = 64,
     ListPieces,
@@ -41,11 +46,12 @@ pub enum CallKind {
     PutBatch,
     ReadBatch,
     ClaimPiece,
+    ReadLeaf,
 }
 
 impl CallKind {
     /// All call kinds.
-    pub const ALL: [Self; 35] = [
+    pub const ALL: [Self; 41] = [
         Self::Raft,
         Self::GetTopology,
         Self::Read,
@@ -72,6 +78,11 @@ impl CallKind {
         Self::ChangeSetting,
         Self::WriteBatch,
         Self::Resolve,
+        Self::ActFor,
+        Self::LookUpKey,
+        Self::Store,
+        Self::GatewayBeat,
+        Self::Gateways,
         Self::Challenge,
         Self::ListPieces,
         Self::Attest,
@@ -81,6 +92,7 @@ impl CallKind {
         Self::PutBatch,
         Self::ReadBatch,
         Self::ClaimPiece,
+        Self::ReadLeaf,
     ];
 
     /// Returns the name that is used as a metric label.
@@ -112,6 +124,11 @@ impl CallKind {
             Self::ChangeSetting => "change_setting",
             Self::WriteBatch => "write_batch",
             Self::Resolve => "resolve",
+            Self::ActFor => "act_for",
+            Self::LookUpKey => "look_up_key",
+            Self::Store => "store",
+            Self::GatewayBeat => "gateway_beat",
+            Self::Gateways => "gateways",
             Self::Challenge => "challenge",
             Self::ListPieces => "list_pieces",
             Self::Attest => "attest",
@@ -121,6 +138,7 @@ impl CallKind {
             Self::PutBatch => "put_batch",
             Self::ReadBatch => "read_batch",
             Self::ClaimPiece => "claim_piece",
+            Self::ReadLeaf => "read_leaf",
         }
     }
 }

@@ -129,6 +129,12 @@ pub enum Response {
     /// Response to [`DataRequest::ReadBatch`]: the length of each piece or its error, in request order. The
     /// data of the successful reads follows, concatenated.
     ReadBatch(Vec<Result<u32, RpcError>>),
+    /// Response to [`MetadataRequest::LookUpKey`].
+    Key(crate::access_key::KeyGrant),
+    /// Response to [`DataRequest::ReadLeaf`].
+    Leaf(crate::challenge::SliceProof),
+    /// Response to [`MetadataRequest::Gateways`].
+    Gateways(Vec<crate::health::GatewayStatus>),
 }
 
 impl TryFrom<Response> for Written {

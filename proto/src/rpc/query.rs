@@ -2,6 +2,9 @@
 
 use bincode::{Decode, Encode};
 
+use super::batch::ResolvedObject;
+use crate::access_key::{AccessKey, KeyId};
+use crate::attributes::{Attributes, Multipart, Part};
 use crate::capacity::{CapacityPlan, PlannedCapacity};
 use crate::chunk::ChunkView;
 use crate::file::{FilePage, ListEntry, ObjectEntry, ObjectRecord, TrashEntry};
@@ -130,6 +133,47 @@ pub enum Query {
         /// Maximum number of entries. The server returns at most 1,000.
         limit: u32,
     },
+    /// Like [`Query::Object`], but also returns the object's attributes.
+    Described(BucketName, ObjectName),
+    /// Like [`Query::Delimited`], but also returns the ETags. An empty delimiter groups nothing.
+    Tagged {
+        /// Bucket to list.
+        bucket: BucketName,
+        /// Only names that start with this prefix are listed.
+        prefix: String,
+        /// Separator between the levels of a name.
+        delimiter: String,
+        /// Cursor: the listing continues after this name or common prefix.
+        after: Option<ObjectName>,
+        /// Maximum number of entries. The server returns at most 1,000.
+        limit: u32,
+    },
+    /// Returns whether a bucket is public.
+    Public(BucketName),
+    /// Lists up to 1,000 access keys whose ids follow the given one.
+    Keys(Option<KeyId>),
+    /// Lists up to 1,000 unfinished multipart uploads, sorted by name and then by id.
+    Multiparts {
+        /// Bucket to list.
+        bucket: BucketName,
+        /// Only names that start with this prefix are listed.
+        prefix: String,
+        /// Cursor: the listing continues after this upload.
+        after: Option<Multipart>,
+    },
+    /// Returns a multipart upload's attributes and a page of its parts.
+    Parts {
+        /// Bucket of the future object.
+        bucket: BucketName,
+        /// The upload.
+        upload: Multipart,
+        /// Cursor: the listing continues after this part number.
+        after: u32,
+        /// Maximum number of parts. The server returns at least 1 and at most 1,000.
+        limit: u32,
+    },
+    /// Lists the join tokens for gateways. [`Query::Tokens`] omits them, because earlier releases cannot decode them.
+    GatewayTokens,
 }
 
 /// Response to a [`Query`].
@@ -219,4 +263,16 @@ pub enum QueryReply {
         /// Whether more pages follow.
         more: bool,
     },
+    /// Response to [`Query::Described`].
+    Described(Box<ResolvedObject>),
+    /// Response to [`Query::Tagged`]: the entries, each with its stored ETag, and whether more follow.
+    Tagged(Vec<(ListEntry, Option<String>)>, bool),
+    /// Response to [`Query::Public`].
+    Public(bool),
+    /// Response to [`Query::Keys`]: the keys, and whether more follow.
+    Keys(Vec<AccessKey>, bool),
+    /// Response to [`Query::Multiparts`]: the uploads, and whether more follow.
+    Multiparts(Vec<Multipart>, bool),
+    /// Response to [`Query::Parts`]: the upload's attributes, its parts, and whether more follow.
+    Parts(Attributes, Vec<Part>, bool),
 }

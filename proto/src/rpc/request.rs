@@ -11,15 +11,18 @@ use super::{
     AttestRequest, CallKind, CheckRequest, CommitRequest, DoubtedPiece, Heartbeat, ListRequest,
     MemberCommand, NameCommand, PutRequest, Query, RaftCall, ReadRequest, Registration, UserCommand,
 };
+use crate::access_key::KeyId;
+use crate::attributes::{Attributes, Purpose};
 use crate::error::RpcError;
 use crate::feed::PoolChunk;
+use crate::health::GatewayReport;
 use crate::ids::{DiskId, IdPage, RequestId};
 use crate::names::{BucketName, ObjectName};
 use crate::receipt::SignedReceipt;
 
 /// Range of wire tags for calls to data nodes.
 static DATA_TAGS: AllowedEnumVariants =
-    AllowedEnumVariants::Range { min: CallKind::Challenge as u32, max: CallKind::ClaimPiece as u32 };
+    AllowedEnumVariants::Range { min: CallKind::Challenge as u32, max: CallKind::ReadLeaf as u32 };
 
 /// Any request.
 ///
@@ -165,6 +168,28 @@ pub enum MetadataRequest {
     /// Looks up many objects by name, with a linearizable read. See [`super::batch`]. An empty list tests whether
     /// the cluster accepts batches.
     Resolve(Vec<(BucketName, ObjectName)>),
+    /// Makes a request with the rights of an access key. Sent by gateways.
+    ActFor {
+        /// The access key, or `None` for an anonymous caller, who may only read public buckets.
+        key: Option<KeyId>,
+        /// The encoded request. It is not a nested value, so that decoding cannot recurse.
+        request: Vec<u8>,
+    },
+    /// Returns the secret and the scopes of a valid access key. Sent by gateways.
+    LookUpKey(KeyId),
+    /// Commits a file with attributes. Accepted only within [`Self::ActFor`].
+    Store {
+        /// Idempotency key: a retry with the same id gets the original response.
+        request: RequestId,
+        /// A [`CommitRequest::File`] that names an object.
+        commit: CommitRequest,
+        /// What the file becomes, and its attributes.
+        annotation: (Purpose, Attributes),
+    },
+    /// Tells the leader that a gateway is running or, with `None`, that it has shut down.
+    GatewayBeat(Option<GatewayReport>),
+    /// Returns what the leader knows about the gateways.
+    Gateways,
 }
 
 /// Requests to data nodes. Data nodes also serve [`MetadataRequest::GetTopology`],
@@ -191,6 +216,8 @@ pub enum DataRequest {
     /// Requests a receipt for a piece that the node already stores, such as one from an interrupted upload. The
     /// node verifies the piece first. No data follows, and nothing is relayed.
     ClaimPiece(PutRequest),
+    /// Reads the [leaf](crate::challenge::LEAF) of a piece that contains `offset`, with its proof. `length` is ignored.
+    ReadLeaf(ReadRequest),
 }
 
 impl Request {
@@ -244,6 +271,11 @@ impl MetadataRequest {
             Self::ChangeSetting { .. } => CallKind::ChangeSetting,
             Self::WriteBatch(_) => CallKind::WriteBatch,
             Self::Resolve(_) => CallKind::Resolve,
+            Self::ActFor { .. } => CallKind::ActFor,
+            Self::LookUpKey(_) => CallKind::LookUpKey,
+            Self::Store { .. } => CallKind::Store,
+            Self::GatewayBeat(_) => CallKind::GatewayBeat,
+            Self::Gateways => CallKind::Gateways,
         }
     }
 }
@@ -261,6 +293,7 @@ impl DataRequest {
             Self::PutBatch(_) => CallKind::PutBatch,
             Self::ReadBatch(_) => CallKind::ReadBatch,
             Self::ClaimPiece(_) => CallKind::ClaimPiece,
+            Self::ReadLeaf(_) => CallKind::ReadLeaf,
         }
     }
 }
@@ -272,6 +305,12 @@ impl Write {
             MetadataRequest::Commit { request, commit: commit @ CommitRequest::File { chunks, .. } } => {
                 (chunks.len() <= MAX_COMMIT_CHUNKS).then(|| Self::Commit(*request, commit.clone()))
             }
+            MetadataRequest::Store {
+                request,
+                commit: commit @ CommitRequest::File { chunks, .. },
+                annotation,
+            } => (chunks.len() <= MAX_COMMIT_CHUNKS)
+                .then(|| Self::Store(*request, commit.clone(), annotation.clone())),
             MetadataRequest::Name { command: NameCommand::Purge { .. }, .. } => None,
             MetadataRequest::Name { request, command } => Some(Self::Name(*request, command.clone())),
             _ => None,
@@ -284,14 +323,17 @@ impl Write {
     ///
     /// Fails with `OutOfBounds` if the write is too large for a batch.
     pub fn into_request(self) -> Result<MetadataRequest, RpcError> {
-        match self {
-            Self::Commit(request, commit) => {
-                let (CommitRequest::Part { chunks, .. } | CommitRequest::File { chunks, .. }) = &commit;
-                check_limit("chunks per commit", chunks.len(), MAX_COMMIT_CHUNKS)?;
-                Ok(MetadataRequest::Commit { request, commit })
-            }
-            Self::Name(request, command) => Ok(MetadataRequest::Name { request, command }),
+        if let Self::Commit(_, commit) | Self::Store(_, commit, _) = &self {
+            let (CommitRequest::Part { chunks, .. } | CommitRequest::File { chunks, .. }) = commit;
+            check_limit("chunks per commit", chunks.len(), MAX_COMMIT_CHUNKS)?;
         }
+        Ok(match self {
+            Self::Commit(request, commit) => MetadataRequest::Commit { request, commit },
+            Self::Name(request, command) => MetadataRequest::Name { request, command },
+            Self::Store(request, commit, annotation) => {
+                MetadataRequest::Store { request, commit, annotation }
+            }
+        })
     }
 }
 
@@ -340,6 +382,7 @@ impl Encode for DataRequest {
             Self::PutBatch(request) => request.encode(encoder),
             Self::ReadBatch(request) => request.encode(encoder),
             Self::ClaimPiece(request) => request.encode(encoder),
+            Self::ReadLeaf(request) => request.encode(encoder),
         }
     }
 }
@@ -357,6 +400,7 @@ impl<C> Decode<C> for DataRequest {
             Some(CallKind::PutBatch) => Decode::decode(decoder).map(Self::PutBatch),
             Some(CallKind::ReadBatch) => Decode::decode(decoder).map(Self::ReadBatch),
             Some(CallKind::ClaimPiece) => Decode::decode(decoder).map(Self::ClaimPiece),
+            Some(CallKind::ReadLeaf) => Decode::decode(decoder).map(Self::ReadLeaf),
             _ => Err(DecodeError::UnexpectedVariant { type_name: "Request", allowed: &DATA_TAGS, found }),
         }
     }

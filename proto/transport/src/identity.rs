@@ -77,7 +77,8 @@ impl Peer {
 
     /// Returns whether this certificate is revoked. `revoked` must be sorted by principal.
     pub fn is_revoked(&self, revoked: &[Revocation]) -> bool {
-        let found = revoked.binary_search_by(|r| (r.actor.role, &r.actor.name).cmp(&(self.role, &self.node)));
+        let own = (self.role.recorded_as(), &self.node);
+        let found = revoked.binary_search_by(|r| (r.actor.role, &r.actor.name).cmp(&own));
         found.is_ok_and(|at| self.map_version < revoked[at].before)
     }
 

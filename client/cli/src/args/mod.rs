@@ -15,6 +15,7 @@ use crate::cmd::cluster::events::EventsArgs;
 use crate::cmd::cluster::health::HealthCommand;
 use crate::cmd::cluster::identity::UserCommand;
 use crate::cmd::cluster::job::JobCommand;
+use crate::cmd::cluster::keys::{KeyCommand, ShareArgs};
 use crate::cmd::cluster::layout::LayoutCommand;
 use crate::cmd::cluster::meta::MetaCommand;
 use crate::cmd::cluster::support::SupportCommand;
@@ -23,6 +24,7 @@ use crate::cmd::cluster::upgrade::UpgradeCommand;
 use crate::cmd::nodes::cluster_init::ClusterCommand;
 use crate::cmd::nodes::devnet::DevnetCommand;
 use crate::cmd::nodes::doctor::DoctorArgs;
+use crate::cmd::nodes::gateway::GatewayJoinArgs;
 use crate::cmd::nodes::join::{DataJoinArgs, MetadataJoinArgs};
 use crate::cmd::nodes::role::RoleCommand;
 use crate::cmd::nodes::show_config::ConfigCommand;
@@ -246,6 +248,16 @@ pub(crate) enum Command {
     /// Initialise, check and run a data node.
     #[command(subcommand)]
     DataNode(RoleCommand<DataJoinArgs>),
+    /// Initialise, check and run an S3 and HTTP gateway.
+    #[command(subcommand)]
+    Gateway(RoleCommand<GatewayJoinArgs>),
+    /// Manage the access keys of S3 clients.
+    #[command(subcommand)]
+    Key(KeyCommand),
+    /// Print a presigned URL for an object.
+    ///
+    /// Signs with the key in AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, for the gateway in AWS_ENDPOINT_URL.
+    Share(ShareArgs),
     /// Work with accounts, transactions, blocks and governance.
     #[command(subcommand)]
     Chain(ChainCommand),

@@ -29,7 +29,10 @@ use objects::{buckets, inspect, list, migrate, proof, remove, transfer, tree, ve
 pub(crate) async fn run(args: Args) -> Result<(), Failure> {
     let Args { config, output, quiet, timeout, command } = args;
     let context = Context { config, timeout, format: output, quiet };
-    let is_role = matches!(command, Command::MetadataNode(_) | Command::DataNode(_) | Command::Validator(_));
+    let is_role = matches!(
+        command,
+        Command::MetadataNode(_) | Command::DataNode(_) | Command::Validator(_) | Command::Gateway(_)
+    );
     let mut span = Span::none();
     if !is_role {
         let quiet_logs = wmall_runtime::logging::LogConfig {
@@ -80,6 +83,9 @@ async fn dispatch(context: &Context, command: Command) -> Result<(), Failure> {
         Command::Cluster(command) => cluster_init::cluster(command),
         Command::MetadataNode(command) => role::metadata_node(context, command).await,
         Command::DataNode(command) => role::data_node(context, command).await,
+        Command::Gateway(command) => nodes::gateway::gateway(context, command).await,
+        Command::Key(command) => cluster::keys::key(context, command).await,
+        Command::Share(args) => cluster::keys::share(&args),
         Command::Chain(command) => commands::run(context, command).await,
         Command::Validator(command) => validator::validator(context, command).await,
         Command::Devnet(command) => devnet::run(context, command).await,

@@ -16,7 +16,7 @@ use wmall_proto::health::Finding;
 use wmall_proto::identity::{Actor, AuditRecord, TokenRecord, User};
 use wmall_proto::job::JobView;
 use wmall_proto::layout::LayoutView;
-use wmall_proto::pool::{Bucket, Pool};
+use wmall_proto::pool::Pool;
 use wmall_proto::rpc::SnapshotInfo;
 use wmall_proto::status::{ClusterStatus, DrainView, MemberStatus, NodeStatus, StopView};
 use wmall_runtime::config::Setting;
@@ -98,7 +98,7 @@ fn of_store(all: &mut Outputs) {
     all.add::<tree::TransferSummary>(&["put", "get", "rm", "sync"]);
     all.add::<Vec<tree::PlannedChange>>(&["rm", "sync"]);
     all.add::<Vec<Pool>>(&["pool ls"]);
-    all.add::<Vec<Bucket>>(&["bucket ls", "bucket show"]);
+    all.add::<Vec<super::objects::buckets::ShownBucket>>(&["bucket ls", "bucket show"]);
     all.add::<GradeCounts>(&["bucket grades"]);
     all.add::<inspect::FileView>(&["file show"]);
     all.add::<Vec<ChunkView>>(&["chunk show"]);
@@ -127,6 +127,8 @@ fn of_operators(all: &mut Outputs) {
     all.add::<identity::NewToken>(&["node token create"]);
     all.add::<Vec<TokenRecord>>(&["node token ls"]);
     all.add::<Actor>(&["node revoke"]);
+    all.add::<super::cluster::keys::NewKey>(&["key create"]);
+    all.add::<Vec<wmall_proto::access_key::AccessKey>>(&["key ls"]);
     all.add::<Vec<User>>(&["user ls"]);
     all.add::<Vec<AuditRecord>>(&["audit"]);
     all.add::<super::migrate::Report>(&["migrate"]);
@@ -138,8 +140,13 @@ fn of_operators(all: &mut Outputs) {
     all.add::<Rebuilt>(&["meta rebuild"]);
     all.add::<Standing>(&["meta recover"]);
     all.add::<Recovered>(&["meta recover"]);
-    let roles =
-        ["config show", "metadata-node show-config", "data-node show-config", "validator show-config"];
+    let roles = [
+        "config show",
+        "metadata-node show-config",
+        "data-node show-config",
+        "validator show-config",
+        "gateway show-config",
+    ];
     all.add::<Vec<Setting>>(&roles);
 }
 

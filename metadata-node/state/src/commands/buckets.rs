@@ -81,6 +81,16 @@ impl Context<'_> {
         Ok(Response::Done)
     }
 
+    pub(crate) fn set_public(&mut self, name: &BucketName, public: bool) -> Outcome {
+        self.bucket(name)?;
+        if public {
+            self.txn.put(keys::public(name), &())
+        } else {
+            self.txn.remove(keys::public(name))
+        }
+        Ok(Response::Done)
+    }
+
     /// Removes a bucket that has no current objects. With `purge`, also deletes its noncurrent versions: the
     /// bucket is hidden immediately, and the versions are deleted in bounded steps.
     pub(crate) fn remove_bucket(&mut self, name: &BucketName, purge: bool) -> Outcome {
@@ -98,6 +108,7 @@ impl Context<'_> {
                 .hint(format!("delete them permanently with `wmall bucket rm {name} --purge`"))
                 .into());
         }
+        self.txn.remove(keys::public(name));
         self.txn.put(keys::due(self.now_ms, &Due::Bucket(name.clone())), &());
         self.txn.put(keys::bucket(name), &Bucket { removing: true, ..bucket });
         self.drop_bucket(self.now_ms, name)?;

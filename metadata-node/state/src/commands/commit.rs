@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use wmall_manifest::{Outline, has_blocks};
+use wmall_proto::attributes::{Attributes, Purpose};
 use wmall_proto::chunk::{
     ChunkRecord, MAX_CHUNKS_PER_COMMIT, MAX_PIECES_PER_COMMIT, PieceDigest, Ticket, TicketReason,
     UNKNOWN_DIGEST,
@@ -13,7 +14,7 @@ use wmall_proto::feed::{FeedItem, PoolChunk};
 use wmall_proto::file::{FileRecord, Pin};
 use wmall_proto::pg::{MAX_SOURCES, PgKey};
 use wmall_proto::rpc::{Ack, CommitOutcome, Response};
-use wmall_proto::{ChunkId, DiskId, ErrorCode, PoolId, RpcError, UploadId};
+use wmall_proto::{BucketName, ChunkId, DiskId, ErrorCode, ObjectName, PoolId, RpcError, UploadId};
 
 use crate::command::{FileCommit, PromisedChunk};
 use crate::context::{Context, Outcome, Refusal};
@@ -58,8 +59,13 @@ pub(crate) enum CommitCheck {
 }
 
 impl Context<'_> {
-    /// Commits a file and makes it visible.
-    pub(crate) fn commit_file(&mut self, file: FileCommit, chunks: Vec<PromisedChunk>) -> Outcome {
+    /// Commits a file and makes it visible. `annotation` is set if a gateway wrote the file.
+    pub(crate) fn commit_file(
+        &mut self,
+        file: FileCommit,
+        chunks: Vec<PromisedChunk>,
+        annotation: Option<(Purpose, Attributes)>,
+    ) -> Outcome {
         self.check_fence(&file.upload)?;
         let parts = self.staged_parts(&file)?;
         let root = check_manifest(&file, &parts, &chunks)?;
@@ -76,7 +82,7 @@ impl Context<'_> {
             let bucket = self.bucket_in(&place.0, file.pool)?;
             let counts = |part: &&StagedPart| part.bucket.as_ref().is_some_and(|b| b.1 == bucket.made_at);
             let staged = parts.iter().filter(counts).map(StagedPart::bytes).sum();
-            self.check_set_name(place, file.condition, (&file.id, file.size), (0, staged))?;
+            self.check_naming(place, &file, annotation.as_ref(), staged)?;
         }
         for (number, part) in parts.iter().enumerate() {
             self.txn.remove(keys::upload_part(&file.upload, file.pool, number as u32));
@@ -87,9 +93,43 @@ impl Context<'_> {
         let rest = chunks.iter().map(|chunk| chunk.id).collect();
         let (new_file, tickets) = self.write_file(&file, root, (lists, rest), judged)?;
         if let Some(place) = &file.object {
-            self.point(place, file.id, file.size)?;
+            self.apply_naming(place, &file, annotation)?;
         }
         Ok(Response::Committed(CommitOutcome { index: self.index, new_file, tickets }))
+    }
+
+    /// Checks that the file may become the object or part. `staged` of its bytes are already charged to the quota.
+    fn check_naming(
+        &self,
+        place: &(BucketName, ObjectName),
+        file: &FileCommit,
+        annotation: Option<&(Purpose, Attributes)>,
+        mut staged: u64,
+    ) -> Result<(), Refusal> {
+        match annotation {
+            Some((Purpose::Part(id, number), _)) => {
+                return self.check_part(place, (id, *number), file.size - staged);
+            }
+            Some((Purpose::Completion(id), _)) => staged += self.open_multipart(place, id)?.bytes,
+            Some((Purpose::Object, _)) | None => {}
+        }
+        self.check_set_name(place, file.condition, (&file.id, file.size), (0, staged))?;
+        annotation.map_or(Ok(()), |(_, attributes)| self.check_attributes(place, attributes))
+    }
+
+    fn apply_naming(
+        &mut self,
+        place: &(BucketName, ObjectName),
+        file: &FileCommit,
+        annotation: Option<(Purpose, Attributes)>,
+    ) -> Result<(), Refusal> {
+        if let Some((Purpose::Part(id, number), attributes)) = annotation {
+            return self.add_part(place, (&id, number), file, attributes);
+        }
+        self.point(place, file.id, file.size)?;
+        let Some((purpose, attributes)) = annotation else { return Ok(()) };
+        self.txn.put(keys::attributes(&keys::object(&place.0, &place.1)), &attributes);
+        if let Purpose::Completion(id) = purpose { self.end_multipart(&id) } else { Ok(()) }
     }
 
     /// Rejects an upload that started before the upload fence: its receipts are invalid and its pieces may be

@@ -136,7 +136,7 @@ impl Context<'_> {
     /// and revocations.
     fn roles_of(&self, name: &NodeName) -> Result<Vec<Role>, StoreError> {
         let mut roles = Vec::new();
-        for role in Role::ALL {
+        for &role in Role::EVERY {
             let actor = Actor { role, name: name.clone() };
             let revoked = self.derived.topology.revoked.iter().any(|r| r.actor == actor);
             let token = self.derived.join_tokens.values().any(|t| token_belongs_to(t, &actor));
@@ -144,10 +144,11 @@ impl Context<'_> {
                 roles.push(role);
             }
         }
-        // A user who has scopes but never joined could be a client or a validator.
+        // A user who has scopes but never joined could be a client or a validator, unless it has an access key.
         let users = [Role::Validator, Role::Client];
         if !roles.iter().any(|r| users.contains(r)) && self.txn.get::<User>(&keys::user(name))?.is_some() {
-            roles.extend(users);
+            let has_key = !self.txn.first_under(&keys::access_keys_of(name), 1)?.is_empty();
+            roles.extend(users.into_iter().filter(|role| !has_key || *role == Role::Client));
         }
         Ok(roles)
     }
@@ -200,7 +201,8 @@ impl Context<'_> {
                 )
                 .into());
         }
-        let known = self.derived.topology.revoked.iter().any(|r| r.actor == actor);
+        let listed = Actor { role: role.recorded_as(), name: actor.name.clone() };
+        let known = self.derived.topology.revoked.iter().any(|r| r.actor == listed);
         let ended = |r: &Revocation| {
             r.before != Revocation::FOR_GOOD && r.at_ms.saturating_add(LONGEST_LIFE_MS) < self.now_ms
         };
@@ -220,15 +222,20 @@ impl Context<'_> {
         let tokens = self.derived.join_tokens.values().filter(|t| token_belongs_to(t, &actor)).map(|t| t.id);
         let tokens: Vec<TokenId> = tokens.collect();
         tokens.into_iter().for_each(|id| self.remove_token(id));
+        match role {
+            Role::Client | Role::Validator => self.remove_keys_of(&actor.name)?,
+            Role::Gateway => _ = self.set_gateway(&actor.name, false)?,
+            Role::Metadata | Role::Data | Role::Admin | Role::Viewer => {}
+        }
         let at_ms = self.now_ms;
         let topology = self.change_topology(ChangedPart::Rest);
-        let before = if actor.role == Role::Metadata { Revocation::FOR_GOOD } else { topology.version };
-        let revocation = Revocation { actor: actor.clone(), before, at_ms };
+        let before = if role == Role::Metadata { Revocation::FOR_GOOD } else { topology.version };
+        let revocation = Revocation { actor: listed.clone(), before, at_ms };
         let revoked = &mut topology.revoked;
-        revoked.retain(|r| r.actor != actor && !expired.contains(&r.actor));
-        let at = revoked.partition_point(|r| r.actor < actor);
+        revoked.retain(|r| r.actor != listed && !expired.contains(&r.actor));
+        let at = revoked.partition_point(|r| r.actor < listed);
         revoked.insert(at, revocation.clone());
-        self.txn.put(keys::revoked(&actor), &revocation);
+        self.txn.put(keys::revoked(&listed), &revocation);
         Ok(Response::Revoked(actor))
     }
 

@@ -1,6 +1,6 @@
 //! Raises the cluster's feature level, and checks that releases and commands are compatible with it.
 
-use wmall_proto::release::{BATCHES, IMPORTS, Release, VIEWERS};
+use wmall_proto::release::{BATCHES, GATEWAYS, IMPORTS, Release, VIEWERS};
 use wmall_proto::rpc::{NameCommand, Registration, Response};
 use wmall_proto::{ErrorCode, NodeName, Role, RpcError};
 
@@ -83,7 +83,17 @@ impl State {
     /// Rejects a role that the current feature level does not allow. Call it before proposing a command that
     /// names the role, since members on older releases could not decode that entry.
     pub fn check_role(&self, role: Role) -> Result<(), RpcError> {
-        if role == Role::Viewer { self.require_level(VIEWERS, "viewers") } else { Ok(()) }
+        match role {
+            Role::Viewer => self.require_level(VIEWERS, "viewers"),
+            Role::Gateway => self.check_gateways(),
+            _ => Ok(()),
+        }
+    }
+
+    /// Like [`Self::check_role`], for gateways and the commands that serve them.
+    pub fn check_gateways(&self) -> Result<(), RpcError> {
+        self.wait_for_level()?;
+        self.require_level(GATEWAYS, "gateways, access keys and public buckets")
     }
 
     /// Like [`Self::check_role`], for commands that earlier releases cannot decode.
@@ -92,17 +102,26 @@ impl State {
             NameCommand::Import { .. } | NameCommand::Purge { .. } => {
                 self.require_level(IMPORTS, "imports and purges of removed objects")
             }
+            NameCommand::BeginMultipart(.., attributes) => {
+                self.check_gateways().and_then(|()| attributes.check())
+            }
+            NameCommand::AbortMultipart(..) => self.check_gateways(),
             _ => Ok(()),
         }
     }
 
     /// Rejects batches until every node supports them. Clients learn from this whether data nodes do.
     pub fn check_batches(&self) -> Result<(), RpcError> {
-        // A client would remember `Unsupported`, although a new cluster gets its level in a moment.
-        if self.feature_level() == 0 {
-            return Err(RpcError::new(ErrorCode::Busy, "the leader has not set the feature level yet"));
-        }
+        self.wait_for_level()?;
         self.require_level(BATCHES, "batches")
+    }
+
+    /// Fails with `Busy` in a new cluster, which gets its level in a moment. `Unsupported` would be final.
+    fn wait_for_level(&self) -> Result<(), RpcError> {
+        match self.feature_level() {
+            0 => Err(RpcError::new(ErrorCode::Busy, "the leader has not set the feature level yet")),
+            _ => Ok(()),
+        }
     }
 
     fn require_level(&self, needed: u32, features: &str) -> Result<(), RpcError> {

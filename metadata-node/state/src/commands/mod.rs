@@ -1,13 +1,16 @@
 //! The command handlers. `apply.rs` dispatches to them.
 
+pub(crate) mod access_keys;
 pub(crate) mod admission;
 pub(crate) mod buckets;
 pub(crate) mod commit;
+mod gateways;
 pub(crate) mod gc;
 pub(crate) mod identity;
 mod import;
 pub(crate) mod levels;
 pub(crate) mod moves;
+pub(crate) mod multipart;
 pub(crate) mod names;
 pub(crate) mod nodes;
 pub(crate) mod operations;

@@ -1,6 +1,7 @@
 //! Sets, removes and restores object names. A name's previous target becomes a noncurrent version, which
 //! keeps its file alive until the bucket's undelete period expires.
 
+use wmall_proto::attributes::Attributes;
 use wmall_proto::exact::lower;
 use wmall_proto::file::{FileRecord, ObjectRecord, Pin, TrashRecord};
 use wmall_proto::pool::{Bucket, DEFAULT_UNDELETE_MS};
@@ -27,6 +28,13 @@ impl Context<'_> {
             NameCommand::Repin(file) => self.repin(&file),
             NameCommand::Purge { bucket, versions } => self.purge(&bucket, &versions),
             NameCommand::Import { file, reference } => self.import(file, reference),
+            NameCommand::BeginMultipart(bucket, name, id, attributes) => {
+                self.begin_multipart((bucket, name), &id, attributes)
+            }
+            NameCommand::AbortMultipart(bucket, name, id) => {
+                self.open_multipart(&(bucket, name), &id)?;
+                self.end_multipart(&id).map(|()| Response::Done)
+            }
         }
     }
 
@@ -52,6 +60,29 @@ impl Context<'_> {
         let bytes = record.all_bytes().saturating_add(size).saturating_sub(same_bytes + counted_bytes);
         check_quota(bucket, "objects", objects, record.rules.max_objects)?;
         Ok(check_quota(bucket, "bytes", bytes, record.rules.max_bytes)?)
+    }
+
+    /// Rejects a change to the attributes of an object that retention protects.
+    pub(crate) fn check_attributes(
+        &self,
+        (bucket, name): &(BucketName, ObjectName),
+        attributes: &Attributes,
+    ) -> Result<(), Refusal> {
+        let key = keys::object(bucket, name);
+        let Some(object) = self.txn.get::<ObjectRecord>(&key)? else { return Ok(()) };
+        if self.txn.get::<Attributes>(&keys::attributes(&key))?.as_ref() != Some(attributes) {
+            check_retention(&self.bucket(bucket)?, name, &object, self.now_ms)?;
+        }
+        Ok(())
+    }
+
+    /// Moves the attributes of the object or version under the key `from`, if it has any, or deletes them.
+    fn move_attributes(&mut self, from: &[u8], to: Option<&[u8]>) -> Result<(), Refusal> {
+        if let Some(attributes) = self.txn.get::<Attributes>(&keys::attributes(from))? {
+            self.txn.remove(keys::attributes(from));
+            to.into_iter().for_each(|to| self.txn.put(keys::attributes(to), &attributes));
+        }
+        Ok(())
     }
 
     /// Points a name at a file. The caller must have called [`Context::check_set_name`] first.
@@ -102,6 +133,7 @@ impl Context<'_> {
         lower(&mut record.bytes, object.size);
         lower(&mut self.derived.counters.objects, 1);
         if purge {
+            self.move_attributes(&keys::object(bucket, name), None)?;
             self.change_references(&object.file, -1)?;
         } else {
             self.keep_version(&mut record, name, object)?;
@@ -118,16 +150,22 @@ impl Context<'_> {
         object: ObjectRecord,
     ) -> Result<(), Refusal> {
         let due_ms = self.now_ms.saturating_add(bucket.rules.undelete_ms);
-        self.add_version(bucket, name, &TrashRecord { object, removed_ms: self.now_ms, due_ms })
+        let version =
+            self.add_version(bucket, name, &TrashRecord { object, removed_ms: self.now_ms, due_ms })?;
+        self.move_attributes(
+            &keys::object(&bucket.name, name),
+            Some(&keys::trash(&bucket.name, name, version)),
+        )
     }
 
-    /// Stores the newest removed version of a name. The caller accounts for its reference to the file.
+    /// Stores the newest removed version of a name, and returns its number. The caller accounts for its reference to
+    /// the file.
     pub(crate) fn add_version(
         &mut self,
         bucket: &mut Bucket,
         name: &ObjectName,
         record: &TrashRecord,
-    ) -> Result<(), Refusal> {
+    ) -> Result<u64, Refusal> {
         // One entry may remove several versions of the same name, and each needs its own number.
         let mut version = self.index << 16;
         while self.txn.get::<TrashRecord>(&keys::trash(&bucket.name, name, version))?.is_some() {
@@ -138,7 +176,7 @@ impl Context<'_> {
         bucket.trash += 1;
         bucket.trash_bytes = bucket.trash_bytes.saturating_add(record.object.size);
         self.derived.counters.trash += 1;
-        Ok(())
+        Ok(version)
     }
 
     fn restore_name(&mut self, bucket: &BucketName, name: &ObjectName, version: Option<u64>) -> Outcome {
@@ -162,6 +200,7 @@ impl Context<'_> {
         self.check_set_name(&place, Condition::Absent, file, (1, trash.object.size))?;
         // Add the new reference before dropping the old one, so that the file is not released in between.
         self.point(&place, trash.object.file, trash.object.size)?;
+        self.move_attributes(&keys::trash(bucket, name, version), Some(&keys::object(bucket, name)))?;
         self.drop_version(bucket, name, version)?;
         Ok(Response::Done)
     }
@@ -194,6 +233,7 @@ impl Context<'_> {
     ) -> Result<(), Refusal> {
         let key = keys::trash(bucket, name, version);
         let Some(trash) = self.txn.get::<TrashRecord>(&key)? else { return Ok(()) };
+        self.move_attributes(&key, None)?;
         self.txn.remove(key);
         self.txn.remove(keys::due(trash.due_ms, &Due::Trash(bucket.clone(), name.clone(), version)));
         if let Some(mut record) = self.txn.get::<Bucket>(&keys::bucket(bucket))? {

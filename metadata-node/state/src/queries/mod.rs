@@ -3,6 +3,7 @@
 
 pub(crate) mod challenge_targets;
 mod delimited;
+mod gateway;
 pub(crate) mod grades;
 pub(crate) mod missing;
 pub(crate) mod places;
@@ -21,7 +22,7 @@ use wmall_proto::layout::LayoutDraft;
 use wmall_proto::pool::Bucket;
 use wmall_proto::rpc::{Query, QueryReply};
 use wmall_proto::status::Mute;
-use wmall_proto::{BucketName, ChunkId, DiskId, FileId, ObjectName, PgId, PoolId, RpcError, Topology};
+use wmall_proto::{BucketName, ChunkId, DiskId, FileId, ObjectName, PgId, PoolId, Role, RpcError, Topology};
 
 use crate::derived::{Counters, Derived};
 use crate::lists::StoredFile;
@@ -100,13 +101,32 @@ impl State {
             Query::Delimited { bucket, prefix, delimiter, after, limit } => {
                 self.delimited(bucket, (prefix, delimiter), after.as_ref(), *limit)
             }
+            Query::Described(bucket, name) => self.described(bucket, name),
+            Query::Tagged { bucket, prefix, delimiter, after, limit } => {
+                let listing = match delimiter.as_str() {
+                    "" => self.objects(bucket, prefix, after.as_ref(), *limit),
+                    _ => self.delimited(bucket, (prefix, delimiter), after.as_ref(), *limit),
+                };
+                self.tagged(bucket, listing?)
+            }
+            Query::Public(bucket) => self.is_public(bucket).map(QueryReply::Public),
+            Query::Keys(after) => self.access_keys(after.as_ref()),
+            Query::Multiparts { bucket, prefix, after } => self.multiparts(bucket, prefix, after.as_ref()),
+            Query::Parts { bucket, upload, after, limit } => {
+                self.multipart_parts(bucket, upload, *after, *limit)
+            }
             Query::Buckets { after, limit } => self.buckets(after.as_ref(), *limit),
             Query::Bucket(name) => Ok(QueryReply::Bucket(self.bucket(name)?)),
             Query::Chunk(id) => self.chunk_views(&derived, id, silent),
             Query::Trash { bucket, prefix, after, limit } => {
                 self.trash(bucket, prefix, after.as_ref(), *limit)
             }
-            Query::Tokens => Ok(QueryReply::Tokens(derived.join_tokens.values().cloned().collect())),
+            Query::Tokens | Query::GatewayTokens => {
+                let of_gateways = matches!(query, Query::GatewayTokens);
+                let tokens =
+                    derived.join_tokens.values().filter(|token| (token.role == Role::Gateway) == of_gateways);
+                Ok(QueryReply::Tokens(tokens.cloned().collect()))
+            }
             Query::Users { after, limit } => {
                 let after = after.as_ref().map(keys::user);
                 let (pairs, more) = self.page(keys::USERS, after.as_deref(), *limit)?;

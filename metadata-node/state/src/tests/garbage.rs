@@ -8,7 +8,7 @@ use wmall_proto::{FileId, ObjectName};
 use super::*;
 use crate::command::{CondemnedChunk, Due};
 
-fn named(chunks: &[u64], name: &str, condition: Condition) -> Command {
+pub(super) fn named(chunks: &[u64], name: &str, condition: Condition) -> Command {
     let mut command = file(chunks.iter().map(|&n| chunk(n, &[0, 1, 2])).collect(), Ack::All);
     if let Command::CommitFile { file, .. } = &mut command {
         file.object = Some((b(), name.parse().unwrap()));
@@ -24,23 +24,23 @@ fn file_of(chunks: &[u64]) -> FileId {
     }
 }
 
-fn remove(name: &str, purge: bool) -> Command {
+pub(super) fn remove(name: &str, purge: bool) -> Command {
     let (name, condition) = (name.parse().unwrap(), Condition::None);
     Command::Name(NameCommand::Remove { bucket: b(), name, condition, purge })
 }
 
-fn restore(name: &str) -> Command {
+pub(super) fn restore(name: &str) -> Command {
     Command::Name(NameCommand::Restore { bucket: b(), name: name.parse().unwrap(), version: None })
 }
 
 impl Machine {
     /// Advances the test clock, which is the Raft index.
-    fn wait(&mut self, entries: u64) {
+    pub(super) fn wait(&mut self, entries: u64) {
         self.index += entries;
     }
 
     /// Runs one round of garbage collection.
-    fn collect(&mut self) {
+    pub(super) fn collect(&mut self) {
         let due = self.state.due(self.index, 100).unwrap();
         self.run(Command::Expire(due)).unwrap();
         self.release_lists();
@@ -48,7 +48,7 @@ impl Machine {
         self.run(Command::DeleteChunks(condemned)).unwrap();
     }
 
-    fn exists(&self, n: u64) -> bool {
+    pub(super) fn exists(&self, n: u64) -> bool {
         self.state.chunk_record(POOL, &id(n)).unwrap().is_some()
     }
 

@@ -4,6 +4,7 @@ mod answers;
 mod crash;
 mod dump;
 mod garbage;
+mod gateway;
 mod identity;
 mod levels;
 mod moves;

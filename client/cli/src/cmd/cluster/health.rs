@@ -6,8 +6,9 @@ use clap::Subcommand;
 use wmall_chain_api::StatusView;
 use wmall_client::{ChainClient, ChainError, Client, chain_health, harm_of_deletion};
 use wmall_proto::Address;
-use wmall_proto::health::{Finding, Severity, health_with, keep_deletion_held, worst};
+use wmall_proto::health::{Finding, Severity, gateway_health, health_with, keep_deletion_held, worst};
 use wmall_proto::job::Operation;
+use wmall_proto::release::GATEWAYS;
 
 use crate::cmd::context::Context;
 use crate::cmd::parse::parse_duration;
@@ -50,7 +51,8 @@ pub(crate) async fn run(context: &Context, command: Option<HealthCommand>) -> Re
         return Ok(());
     }
     let (status, answers) = (store.status().await?, validator_statuses(context).await?);
-    let mut findings = health_with(&status, &chain_health(&answers));
+    let gateways = if status.feature_level >= GATEWAYS { store.gateways().await? } else { Vec::new() };
+    let mut findings = health_with(&status, &[gateway_health(&gateways), chain_health(&answers)].concat());
     // Only validators know when deletion is safe again. If none are configured, the default advice explains
     // what to check.
     if status.deletion_held && harm_of_deletion(&answers, store.topology().version).is_some() {

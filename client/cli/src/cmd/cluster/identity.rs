@@ -31,6 +31,8 @@ pub(crate) enum RoleName {
     Admin,
     /// An operator with read-only access to the cluster's state.
     Viewer,
+    /// An S3 and HTTP gateway.
+    Gateway,
 }
 
 impl From<RoleName> for Role {
@@ -42,6 +44,7 @@ impl From<RoleName> for Role {
             RoleName::Client => Self::Client,
             RoleName::Admin => Self::Admin,
             RoleName::Viewer => Self::Viewer,
+            RoleName::Gateway => Self::Gateway,
         }
     }
 }

@@ -8,6 +8,7 @@ pub(crate) mod growth;
 pub(crate) mod health;
 pub(crate) mod identity;
 pub(crate) mod job;
+pub(crate) mod keys;
 pub(crate) mod layout;
 pub(crate) mod meta;
 pub(crate) mod process;

@@ -82,7 +82,7 @@ pub(crate) fn cluster(command: ClusterCommand) -> Result<(), Failure> {
     }
     let join = |node: &NodePlan| match &node.kind {
         NodeKind::MetadataNode { join, .. } => Some(join.clone()),
-        NodeKind::DataNode { .. } | NodeKind::Validator { .. } => None,
+        NodeKind::DataNode { .. } | NodeKind::Validator { .. } | NodeKind::Gateway => None,
     };
     for (i, node) in nodes.iter().enumerate() {
         let clash = |n: &NodePlan| {

@@ -28,6 +28,9 @@ pub(crate) enum DevnetCommand {
         /// Number of validators: 4 to 21, or 0 for no chain.
         #[arg(long, default_value_t = 0)]
         validators: u32,
+        /// Also start an S3 and HTTP gateway, or N of them, and write its endpoint and a key to gateway.env.
+        #[arg(long, num_args = 0..=1, default_value_t = 0, default_missing_value = "1", value_name = "N", conflicts_with = "in_process")]
+        gateway: u32,
         /// Number of blocks per segment of the chain's archive, or 0 for a chain without an archive.
         #[arg(long, default_value_t = 10_000, value_name = "N")]
         segment_blocks: u64,
@@ -131,6 +134,7 @@ pub(crate) async fn run(context: &Context, command: DevnetCommand) -> Result<(),
             metadata,
             data,
             validators,
+            gateway,
             segment_blocks,
             snapshot_blocks,
             archive_bound,
@@ -152,6 +156,7 @@ pub(crate) async fn run(context: &Context, command: DevnetCommand) -> Result<(),
                 metadata,
                 data,
                 validators,
+                gateways: gateway,
                 zones,
                 settings: Settings {
                     max_bytes: disk_bytes,
@@ -200,6 +205,7 @@ fn row(node: &NodeView) -> Vec<String> {
     let role = match &entry.kind {
         NodeKind::MetadataNode { .. } => "metadata".to_string(),
         NodeKind::DataNode { zone } => format!("data in {zone}"),
+        NodeKind::Gateway => "gateway".into(),
         NodeKind::Validator { rpc } => format!("validator, RPC at {rpc}"),
     };
     let running = if node.running { "yes" } else { "no" };

@@ -83,17 +83,17 @@ pub(crate) struct MetadataJoinArgs {
 const ISSUER_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Validated arguments common to all joining nodes.
-struct Joining {
-    token: JoinToken,
-    dir: std::path::PathBuf,
-    name: NodeName,
-    listen: SocketAddr,
+pub(super) struct Joining {
+    pub(super) token: JoinToken,
+    pub(super) dir: PathBuf,
+    pub(super) name: NodeName,
+    pub(super) listen: SocketAddr,
     advertise: Option<Address>,
-    ops: Option<OpsConfig>,
+    pub(super) ops: Option<OpsConfig>,
 }
 
 impl Joining {
-    fn of(args: JoinArgs, role: Role) -> Result<Self, Failure> {
+    pub(super) fn of(args: JoinArgs, role: Role) -> Result<Self, Failure> {
         let JoinArgs { join, dir, name, listen, advertise, ops } = args;
         let missing = |what: &str| Failure::usage(format!("{what} is required to join with a token"));
         let token = join.ok_or_else(|| missing("--join"))?;
@@ -110,7 +110,7 @@ impl Joining {
         Ok(Self { token, dir, name, listen, advertise, ops })
     }
 
-    async fn identity(&self) -> Result<Identity, Failure> {
+    pub(super) async fn identity(&self) -> Result<Identity, Failure> {
         identity(&self.dir.join("identity"), &self.token, &self.name).await
     }
 }
@@ -271,6 +271,6 @@ pub(crate) fn write_config(file: &Path, text: Result<String, ConfigError>) -> Re
     written.map_err(|e| Failure::local(format!("cannot write {}", file.display()), &e))
 }
 
-fn said(name: &NodeName, role: &str, file: &Path) -> Result<(), Failure> {
+pub(super) fn said(name: &NodeName, role: &str, file: &Path) -> Result<(), Failure> {
     line(&format!("{name} has joined; start it: wmall --config {} {role} run", file.display()))
 }

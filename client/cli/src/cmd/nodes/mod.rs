@@ -3,6 +3,7 @@
 pub(crate) mod cluster_init;
 pub(crate) mod devnet;
 pub(crate) mod doctor;
+pub(crate) mod gateway;
 pub(crate) mod join;
 pub(crate) mod node_config;
 pub(crate) mod role;

@@ -29,6 +29,8 @@ pub(crate) fn show(context: &Context, with_origin: bool) -> Result<(), Failure> 
         settings::<wmall_metadata_node::RawConfig>(&file)
     } else if has(&["disks", "zone"]) {
         settings::<wmall_data_node::RawConfig>(&file)
+    } else if has(&["listen"]) && has(&["metadata"]) {
+        settings::<wmall_gateway::Config>(&file)
     } else if has(&["name", "listen"]) {
         settings::<wmall_chain::RawConfig>(&file)
     } else {

@@ -1,8 +1,10 @@
 //! `wmall pool` and `wmall bucket`.
 
 use clap::Subcommand;
+use futures_util::{StreamExt, TryStreamExt, stream};
+use wmall_client::{Client, ClientError};
 use wmall_proto::pool::{Bucket, BucketChange, BucketRules};
-use wmall_proto::{BucketName, PoolName, Scheme};
+use wmall_proto::{BucketName, ErrorCode, PoolName, Scheme};
 
 use crate::cmd::context::Context;
 use crate::cmd::parse::{
@@ -41,12 +43,15 @@ pub(crate) enum BucketCommand {
         #[command(flatten)]
         rules: BucketRuleArgs,
     },
-    /// Change a bucket's retention, undelete period or quotas.
+    /// Change a bucket's retention, undelete period, quotas or public access.
     ///
     /// Settings that are not given keep their values.
     Set {
         /// Name of the bucket.
         name: BucketName,
+        /// Let anonymous callers of a gateway read and list the bucket. `--public=false` ends that.
+        #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true", value_name = "BOOL")]
+        public: Option<bool>,
         #[command(flatten)]
         rules: BucketRuleArgs,
     },
@@ -151,8 +156,13 @@ pub(crate) async fn bucket(context: &Context, command: BucketCommand) -> Result<
             show_retention(&args);
             return Ok(());
         }
-        BucketCommand::Set { name, rules } => {
-            store.change_bucket(name.clone(), change(&rules)).await?;
+        BucketCommand::Set { name, public, rules } => {
+            if let Some(public) = public {
+                store.set_public(name.clone(), public).await?;
+            }
+            if public.is_none() || change(&rules) != BucketChange::default() {
+                store.change_bucket(name.clone(), change(&rules)).await?;
+            }
             store.close().await;
             context.confirm(format!("changed bucket {name}"));
             show_retention(&rules);
@@ -171,15 +181,15 @@ pub(crate) async fn bucket(context: &Context, command: BucketCommand) -> Result<
         }
         BucketCommand::Show { name } => vec![store.bucket(name).await?],
     };
-    let topology = store.current_topology().await?;
+    let (topology, buckets) = (store.current_topology().await?, with_visibility(&store, buckets).await?);
     store.close().await;
     let pool = |b: &Bucket| {
         topology.pools.get(&b.pool).map_or_else(|| b.pool.0.to_string(), |t| t.pool.name.to_string())
     };
     context.format.print(&buckets, |buckets| {
         table(
-            &["name", "pool", "objects", "bytes", "removed", "retention", "undelete", "created"],
-            buckets.iter().map(|b| {
+            &["name", "pool", "objects", "bytes", "removed", "retention", "undelete", "created", "public"],
+            buckets.iter().map(|ShownBucket { bucket: b, public }| {
                 let of = |used: String, quota: Option<String>| match quota {
                     Some(quota) => format!("{used} of {quota}"),
                     None => used,
@@ -188,10 +198,44 @@ pub(crate) async fn bucket(context: &Context, command: BucketCommand) -> Result<
                 let size = of(bytes(b.bytes), b.rules.max_bytes.map(bytes));
                 let (retain, undelete) = (span(b.rules.retention_ms), span(b.rules.undelete_ms));
                 let trash = format!("{} ({})", b.trash, bytes(b.trash_bytes));
-                vec![b.name.to_string(), pool(b), objects, size, trash, retain, undelete, time(b.created_ms)]
+                let public = if *public { "yes" } else { "no" }.into();
+                vec![
+                    b.name.to_string(),
+                    pool(b),
+                    objects,
+                    size,
+                    trash,
+                    retain,
+                    undelete,
+                    time(b.created_ms),
+                    public,
+                ]
             }),
         )
     })
+}
+
+/// A bucket with its usage and rules.
+#[derive(serde::Serialize, schemars::JsonSchema)]
+pub(crate) struct ShownBucket {
+    #[serde(flatten)]
+    bucket: Bucket,
+    /// Whether anonymous callers of a gateway may read and list the bucket.
+    public: bool,
+}
+
+async fn with_visibility(store: &Client, buckets: Vec<Bucket>) -> Result<Vec<ShownBucket>, ClientError> {
+    const CONCURRENT: usize = 16;
+    let may_be_public = store.supports_gateways().await?;
+    let show = |bucket: Bucket| async move {
+        let public = may_be_public
+            && match store.is_public(bucket.name.clone()).await {
+                Err(error) if error.code() == ErrorCode::NotFound => false,
+                result => result?,
+            };
+        Ok(ShownBucket { bucket, public })
+    };
+    stream::iter(buckets).map(show).buffered(CONCURRENT).try_collect().await
 }
 
 /// Prints the date until which a new retention period locks objects. Ignores `--quiet`, because retention

@@ -1,0 +1,126 @@
+//! `wmall key` and `wmall share`: access keys for gateways, and presigned URLs.
+
+use std::time::Duration;
+
+use clap::Subcommand;
+use schemars::JsonSchema;
+use serde::Serialize;
+use wmall_gateway::{MAX_PRESIGNED, Signer};
+use wmall_proto::NodeName;
+use wmall_proto::access_key::{AccessKey, KeyId};
+use wmall_proto::identity::Scope;
+
+use crate::cmd::context::Context;
+use crate::cmd::parse::{parse_duration, parse_object};
+use crate::exit::Failure;
+use crate::output::{line, table, time};
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum KeyCommand {
+    /// Create an access key, and print its secret once.
+    Create {
+        /// User that the key acts for.
+        #[arg(long)]
+        user: NodeName,
+        /// Limit the key to this permission, such as BUCKET:read. Repeatable. [default: all of the user's]
+        #[arg(long = "scope", value_name = "SCOPE")]
+        scopes: Vec<Scope>,
+        /// Time until the key expires, such as 90d. [default: never]
+        #[arg(long, value_parser = parse_duration, value_name = "TIME")]
+        ttl: Option<Duration>,
+    },
+    /// List the access keys.
+    Ls,
+    /// Remove an access key. It stops working within two seconds.
+    Rm {
+        /// Id of the key, as shown by `wmall key ls`.
+        id: KeyId,
+    },
+}
+
+/// A newly created access key, including its secret.
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct NewKey {
+    id: KeyId,
+    secret: String,
+}
+
+pub(crate) async fn key(context: &Context, command: KeyCommand) -> Result<(), Failure> {
+    let store = context.connect().await?;
+    match command {
+        KeyCommand::Create { user, scopes, ttl } => {
+            let (id, secret) = store.create_key(user, scopes, ttl).await?;
+            let show =
+                |key: &NewKey| format!("AWS_ACCESS_KEY_ID={}\nAWS_SECRET_ACCESS_KEY={}", key.id, key.secret);
+            context.format.print(&NewKey { id, secret: secret.expose() }, show)?;
+            context.confirm("the secret is not shown again");
+        }
+        KeyCommand::Ls => {
+            let row = |key: &AccessKey| {
+                let scopes: Vec<String> = key.scopes.iter().map(ToString::to_string).collect();
+                let scopes = if scopes.is_empty() { "as the user".into() } else { scopes.join(" ") };
+                vec![
+                    key.id.to_string(),
+                    key.user.to_string(),
+                    scopes,
+                    time(key.created_ms),
+                    key.expires_ms.map_or_else(|| "never".into(), time),
+                ]
+            };
+            context.format.print(&store.keys().await?, |keys| {
+                table(&["id", "user", "scopes", "created", "expires"], keys.iter().map(row))
+            })?;
+        }
+        KeyCommand::Rm { id } => {
+            store.remove_key(id).await?;
+            context.confirm(format!("removed access key {id}"));
+        }
+    }
+    store.close().await;
+    Ok(())
+}
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct ShareArgs {
+    /// Object to share.
+    #[arg(value_name = "BUCKET/NAME")]
+    object: String,
+    /// Time until the URL expires, at most 7 days.
+    #[arg(long, value_parser = parse_duration, default_value = "1h", value_name = "TIME")]
+    ttl: Duration,
+}
+
+pub(crate) fn share(args: &ShareArgs) -> Result<(), Failure> {
+    let (bucket, Some(name)) =
+        parse_object(args.object.trim_start_matches("s3://")).map_err(Failure::usage)?
+    else {
+        return Err(Failure::usage("name one object, as BUCKET/NAME"));
+    };
+    if !(Duration::from_secs(1)..=MAX_PRESIGNED).contains(&args.ttl) {
+        return Err(Failure::usage("--ttl must be between 1 second and 7 days"));
+    }
+    let hint =
+        "set AWS_ENDPOINT_URL to the gateway's URL, and export the two lines that `wmall key create` prints";
+    let variable = |name| {
+        std::env::var(name)
+            .map(|value| value.trim().to_string())
+            .map_err(|_| Failure::usage(format!("{name} is not set")).hint(hint))
+    };
+    let signer = Signer {
+        endpoint: variable("AWS_ENDPOINT_URL")?,
+        region: variable("AWS_REGION")
+            .or_else(|_| variable("AWS_DEFAULT_REGION"))
+            .unwrap_or_else(|_| "us-east-1".into()),
+        key: variable("AWS_ACCESS_KEY_ID")?,
+        secret: variable("AWS_SECRET_ACCESS_KEY")?,
+    };
+    let host = ["http://", "https://"].iter().find_map(|scheme| signer.endpoint.strip_prefix(scheme));
+    if host
+        .is_none_or(|host| host.trim_end_matches('/').is_empty() || host.trim_end_matches('/').contains('/'))
+    {
+        return Err(Failure::usage(
+            "AWS_ENDPOINT_URL must be a URL without a path, such as https://s3.example.org",
+        ));
+    }
+    line(&signer.presign(&format!("{bucket}/{name}"), ::time::OffsetDateTime::now_utc(), args.ttl))
+}

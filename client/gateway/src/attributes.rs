@@ -1,0 +1,102 @@
+//! Converts between HTTP headers and the stored attributes of an object.
+
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use http::{HeaderMap, HeaderName, HeaderValue};
+use s3s::{S3Result, s3_error};
+
+use wmall_proto::FileId;
+use wmall_proto::attributes::Attributes;
+
+use crate::digests::{ALGORITHMS, PREFIX, Sum};
+
+/// Maximum size of the stored headers, in bytes.
+const MAX_HEADER_BYTES: usize = 8 << 10;
+/// The standard headers that are stored with an object.
+pub(crate) const CONTENT_HEADERS: [&str; 6] = [
+    "cache-control",
+    "content-disposition",
+    "content-encoding",
+    "content-language",
+    "content-type",
+    "expires",
+];
+
+pub(crate) fn time(ms: u64) -> SystemTime {
+    UNIX_EPOCH + Duration::from_millis(ms)
+}
+
+/// Returns the ETag of an object. Without a stored one it has the form of a multipart ETag, so that clients do not
+/// compare it with an MD5.
+pub(crate) fn etag(stored: Option<String>, file: FileId) -> String {
+    stored.unwrap_or_else(|| format!("{file}-1"))
+}
+
+pub(crate) fn etag_of(attributes: Option<&Attributes>, file: FileId) -> String {
+    etag(attributes.map(|attributes| attributes.etag.clone()), file)
+}
+
+/// Collects the content headers and the user metadata of a request.
+pub(crate) fn from_request(headers: &HeaderMap) -> S3Result<Attributes> {
+    let mut stored = Vec::new();
+    for (name, value) in headers.iter().map(|(name, value)| (name.as_str(), value.as_bytes())) {
+        if name == "content-encoding" {
+            // `aws-chunked` describes the request, not the object.
+            let codings: Vec<_> =
+                value.split(|b| *b == b',').filter(|coding| coding.trim_ascii() != b"aws-chunked").collect();
+            stored.extend(
+                (!codings.is_empty()).then(|| (name.to_string(), codings.join(&b',').trim_ascii().to_vec())),
+            );
+        } else if name.starts_with("x-amz-meta-") || CONTENT_HEADERS.contains(&name) {
+            stored.push((name.to_string(), value.to_vec()));
+        }
+    }
+    stored.sort();
+    if stored.iter().map(|(name, value)| name.len() + value.len()).sum::<usize>() > MAX_HEADER_BYTES {
+        return Err(s3_error!(
+            MetadataTooLarge,
+            "content headers and user metadata are limited to {MAX_HEADER_BYTES} bytes"
+        ));
+    }
+    Ok(Attributes { etag: String::new(), headers: stored })
+}
+
+pub(crate) fn get(attributes: &Attributes, name: &str) -> Option<String> {
+    attributes
+        .headers
+        .iter()
+        .find(|(stored, _)| stored == name)
+        .map(|(_, value)| String::from_utf8_lossy(value).into())
+}
+
+pub(crate) fn checksum(attributes: &Attributes) -> Option<Sum> {
+    ALGORITHMS.into_iter().find_map(|name| Some((name, get(attributes, &format!("{PREFIX}{name}"))?)))
+}
+
+pub(crate) fn add_checksum(attributes: &mut Attributes, sum: Option<Sum>) {
+    if let Some((name, value)) = sum {
+        let kind = if value.contains('-') { "COMPOSITE" } else { "FULL_OBJECT" };
+        attributes
+            .headers
+            .extend([(format!("{PREFIX}{name}"), value.into()), (format!("{PREFIX}type"), kind.into())]);
+    }
+}
+
+/// Adds a header, unless its name or value is not valid in HTTP.
+pub(crate) fn set(headers: &mut HeaderMap, name: &str, value: impl AsRef<[u8]>) {
+    if let (Ok(name), Ok(value)) = (name.parse::<HeaderName>(), HeaderValue::from_bytes(value.as_ref())) {
+        headers.append(name, value);
+    }
+}
+
+/// Returns the headers of a response to a write: the file's id, and its checksum.
+pub(crate) fn write_headers(file: FileId, attributes: &Attributes) -> HeaderMap {
+    let mut headers = HeaderMap::new();
+    set(&mut headers, "x-wmall-cid", file.to_string());
+    attributes
+        .headers
+        .iter()
+        .filter(|(name, _)| name.starts_with(PREFIX))
+        .for_each(|(name, value)| set(&mut headers, name, value));
+    headers
+}

@@ -1,0 +1,168 @@
+//! Bounds the chunks of an `aws-chunked` body, each of which `s3s` buffers whole.
+//!
+//! A signed chunk has a size limit. An unsigned chunk is split as it arrives, because some SDKs send a whole object
+//! as one.
+
+use std::collections::VecDeque;
+
+use bytes::Bytes;
+use http::HeaderMap;
+use s3s::{S3Result, s3_error};
+
+use crate::conditions::header;
+
+const MAX_SIGNED_CHUNK: u64 = 16 << 20;
+/// Maximum length of the line that precedes a chunk, in bytes.
+const MAX_HEADER: usize = 256;
+/// Smaller frames of a signed chunk are merged, because `s3s` keeps each frame by itself.
+const MIN_FRAME: usize = 4 << 10;
+
+pub(crate) fn is_chunked(headers: &HeaderMap) -> bool {
+    header(headers, "x-amz-content-sha256").is_some_and(|value| value.starts_with("STREAMING-"))
+}
+
+fn is_signed(headers: &HeaderMap) -> bool {
+    header(headers, "x-amz-content-sha256").is_some_and(|value| value.starts_with("STREAMING-AWS4"))
+}
+
+/// Returns the memory that `s3s` may need for the chunks of a request.
+pub(crate) fn buffer_bytes(headers: &HeaderMap) -> u64 {
+    if is_signed(headers) { MAX_SIGNED_CHUNK } else { 0 }
+}
+
+enum Position {
+    Header(Vec<u8>),
+    /// In a chunk, of which this many bytes are left.
+    Data(u64),
+    /// In the line break after a chunk, of which this much is left.
+    End(&'static [u8]),
+    Trailers,
+}
+
+pub(crate) struct Framing {
+    is_signed: bool,
+    /// Bytes of the declared length that no chunk has claimed yet.
+    left: u64,
+    at: Position,
+    gathered: Vec<u8>,
+}
+
+impl Framing {
+    pub(crate) fn of(headers: &HeaderMap) -> Option<Self> {
+        let left = header(headers, "x-amz-decoded-content-length")
+            .and_then(|length| length.parse().ok())
+            .unwrap_or(0);
+        is_chunked(headers).then(|| Self {
+            is_signed: is_signed(headers),
+            left,
+            at: Position::Header(Vec::new()),
+            gathered: Vec::new(),
+        })
+    }
+
+    /// Consumes the next bytes of the body, and appends what `s3s` is to read to `out`.
+    pub(crate) fn feed(&mut self, mut bytes: Bytes, out: &mut VecDeque<Bytes>) -> S3Result {
+        let (original, mut split) = (bytes.clone(), Vec::new());
+        while !bytes.is_empty() {
+            match &mut self.at {
+                Position::Header(line) => {
+                    line.push(bytes.split_to(1)[0]);
+                    if line.ends_with(b"\n") || line.len() > MAX_HEADER {
+                        let line = std::mem::take(line);
+                        self.at = self.after(&line)?;
+                        split.extend(
+                            matches!(self.at, Position::Trailers).then(|| Bytes::from_static(b"0\r\n")),
+                        );
+                    }
+                }
+                Position::Data(0) => self.at = Position::End(b"\r\n"),
+                Position::Data(left) => {
+                    let data = bytes.split_to((*left).min(bytes.len() as u64) as usize);
+                    *left -= data.len() as u64;
+                    split.extend([format!("{:x}\r\n", data.len()).into(), data, Bytes::from_static(b"\r\n")]);
+                }
+                Position::End([]) => self.at = Position::Header(Vec::new()),
+                Position::End(rest) => {
+                    *rest = rest.strip_prefix(&bytes.split_to(1)[..]).ok_or_else(malformed)?
+                }
+                Position::Trailers => split.push(std::mem::take(&mut bytes)),
+            }
+        }
+        if !self.is_signed {
+            out.extend(split);
+        } else if self.gathered.is_empty() && original.len() >= MIN_FRAME {
+            out.push_back(original);
+        } else {
+            self.gathered.extend_from_slice(&original);
+            if self.gathered.len() >= MIN_FRAME || !matches!(self.at, Position::Data(_)) {
+                out.push_back(std::mem::take(&mut self.gathered).into());
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns what follows a chunk's header.
+    fn after(&mut self, line: &[u8]) -> S3Result<Position> {
+        let digits = str::from_utf8(line).ok().and_then(|line| line.strip_suffix("\r\n")?.split(';').next());
+        // `s3s` reads only eight digits, and so would find another size in a longer number.
+        let digits = digits.filter(|digits| {
+            digits.bytes().all(|b| b.is_ascii_hexdigit()) && (digits.len() <= 8 || !self.is_signed)
+        });
+        let size = digits.and_then(|digits| u64::from_str_radix(digits, 16).ok()).ok_or_else(malformed)?;
+        if self.is_signed && size > MAX_SIGNED_CHUNK {
+            return Err(s3_error!(
+                EntityTooLarge,
+                "a signed aws-chunked chunk exceeds 16 MiB; send smaller chunks"
+            ));
+        }
+        let too_long =
+            || s3_error!(IncompleteBody, "an aws-chunked chunk exceeds x-amz-decoded-content-length");
+        self.left = self.left.checked_sub(size).ok_or_else(too_long)?;
+        Ok(if size == 0 { Position::Trailers } else { Position::Data(size) })
+    }
+}
+
+fn malformed() -> s3s::S3Error {
+    s3_error!(IncompleteBody, "the body is not valid aws-chunked")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn feed(is_signed: bool, body: &str, step: usize) -> Result<String, String> {
+        let (mut framing, mut out) = (
+            Framing { is_signed, left: 1 << 30, at: Position::Header(vec![]), gathered: vec![] },
+            VecDeque::new(),
+        );
+        for part in body.as_bytes().chunks(step) {
+            framing
+                .feed(Bytes::copy_from_slice(part), &mut out)
+                .map_err(|error| error.code().as_str().to_string())?;
+        }
+        Ok(String::from_utf8(Vec::from(out).concat()).unwrap())
+    }
+
+    #[test]
+    fn a_bad_chunk_is_rejected_at_its_header_however_the_body_is_split() {
+        let good = "9;chunk-signature=ffffffffff\r\nfffffffff\r\n";
+        for step in 1..40 {
+            let whole = format!("{good}{good}0\r\nffffffffff:1\r\n\r\n");
+            assert_eq!(feed(true, &whole, step), Ok(whole));
+            assert_eq!(feed(true, &format!("{good}1000001\r\n"), step), Err("EntityTooLarge".into()));
+            assert_eq!(feed(true, "0000010000\r\n", step), Err("IncompleteBody".into()));
+            for bad in ["40000001\r\n", "x\r\n", "1\r\nab", &"0".repeat(300)] {
+                assert_eq!(feed(false, bad, step), Err("IncompleteBody".into()), "{bad}");
+            }
+        }
+    }
+
+    #[test]
+    fn an_unsigned_chunk_is_passed_on_as_it_arrives() {
+        assert_eq!(feed(false, "3fffffff\r\nabcdefgh", 14).unwrap(), "4\r\nabcd\r\n4\r\nefgh\r\n");
+        assert_eq!(
+            feed(false, "2\r\nab\r\n0\r\nc:d\r\n\r\n", 1).unwrap(),
+            "1\r\na\r\n1\r\nb\r\n0\r\nc:d\r\n\r\n"
+        );
+    }
+}

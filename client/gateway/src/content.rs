@@ -1,0 +1,232 @@
+//! Streams byte ranges of files. Verified chunks and leaves are cached by content id, so the cache is never stale.
+
+use std::collections::VecDeque;
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::future::Either;
+use futures_util::stream::{self, BoxStream};
+use futures_util::{FutureExt, StreamExt};
+use quick_cache::sync::Cache;
+use quick_cache::{OptionsBuilder, Weighter};
+use s3s::{S3Result, s3_error};
+use tokio_util::task::AbortOnDropHandle;
+use wmall_client::{Client, ClientError};
+use wmall_manifest::Manifest;
+use wmall_proto::challenge::LEAF;
+use wmall_proto::{ChunkId, PoolId};
+
+use crate::error::IntoS3;
+use crate::memory::{self, Lease, Memory};
+
+/// Timeout for a chunk. It is shorter than the read timeouts of S3 clients, so that they get a status code.
+const READ_TIMEOUT: Duration = Duration::from_secs(20);
+/// How long a download that has begun waits for memory before it is cut off.
+const RESUME_WAIT: Duration = Duration::from_secs(50);
+/// Bytes that one download reads ahead. It is the largest chunk size.
+const WINDOW_BYTES: u64 = 16 << 20;
+const MAX_WINDOW_CHUNKS: u64 = 16;
+/// Longest range that is read by leaves instead of whole chunks.
+const MAX_LEAF_RANGE: u64 = 2 * LEAF as u64;
+
+/// A whole chunk, or one of its leaves.
+type Key = (ChunkId, Option<u32>);
+
+#[derive(Clone)]
+struct BySize;
+
+impl Weighter<Key, Bytes> for BySize {
+    fn weight(&self, _: &Key, bytes: &Bytes) -> u64 {
+        bytes.len() as u64 + 200
+    }
+}
+
+/// Creates a cache that keeps half of its size for new entries. By default it keeps 3%, which can be less than a
+/// chunk, and then a full cache admits no chunk.
+#[expect(clippy::expect_used, reason = "the options are constant, apart from the capacities")]
+fn cache(bytes: u64) -> Cache<Key, Bytes, BySize> {
+    let options = OptionsBuilder::new()
+        .shards(1)
+        .estimated_items_capacity((bytes >> 16).max(1) as usize)
+        .weight_capacity(bytes)
+        .hot_allocation(0.5)
+        .build()
+        .expect("the builder has both capacities");
+    Cache::with_options(options, BySize, Default::default(), Default::default())
+}
+
+pub(crate) struct Content {
+    store: Client,
+    cache: Cache<Key, Bytes, BySize>,
+    memory: Memory,
+}
+
+/// Bytes that count against the memory budget until they are sent.
+struct Leased {
+    bytes: Bytes,
+    _lease: Option<Lease>,
+}
+
+impl AsRef<[u8]> for Leased {
+    fn as_ref(&self) -> &[u8] {
+        &self.bytes
+    }
+}
+
+/// A part that was cached, or a task that reads it. The task makes progress while the client is slow.
+type Part = Either<Bytes, AbortOnDropHandle<Result<Bytes, ClientError>>>;
+
+/// Where the memory for the current chunk of a download comes from.
+#[derive(Clone, Copy)]
+pub(crate) enum Budget {
+    /// The download waits for it.
+    Shared,
+    /// The caller has reserved it. Callers that wait for memory while they hold some could block each other.
+    Reserved,
+}
+
+struct Download {
+    content: Arc<Content>,
+    file: Arc<Manifest>,
+    pool: PoolId,
+    range: Range<u64>,
+    /// Numbers of the chunks that are not in `ahead` yet.
+    numbers: Range<usize>,
+    ahead: VecDeque<(Part, Option<Lease>)>,
+    budget: Budget,
+    wait: Duration,
+}
+
+impl Download {
+    async fn next(&mut self) -> S3Result<Option<Bytes>> {
+        let window = (WINDOW_BYTES / u64::from(self.file.chunk_size())).clamp(1, MAX_WINDOW_CHUNKS) as usize;
+        while !self.numbers.is_empty() && self.ahead.len() < window {
+            let (memory, length) = (&self.content.memory, self.file.chunk_length(self.numbers.start));
+            let lease = match (self.ahead.is_empty(), self.budget) {
+                (true, Budget::Shared) => Some(memory.take(length.into(), self.wait).await?),
+                (true, Budget::Reserved) => None,
+                (false, _) => match memory.spare(length) {
+                    None => break,
+                    lease => lease,
+                },
+            };
+            self.ahead.push_back((self.read(self.numbers.start), lease));
+            self.numbers.start += 1;
+        }
+        self.wait = RESUME_WAIT;
+        let Some((part, mut lease)) = self.ahead.pop_front() else { return Ok(None) };
+        let mut bytes = match part {
+            Either::Left(bytes) => bytes,
+            Either::Right(task) => {
+                let Ok(joined) = tokio::time::timeout(READ_TIMEOUT, task).await else {
+                    tracing::warn!(name: "a_gateway_request_failed", file = %self.file.id(), "timed out reading a chunk; check the file with `wmall verify`");
+                    return Err(s3_error!(SlowDown, "the object's data cannot be read now; try again later"));
+                };
+                joined.map_err(|error| s3_error!(error, InternalError))?.s3()?
+            }
+        };
+        if bytes.len() as u64 <= MAX_LEAF_RANGE
+            && let Some(whole) = lease.as_mut().filter(|lease| lease.num_permits() > bytes.len())
+        {
+            // A slice would keep its whole chunk in memory.
+            (bytes, lease) = (Bytes::copy_from_slice(&bytes), whole.split(bytes.len()));
+        }
+        Ok(Some(Bytes::from_owner(Leased { bytes, _lease: lease })))
+    }
+
+    fn read(&self, number: usize) -> Part {
+        let (content, pool) = (self.content.clone(), self.pool);
+        let (id, length) = (self.file.chunks()[number], self.file.chunk_length(number));
+        let offset = number as u64 * u64::from(self.file.chunk_size());
+        let within = self.range.start.saturating_sub(offset) as usize
+            ..(self.range.end - offset).min(length.into()) as usize;
+        if let Some(chunk) = content.cache.get(&(id, None)) {
+            return Either::Left(chunk.slice(within));
+        }
+        let by_leaves =
+            self.range.end - self.range.start <= MAX_LEAF_RANGE && u64::from(length) > 2 * MAX_LEAF_RANGE;
+        Either::Right(AbortOnDropHandle::new(tokio::spawn(async move {
+            if by_leaves && let Some(bytes) = content.leaves((pool, id, length), &within).await {
+                return Ok(bytes);
+            }
+            let reading = content.store.read_chunk(pool, id, length);
+            Ok(content.cache.get_or_insert_async(&(id, None), reading).await?.slice(within))
+        })))
+    }
+}
+
+/// Makes a response body from a stream. An error aborts the response.
+pub(crate) fn body<E: std::error::Error + Send + Sync + 'static>(
+    parts: impl futures_util::Stream<Item = Result<Bytes, E>> + Send + 'static,
+) -> s3s::Body {
+    // `s3s` needs a stream that is `Sync`.
+    let mut parts = std::sync::Mutex::new(parts.fuse().boxed());
+    let polling = move |context: &mut std::task::Context<'_>| {
+        parts.get_mut().unwrap_or_else(std::sync::PoisonError::into_inner).poll_next_unpin(context)
+    };
+    s3s::dto::StreamingBlob::wrap(stream::poll_fn(polling)).into()
+}
+
+impl Content {
+    pub(crate) fn new(store: Client, bytes: u64, memory: Memory) -> Self {
+        Self { store, cache: cache(bytes), memory }
+    }
+
+    /// Streams a range that lies within the file.
+    pub(crate) fn stream(
+        self: &Arc<Self>,
+        file: Arc<Manifest>,
+        pool: PoolId,
+        range: Range<u64>,
+        budget: Budget,
+    ) -> BoxStream<'static, S3Result<Bytes>> {
+        let size = u64::from(file.chunk_size());
+        let numbers = if range.is_empty() {
+            0..0
+        } else {
+            (range.start / size) as usize..range.end.div_ceil(size) as usize
+        };
+        let download = Download {
+            content: self.clone(),
+            file,
+            pool,
+            range,
+            numbers,
+            ahead: VecDeque::new(),
+            budget,
+            wait: memory::WAIT,
+        };
+        let next = async |mut download: Download| Ok(download.next().await?.map(|bytes| (bytes, download)));
+        stream::try_unfold(download, next).boxed()
+    }
+
+    async fn leaves(
+        &self,
+        (pool, id, length): (PoolId, ChunkId, u32),
+        within: &Range<usize>,
+    ) -> Option<Bytes> {
+        let mut bytes = Vec::new();
+        for leaf in (within.start / LEAF) as u32..within.end.div_ceil(LEAF) as u32 {
+            let reading = self.store.read_leaf(pool, id, length, leaf).map(|leaf| leaf.ok_or(()));
+            bytes.extend_from_slice(&self.cache.get_or_insert_async(&(id, Some(leaf)), reading).await.ok()?);
+        }
+        let start = within.start % LEAF;
+        Some(Bytes::from(bytes).slice(start..start + within.len()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_full_cache_keeps_the_latest_chunks() {
+        let (cache, chunk) = (cache(64 << 20), Bytes::from(vec![0; 4 << 20]));
+        let key = |number: u8| (ChunkId([number; 32]), None);
+        (0..100).for_each(|number| cache.insert(key(number), chunk.clone()));
+        assert!((96..100).all(|number| cache.contains_key(&key(number))));
+        assert!(cache.weight() <= 64 << 20);
+    }
+}

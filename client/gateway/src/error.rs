@@ -1,0 +1,87 @@
+//! Translates the cluster's errors into S3 errors.
+
+use http::StatusCode;
+use s3s::{S3Error, S3ErrorCode as S3, S3Result};
+use wmall_client::ClientError;
+use wmall_proto::ErrorCode;
+
+/// Builds an error with a code that `s3s` does not define.
+fn custom(code: &'static str, status: StatusCode, message: String) -> S3Error {
+    let mut error = S3Error::with_message(S3::Custom(code.into()), message);
+    error.set_status_code(status);
+    error
+}
+
+pub(crate) fn sha256_mismatch() -> S3Error {
+    let message = "the body does not match x-amz-content-sha256";
+    custom("XAmzContentSHA256Mismatch", StatusCode::BAD_REQUEST, message.into())
+}
+
+/// The error of a gateway that is revoked or expired. Another gateway may serve the caller.
+pub(crate) fn gateway_rejected() -> S3Error {
+    S3Error::with_message(S3::SlowDown, "the storage cluster does not accept this gateway's certificate")
+}
+
+pub(crate) fn from_cluster(error: &ClientError) -> S3Error {
+    let reason = match error {
+        ClientError::Cluster(error) => error.reason.clone(),
+        other => other.to_string(),
+    };
+    let code = match error.code() {
+        ErrorCode::NotFound if reason.starts_with("there is no bucket") => S3::NoSuchBucket,
+        ErrorCode::NotFound if reason.starts_with("there is no multipart upload") => S3::NoSuchUpload,
+        ErrorCode::NotFound => S3::NoSuchKey,
+        ErrorCode::Locked => S3::AccessDenied,
+        // The reason names the metadata nodes.
+        ErrorCode::Denied => {
+            let message = "the access key lacks the scope for this request, or the caller has no key and the bucket is not public";
+            return S3Error::with_message(S3::AccessDenied, message);
+        }
+        ErrorCode::QuotaExceeded => return custom("QuotaExceeded", StatusCode::FORBIDDEN, reason),
+        ErrorCode::ClusterFull | ErrorCode::DiskFull => {
+            return custom("InsufficientStorage", StatusCode::INSUFFICIENT_STORAGE, reason);
+        }
+        ErrorCode::PreconditionFailed => S3::PreconditionFailed,
+        ErrorCode::AlreadyExists => S3::BucketAlreadyExists,
+        ErrorCode::NotEmpty => S3::BucketNotEmpty,
+        ErrorCode::BadRequest | ErrorCode::OutOfBounds => S3::InvalidArgument,
+        ErrorCode::Unsupported => S3::NotImplemented,
+        // These reasons name nodes and addresses, which are not the caller's business.
+        code => {
+            tracing::warn!(name: "a_gateway_request_failed", %error, "a request failed in the cluster");
+            let is_bug = matches!(code, ErrorCode::Internal | ErrorCode::Corrupt);
+            let message = format!("the storage cluster cannot serve the request ({code}); try again later");
+            return S3Error::with_message(if is_bug { S3::InternalError } else { S3::SlowDown }, message);
+        }
+    };
+    S3Error::with_message(code, reason)
+}
+
+/// Adds the request id to the XML of an error, and a message where `s3s` gives none.
+pub(crate) fn annotate(xml: &str, request_id: &str) -> String {
+    const MESSAGES: [(&str, &str); 4] = [
+        (
+            "SignatureDoesNotMatch",
+            "check the secret key, and that no proxy changes the Host header or the path",
+        ),
+        ("InvalidBucketName", "a bucket name has up to 63 lower-case letters, digits, hyphens and dots"),
+        ("KeyTooLongError", "an object name has at most 1024 bytes"),
+        ("MalformedXML", "the body is not the XML that this operation takes"),
+    ];
+    let known = MESSAGES
+        .iter()
+        .find(|(code, _)| xml.contains(&format!("<Code>{code}<")) && !xml.contains("<Message>"));
+    let message = known.map(|(_, message)| format!("<Message>{message}</Message>")).unwrap_or_default();
+    xml.replace("</Error>", &format!("{message}<RequestId>{request_id}</RequestId></Error>"))
+}
+
+/// Adds `.s3()` to the results of the SDK.
+pub(crate) trait IntoS3<T> {
+    fn s3(self) -> S3Result<T>;
+}
+
+impl<T> IntoS3<T> for Result<T, ClientError> {
+    fn s3(self) -> S3Result<T> {
+        self.map_err(|error| from_cluster(&error))
+    }
+}

@@ -1,0 +1,71 @@
+//! Reports the gateway's condition to the metadata leader, and derives its readiness from the response.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::{Duration, Instant};
+
+use tokio::sync::watch;
+use wmall_client::Client;
+use wmall_proto::ErrorCode;
+use wmall_proto::health::{GatewayReport, Validity};
+use wmall_runtime::clock::now_ms;
+use wmall_runtime::tls::Tls;
+use wmall_runtime::{Readiness, supervisor};
+use wmall_transport::Identity;
+
+use crate::context::Gateway;
+
+const INTERVAL: Duration = Duration::from_secs(2);
+/// How long a failed request is reported.
+const FAILURE_WINDOW: Duration = Duration::from_secs(60);
+
+pub(crate) struct Heartbeat {
+    pub(crate) store: Client,
+    pub(crate) gateway: Arc<Gateway>,
+    pub(crate) identity_dir: std::path::PathBuf,
+    pub(crate) tls: Option<Tls>,
+    pub(crate) readiness: watch::Sender<Readiness>,
+}
+
+fn validity(from_ms: u64, until_ms: u64) -> Validity {
+    Validity { left_ms: until_ms.saturating_sub(now_ms()), total_ms: until_ms.saturating_sub(from_ms) }
+}
+
+fn validity_of(certificate: &[u8]) -> Option<Validity> {
+    let period = x509_parser::parse_x509_certificate(certificate).ok()?.1.validity().clone();
+    let [from, until] =
+        [period.not_before, period.not_after].map(|at| u64::try_from(at.timestamp()).unwrap_or(0) * 1000);
+    Some(validity(from, until))
+}
+
+impl Heartbeat {
+    /// Runs until it is dropped. Also keeps the cluster map, the clock and the revocations current.
+    pub(crate) async fn run(mut self) {
+        let mut totals = VecDeque::from([(Instant::now(), 0)]);
+        loop {
+            let total = self.gateway.observer.failed();
+            totals.retain(|(at, _)| at.elapsed() < FAILURE_WINDOW);
+            totals.push_back((Instant::now(), total));
+            let identity = Identity::load(&self.identity_dir).map(|identity| identity.peer().clone());
+            let report = GatewayReport {
+                failed: total - totals[0].1,
+                identity: identity.map(|peer| validity(peer.issued_ms, peer.expires_ms)).unwrap_or_default(),
+                https: self.tls.as_mut().and_then(|tls| validity_of(tls.certificate())),
+            };
+            let (mapped, reported) =
+                tokio::join!(self.store.current_topology(), self.store.report_gateway(Some(report)));
+            let error = mapped.and(reported).err();
+            self.gateway
+                .is_rejected
+                .store(error.as_ref().is_some_and(|error| error.code() == ErrorCode::Denied), Relaxed);
+            if let Some(error) = &error {
+                tracing::warn!(name: "a_gateway_is_not_ready", %error, "cannot report to the metadata nodes");
+            }
+            self.readiness
+                .send_replace(error.map_or(Readiness::Ready, |error| Readiness::NotReady(error.to_string())));
+            supervisor::alive();
+            tokio::time::sleep(INTERVAL).await;
+        }
+    }
+}

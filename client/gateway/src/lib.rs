@@ -1,0 +1,36 @@
+//! The S3 and HTTP gateway. It keeps no state, and has no rights of its own: the metadata nodes authorise every
+//! request by the caller's access key.
+//!
+//! `server.rs` accepts connections. `front.rs` applies the rules of `guard.rs` and `request_body.rs`, and passes the
+//! request to `s3s`, which verifies the signature. Downloads and HTML indexes are then served by `read.rs`, and all
+//! other operations by `s3/mod.rs`.
+
+#![warn(missing_docs)]
+
+mod attributes;
+mod aws_chunked;
+mod conditions;
+mod config;
+mod content;
+mod context;
+mod digests;
+mod error;
+mod front;
+mod guard;
+mod heartbeat;
+mod index;
+mod memory;
+mod node;
+mod objects;
+mod observe;
+mod presign;
+mod read;
+mod request_body;
+mod s3;
+mod server;
+mod sessions;
+mod write_timeout;
+
+pub use config::Config;
+pub use node::{RunError, check, run};
+pub use presign::{MAX_PRESIGNED, Signer, encode_path};

@@ -1,0 +1,126 @@
+//! Assembles a gateway and runs it until shutdown is requested.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::net::TcpListener;
+use tokio::sync::watch;
+use tokio_util::task::AbortOnDropHandle;
+use wmall_client::{Client, ClientConfig};
+use wmall_proto::Role;
+use wmall_runtime::metrics::{Metrics, set};
+use wmall_runtime::ops::Telemetry;
+use wmall_runtime::tls::Tls;
+use wmall_runtime::{Ops, Readiness, Running, Shutdown, listeners, supervisor};
+use wmall_transport::Identity;
+
+use crate::config::Config;
+use crate::context::Gateway;
+use crate::front::Front;
+use crate::heartbeat::Heartbeat;
+use crate::observe::Observer;
+use crate::server;
+
+const ROLE: &str = "gateway";
+/// Timeout for a call to the metadata nodes. It outlasts an election, and S3 clients retry a 503.
+const CLUSTER_TIMEOUT_MS: u64 = 8000;
+/// Timeout for telling the leader about a shutdown.
+const GOODBYE_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Error that prevents a gateway from starting.
+pub type RunError = Box<dyn std::error::Error + Send + Sync>;
+
+/// Checks the files and addresses that the configuration names. A port that is in use is no error.
+pub fn check(config: &Config) -> Result<(), RunError> {
+    let identity = Identity::load(&config.identity_dir)?;
+    let peer = identity.peer();
+    if peer.role != Role::Gateway || peer.node != config.name {
+        return Err(format!(
+            "the certificate is for {}, but the configuration is for gateway {}",
+            peer.actor(),
+            config.name
+        )
+        .into());
+    }
+    identity.check_key()?;
+    listeners::check([
+        ("listen", Some(config.listen)),
+        ("ops.listen", config.ops.as_ref().map(|ops| ops.listen)),
+    ])?;
+    config.tls.clone().map(Tls::new).transpose().map_err(|why| format!("`tls`: {why}"))?;
+    Ok(config.ops.iter().try_for_each(|ops| ops.check_files())?)
+}
+
+/// Runs a gateway until shutdown is requested and its requests have finished.
+pub fn run(config: Config, shutdown: Shutdown) -> Running<RunError> {
+    Box::pin(async move {
+        check(&config)?;
+        let file_limit = wmall_runtime::files::raise_limit();
+        let client = ClientConfig {
+            timeout_ms: CLUSTER_TIMEOUT_MS,
+            ..ClientConfig::new(config.identity_dir.clone(), config.metadata.clone())
+        };
+        let (store, metrics) = (Client::open(&client).await?, Metrics::of_process(ROLE)?);
+        let listener = TcpListener::bind(config.listen)
+            .await
+            .map_err(|e| format!("cannot listen on {}: {e}", config.listen))?;
+        let gateway =
+            Arc::new(Gateway::new(store.clone(), &config, Observer::new(&metrics, config.access_log)?));
+        let (report, readiness) =
+            watch::channel(Readiness::NotReady("the cluster has not responded yet".into()));
+        let ops = GatewayOps {
+            free: metrics
+                .gauge("wmall_gateway_free_memory_bytes", "Unused part of the memory for transfers.")?,
+            certificate: metrics
+                .ratio("wmall_certificate_seconds", "Seconds until the process's certificate expires.")?,
+            gateway: gateway.clone(),
+            client,
+            readiness,
+        };
+        wmall_runtime::files::show_limit(&metrics, file_limit)?;
+        Telemetry::new(ops, metrics).serve(config.ops.clone(), shutdown.clone()).await?;
+        let tls = || config.tls.clone().map(Tls::new).transpose();
+        let heartbeat = Heartbeat {
+            store: store.clone(),
+            gateway: gateway.clone(),
+            identity_dir: config.identity_dir.clone(),
+            tls: tls()?,
+            readiness: report,
+        };
+        let heartbeat = AbortOnDropHandle::new(tokio::spawn(heartbeat.run()));
+        tracing::info!(name = %config.name, listen = %config.listen, "gateway up");
+        supervisor::ready();
+        // Leave file descriptors for everything else.
+        let connections = (file_limit as usize * 3 / 4).min(server::MAX_CONNECTIONS);
+        let limits = (connections, Duration::from_millis(config.drain_ms));
+        server::serve(listener, tls()?, Front::new(gateway, &config), limits, shutdown).await;
+        drop(heartbeat);
+        let _ = tokio::time::timeout(GOODBYE_TIMEOUT, store.report_gateway(None)).await;
+        store.close().await;
+        Ok(())
+    })
+}
+
+struct GatewayOps {
+    gateway: Arc<Gateway>,
+    client: ClientConfig,
+    readiness: watch::Receiver<Readiness>,
+    free: prometheus::IntGauge,
+    certificate: prometheus::Gauge,
+}
+
+impl Ops for GatewayOps {
+    fn role(&self) -> &'static str {
+        ROLE
+    }
+
+    fn readiness(&self) -> Readiness {
+        self.readiness.borrow().clone()
+    }
+
+    fn refresh(&self) -> Option<&Metrics> {
+        set(&self.free, self.gateway.memory.free());
+        self.certificate.set(self.client.certificate_left().unwrap_or_default().as_secs_f64());
+        None
+    }
+}

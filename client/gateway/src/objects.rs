@@ -1,0 +1,69 @@
+//! Looks up objects. Names are resolved on every request, and the manifests of large files are cached by content id.
+
+use std::sync::Arc;
+
+use quick_cache::Weighter;
+use quick_cache::sync::Cache;
+use s3s::S3Result;
+use wmall_client::Client;
+use wmall_manifest::Manifest;
+use wmall_proto::attributes::Attributes;
+use wmall_proto::file::ObjectRecord;
+use wmall_proto::rpc::batch::ResolvedObject;
+use wmall_proto::{ChunkId, FileId, PoolId};
+
+use crate::error::IntoS3;
+use crate::memory::{self, Memory};
+
+/// Size of the cache in bytes. It holds the manifests of 8 TiB in chunks of 4 MiB.
+const CACHE_BYTES: u64 = 64 << 20;
+/// A shorter chunk list arrives with the lookup, and is quick to verify again.
+const MIN_CACHED_CHUNKS: u64 = 16;
+
+/// An object with everything needed to serve it.
+#[derive(Clone)]
+pub(crate) struct Object {
+    pub(crate) record: ObjectRecord,
+    pub(crate) attributes: Option<Attributes>,
+    pub(crate) manifest: Arc<Manifest>,
+    pub(crate) pool: PoolId,
+}
+
+#[derive(Clone)]
+struct BySize;
+
+impl Weighter<FileId, Arc<Manifest>> for BySize {
+    fn weight(&self, _: &FileId, manifest: &Arc<Manifest>) -> u64 {
+        size_of_val(manifest.chunks()) as u64 + 200
+    }
+}
+
+pub(crate) struct Manifests {
+    cache: Cache<FileId, Arc<Manifest>, BySize>,
+    memory: Memory,
+}
+
+impl Manifests {
+    pub(crate) fn new(memory: Memory) -> Self {
+        // An estimate of one item gives one shard, which can hold a manifest as large as the cache.
+        Self { cache: Cache::with_weighter(1, CACHE_BYTES, BySize), memory }
+    }
+
+    /// Adds the verified manifest to an object that `client` has looked up.
+    pub(crate) async fn complete(&self, client: &Client, found: ResolvedObject) -> S3Result<Object> {
+        let ResolvedObject { record, pool, file, attributes } = found;
+        let count = file.record.chunk_count();
+
+        let loading = async {
+            // The chunk ids, and the tree that verifies them.
+            let _lease = self.memory.take(3 * count * size_of::<ChunkId>() as u64, memory::WAIT).await?;
+            Ok(Arc::new(client.complete_manifest(file, Some(pool)).await.s3()?.0))
+        };
+        let manifest: S3Result<_> = if count < MIN_CACHED_CHUNKS {
+            loading.await
+        } else {
+            self.cache.get_or_insert_async(&record.file, loading).await
+        };
+        Ok(Object { record, attributes, manifest: manifest?, pool })
+    }
+}

@@ -1,0 +1,99 @@
+//! Metrics and the access log.
+
+use std::io::Write;
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::mpsc::{SyncSender, sync_channel};
+use std::time::Duration;
+
+use prometheus::{HistogramVec, IntCounter, IntCounterVec};
+use serde::Serialize;
+use wmall_runtime::metrics::{Metrics, MetricsError};
+
+/// Maximum number of log lines that wait for stdout. Further lines are dropped and counted.
+const LOG_QUEUE: usize = 4096;
+const METHODS: [&str; 6] = ["GET", "HEAD", "PUT", "POST", "DELETE", "other"];
+const CLASSES: [&str; 4] = ["2xx", "3xx", "4xx", "5xx"];
+
+/// One line of the access log. The query is left out, because it may hold a signature.
+#[derive(Serialize)]
+pub(crate) struct Access {
+    pub(crate) at_ms: u64,
+    pub(crate) id: String,
+    pub(crate) from: std::net::IpAddr,
+    pub(crate) method: String,
+    pub(crate) path: String,
+    pub(crate) key: Option<wmall_proto::access_key::KeyId>,
+    pub(crate) status: u16,
+    pub(crate) bytes: u64,
+    pub(crate) took_ms: u64,
+    pub(crate) aborted: bool,
+}
+
+pub(crate) struct Observer {
+    responses: IntCounterVec,
+    seconds: HistogramVec,
+    sent: IntCounter,
+    aborted: IntCounter,
+    failed: AtomicU64,
+    dropped: IntCounter,
+    log: Option<SyncSender<Access>>,
+}
+
+impl Observer {
+    pub(crate) fn new(metrics: &Metrics, access_log: bool) -> Result<Self, MetricsError> {
+        let log = access_log.then(|| {
+            let (log, lines) = sync_channel::<Access>(LOG_QUEUE);
+            std::thread::spawn(move || {
+                for line in lines.iter().filter_map(|line| serde_json::to_string(&line).ok()) {
+                    let _ = writeln!(std::io::stdout(), "{line}");
+                }
+            });
+            log
+        });
+        Ok(Self {
+            responses: metrics.counters(
+                "wmall_gateway_responses_total",
+                "Responses, by status class.",
+                "status",
+                &CLASSES,
+            )?,
+            seconds: metrics.times(
+                "wmall_gateway_request_seconds",
+                "Time from a request to the end of its response.",
+                "method",
+                &METHODS,
+            )?,
+            sent: metrics.counter("wmall_gateway_sent_bytes_total", "Bytes of response bodies.")?,
+            aborted: metrics.counter(
+                "wmall_gateway_aborted_total",
+                "Responses that were cut off because data could not be read.",
+            )?,
+            dropped: metrics.counter(
+                "wmall_gateway_dropped_log_lines_total",
+                "Access log lines that stdout did not take in time.",
+            )?,
+            failed: AtomicU64::new(0),
+            log,
+        })
+    }
+
+    /// Returns the number of requests so far that failed through no fault of the caller.
+    pub(crate) fn failed(&self) -> u64 {
+        self.failed.load(Relaxed)
+    }
+
+    pub(crate) fn record(&self, access: Access, took: Duration) {
+        let method = METHODS.into_iter().find(|method| *method == access.method).unwrap_or("other");
+        self.responses.with_label_values(&[CLASSES[usize::from(access.status / 100).clamp(2, 5) - 2]]).inc();
+        self.seconds.with_label_values(&[method]).observe(took.as_secs_f64());
+        self.sent.inc_by(access.bytes);
+        self.aborted.inc_by(access.aborted.into());
+        if access.aborted || matches!(access.status, 500 | 503 | 507) {
+            self.failed.fetch_add(1, Relaxed);
+        }
+        if self.log.as_ref().is_some_and(|log| log.try_send(access).is_err()) {
+            self.dropped.inc();
+        }
+    }
+}

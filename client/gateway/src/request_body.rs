@@ -1,0 +1,161 @@
+//! Reads a request body: bounds its pace and its framing, and verifies the digests of XML.
+
+use std::collections::VecDeque;
+use std::sync::{Arc, PoisonError};
+use std::time::{Duration, Instant};
+
+use aws_lc_rs::digest;
+use bytes::Bytes;
+use futures_util::{StreamExt, stream};
+use http::HeaderMap;
+use hyper::body::Incoming;
+use s3s::dto::StreamingBlob;
+use s3s::stream::ByteStream;
+use s3s::{Body, S3Result, s3_error};
+use wmall_proto::ids::parse_hex;
+
+use crate::aws_chunked::{Framing, is_chunked};
+use crate::conditions::header;
+use crate::context::Call;
+use crate::digests::Digests;
+use crate::error::sha256_mismatch;
+
+/// A sender must deliver this many bytes for each [`PACE_TIME`] that the gateway waits for it.
+const PACE_BYTES: usize = 16 << 10;
+const PACE_TIME: Duration = Duration::from_secs(20);
+/// How long the rest of a rejected body is read and discarded. Closing at once would reset the connection before the
+/// client has read the error.
+const DISCARD_TIME: Duration = Duration::from_secs(2);
+
+/// What a request body holds.
+#[derive(PartialEq, Eq)]
+pub(crate) enum Content {
+    /// An object or part. Its handler verifies it.
+    Object,
+    /// XML, whose checksum headers describe the body.
+    Xml,
+    /// The XML of a completion, whose checksum headers describe the object.
+    Completion,
+}
+
+/// The checks of an XML body. `s3s` ignores the digests, and reports a wrong SHA-256 as an internal error.
+struct XmlChecks {
+    digests: Digests,
+    sha256: digest::Context,
+    expected_sha256: Option<[u8; 32]>,
+}
+
+impl XmlChecks {
+    fn new(headers: &HeaderMap, content: &Content) -> S3Result<Self> {
+        let md5_only = || {
+            headers.get("content-md5").map(|md5| (http::HeaderName::from_static("content-md5"), md5.clone()))
+        };
+        let digests = match content {
+            Content::Completion => Digests::new(&md5_only().into_iter().collect(), None)?,
+            _ => Digests::new(headers, None)?,
+        };
+        let expected_sha256 = header(headers, "x-amz-content-sha256").and_then(parse_hex);
+        Ok(Self { digests, sha256: digest::Context::new(&digest::SHA256), expected_sha256 })
+    }
+
+    fn finish(self) -> S3Result {
+        if self.expected_sha256.is_some_and(|expected| expected != self.sha256.finish().as_ref()) {
+            return Err(sha256_mismatch());
+        }
+        self.digests.finish(&HeaderMap::new()).map(drop)
+    }
+}
+
+struct Reader {
+    /// `None` after the end or an error.
+    body: Option<Body>,
+    framing: Option<Framing>,
+    xml: Option<XmlChecks>,
+    /// Bytes that were received and checked.
+    ready: VecDeque<Bytes>,
+    /// Bytes received, and time waited, since the pace was last met.
+    pace: (usize, Duration),
+    /// Whether the client is sending. With `Expect: 100-continue` it waits until the body is first read.
+    is_sending: bool,
+}
+
+impl Reader {
+    async fn next(&mut self) -> S3Result<Option<Bytes>> {
+        while self.ready.is_empty() && self.body.is_some() {
+            self.receive().await?;
+        }
+        Ok(self.ready.pop_front())
+    }
+
+    async fn receive(&mut self) -> S3Result {
+        let Some(body) = &mut self.body else { return Ok(()) };
+        self.is_sending = true;
+        let started = Instant::now();
+        let next = tokio::time::timeout(PACE_TIME.saturating_sub(self.pace.1), body.next()).await;
+        let next = next.map_err(|_| s3_error!(RequestTimeout, "the body arrives too slowly"))?.transpose();
+        let next = next.map_err(|_| s3_error!(IncompleteBody, "the body is truncated or malformed"))?;
+        if next.is_none() || body.remaining_length().exact() == Some(0) {
+            self.body = None;
+        }
+        let bytes = next.unwrap_or_default();
+        let received = self.pace.0 + bytes.len();
+        self.pace = if received >= PACE_BYTES {
+            (0, Duration::ZERO)
+        } else {
+            (received, self.pace.1 + started.elapsed())
+        };
+        if let Some(xml) = &mut self.xml {
+            xml.digests.update(&bytes);
+            xml.sha256.update(&bytes);
+        }
+        self.xml.take_if(|_| self.body.is_none()).map(XmlChecks::finish).transpose()?;
+        match &mut self.framing {
+            Some(framing) => framing.feed(bytes, &mut self.ready)?,
+            None => self.ready.extend((!bytes.is_empty()).then_some(bytes)),
+        }
+        Ok(())
+    }
+}
+
+impl Drop for Reader {
+    fn drop(&mut self) {
+        if let Some(mut body) = self.body.take().filter(|_| self.is_sending) {
+            tokio::spawn(tokio::time::timeout(DISCARD_TIME, async move {
+                while let Some(Ok(_)) = body.next().await {}
+            }));
+        }
+    }
+}
+
+/// Wraps a request body. The reason for rejecting it is left in `call`.
+pub(crate) fn bounded(
+    body: Incoming,
+    headers: &HeaderMap,
+    content: &Content,
+    call: Arc<Call>,
+) -> S3Result<Body> {
+    let body = Body::from(body);
+    if body.remaining_length().exact() == Some(0) {
+        return Ok(Body::empty());
+    }
+    let is_xml = *content != Content::Object && !is_chunked(headers);
+    let mut reader = Reader {
+        body: Some(body),
+        framing: Framing::of(headers),
+        xml: None,
+        ready: VecDeque::new(),
+        pace: (0, Duration::ZERO),
+        is_sending: !headers.contains_key("expect"),
+    };
+    reader.xml = is_xml.then(|| XmlChecks::new(headers, content)).transpose()?;
+    let parts = stream::try_unfold((reader, call), |(mut reader, call)| async move {
+        match reader.next().await {
+            Ok(bytes) => Ok(bytes.map(|bytes| (bytes, (reader, call)))),
+            Err(error) => {
+                *call.body_error.lock().unwrap_or_else(PoisonError::into_inner) = Some(error);
+                Err(std::io::Error::other("the body was rejected"))
+            }
+        }
+    });
+    Ok(StreamingBlob::wrap(parts.fuse()).into())
+}

@@ -1,0 +1,111 @@
+//! Operations on buckets.
+
+use s3s::{S3Request, S3Response, S3Result, dto, s3_error};
+use wmall_proto::pool::{Bucket, BucketRules};
+use wmall_proto::{BucketName, ErrorCode};
+
+use crate::attributes::time;
+use crate::context::{Call, bucket_name};
+use crate::error::IntoS3;
+
+const DEFAULT_REGION: &str = "us-east-1";
+
+pub(super) async fn create_bucket(
+    call: &Call,
+    request: S3Request<dto::CreateBucketInput>,
+) -> S3Result<S3Response<dto::CreateBucketOutput>> {
+    let (input, region) = (request.input, &call.gateway.region);
+    if input.acl.is_some_and(|acl| acl.as_str() != "private") {
+        return Err(s3_error!(
+            NotImplemented,
+            "bucket ACLs are not supported; use `wmall bucket set --public`"
+        ));
+    }
+    let wanted =
+        input.create_bucket_configuration.and_then(|configuration| configuration.location_constraint);
+    if wanted.is_some_and(|wanted| !wanted.as_str().is_empty() && wanted.as_str() != region) {
+        return Err(s3_error!(InvalidLocationConstraint, "this gateway's region is {region}"));
+    }
+    let name = bucket_name(&input.bucket)?;
+    // Tools create their bucket before each upload, also with a key that may only write to it.
+    if call.client().is_public(name.clone()).await.is_err() {
+        if !s3s::path::check_bucket_name(&input.bucket)
+            || [".-", "-."].iter().any(|bad| input.bucket.contains(bad))
+        {
+            return Err(s3_error!(InvalidBucketName, "a new bucket's name must follow the rules of S3"));
+        }
+        call.client().create_bucket(name, None, BucketRules::default()).await.s3()?;
+    } else if call.client().bucket(name).await.s3().map(|_| region != DEFAULT_REGION)? {
+        return Err(s3_error!(BucketAlreadyOwnedByYou, "the bucket already exists"));
+    }
+    Ok(S3Response::new(dto::CreateBucketOutput { location: Some(format!("/{}", input.bucket)) }))
+}
+
+pub(super) async fn delete_bucket(
+    call: &Call,
+    request: S3Request<dto::DeleteBucketInput>,
+) -> S3Result<S3Response<dto::DeleteBucketOutput>> {
+    call.client().remove_bucket(bucket_name(&request.input.bucket)?, true).await.s3()?;
+    Ok(S3Response::new(dto::DeleteBucketOutput {}))
+}
+
+pub(super) async fn head_bucket(
+    call: &Call,
+    request: S3Request<dto::HeadBucketInput>,
+) -> S3Result<S3Response<dto::HeadBucketOutput>> {
+    call.client().is_public(bucket_name(&request.input.bucket)?).await.s3()?;
+    Ok(S3Response::new(dto::HeadBucketOutput::default()))
+}
+
+pub(super) async fn get_bucket_location(
+    call: &Call,
+    request: S3Request<dto::GetBucketLocationInput>,
+) -> S3Result<S3Response<dto::GetBucketLocationOutput>> {
+    call.client().is_public(bucket_name(&request.input.bucket)?).await.s3()?;
+    let region = Some(call.gateway.region.clone()).filter(|region| region != DEFAULT_REGION);
+    Ok(S3Response::new(dto::GetBucketLocationOutput { location_constraint: region.map(Into::into) }))
+}
+
+/// Returns the buckets on which the caller has a scope, sorted by name.
+async fn visible(call: &Call) -> S3Result<Vec<Bucket>> {
+    let session =
+        call.session.get().ok_or_else(|| s3_error!(AccessDenied, "listing buckets needs an access key"))?;
+    let named: Option<std::collections::BTreeSet<BucketName>> =
+        session.grant.scopes.iter().map(|scope| scope.bucket.clone()).collect();
+    let Some(named) = named else { return call.client().buckets().await.s3() };
+    let mut buckets = Vec::new();
+    for name in named {
+        match call.client().bucket(name).await {
+            Err(error) if error.code() == ErrorCode::NotFound => {}
+            found => buckets.push(found.s3()?),
+        }
+    }
+    Ok(buckets)
+}
+
+pub(super) async fn list_buckets(
+    call: &Call,
+    request: S3Request<dto::ListBucketsInput>,
+) -> S3Result<S3Response<dto::ListBucketsOutput>> {
+    let dto::ListBucketsInput { continuation_token: after, max_buckets, prefix, .. } = request.input;
+    let limit = max_buckets.unwrap_or(10_000).clamp(1, 10_000) as usize;
+    let mut buckets = visible(call).await?;
+    buckets.retain(|b| {
+        b.name.as_str().starts_with(prefix.as_deref().unwrap_or_default())
+            && Some(b.name.as_str()) > after.as_deref()
+    });
+    let continuation_token = (buckets.len() > limit).then(|| buckets[limit - 1].name.to_string());
+    let entry = |bucket: Bucket| dto::Bucket {
+        name: Some(bucket.name.to_string()),
+        creation_date: Some(time(bucket.created_ms).into()),
+        bucket_region: None,
+    };
+    let user = call.session.get().map(|session| session.grant.user.to_string());
+    let owner = Some(dto::Owner { display_name: user.clone(), id: user });
+    Ok(S3Response::new(dto::ListBucketsOutput {
+        buckets: Some(buckets.into_iter().take(limit).map(entry).collect()),
+        continuation_token,
+        owner,
+        prefix,
+    }))
+}

@@ -1,0 +1,179 @@
+//! Completes a multipart upload: checks the listed parts, and commits the object from them.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use data_encoding::BASE64;
+use futures_util::{FutureExt, StreamExt, TryStreamExt, stream};
+use s3s::crypto::{Checksum, Md5};
+use s3s::dto::ETag;
+use s3s::{S3ErrorCode, S3Request, S3Response, S3Result, dto, s3_error};
+use wmall_client::Source;
+use wmall_proto::FileId;
+use wmall_proto::attributes::{Attributes, Part, Purpose};
+use wmall_proto::ids::{parse_hex, to_hex};
+
+use super::multipart::{KIND, Upload, algorithm_of, with_checksum};
+use super::write;
+use crate::attributes::{self, write_headers};
+use crate::conditions::header;
+use crate::context::Call;
+use crate::digests::{self, PREFIX};
+use crate::error::IntoS3;
+
+/// Minimum size of every part but the last, in bytes.
+const MIN_PART_BYTES: u64 = 5 << 20;
+const MAX_OBJECT_BYTES: u64 = 5 << 40;
+/// Number of manifests of parts that are fetched concurrently.
+const CONCURRENT_MANIFESTS: usize = 16;
+/// After this time the response begins with white space, which keeps the client waiting. An error is then in its body.
+const KEEP_ALIVE_AFTER: Duration = Duration::from_secs(12);
+
+/// Returns the upload's attributes and the parts that the request lists.
+async fn chosen_parts(
+    call: &Call,
+    upload: &Upload,
+    listed: &[dto::CompletedPart],
+) -> S3Result<(Attributes, Vec<Part>)> {
+    let mut all = BTreeMap::new();
+    let stored = loop {
+        let (stored, page, more) =
+            upload.parts(call, all.keys().next_back().copied().unwrap_or(0), 1000).await?;
+        all.extend(page.into_iter().map(|part| (part.number, part)));
+        if !more {
+            break stored;
+        }
+    };
+    if !listed.is_sorted_by(|a, b| a.part_number < b.part_number) {
+        return Err(s3_error!(InvalidPartOrder, "the parts must be listed in ascending order"));
+    }
+    let choose = |listed: &dto::CompletedPart| {
+        let number = listed.part_number.unwrap_or(0);
+        let sums = [
+            &listed.checksum_crc32,
+            &listed.checksum_crc32c,
+            &listed.checksum_crc64nvme,
+            &listed.checksum_sha1,
+            &listed.checksum_sha256,
+        ];
+        let fits = |part: &Part| {
+            let sum = attributes::checksum(&part.attributes).map(|(_, sum)| sum);
+            listed.e_tag.as_ref().is_some_and(|etag| etag.value() == part.attributes.etag)
+                && sums.into_iter().all(|given| given.is_none() || *given == sum)
+        };
+        all.remove(&(number as u32)).filter(fits).ok_or_else(|| {
+            s3_error!(InvalidPart, "part {number} is missing, or has another ETag or checksum")
+        })
+    };
+    let parts: Vec<Part> = listed.iter().map(choose).collect::<S3Result<_>>()?;
+    match parts.iter().rev().skip(1).find(|part| part.size < MIN_PART_BYTES) {
+        Some(part) => {
+            Err(s3_error!(EntityTooSmall, "part {} is smaller than 5 MiB, and is not the last", part.number))
+        }
+        None => Ok((stored, parts)),
+    }
+}
+
+/// Commits the object from its parts.
+async fn assemble(
+    call: &Call,
+    upload: &Upload,
+    listed: &[dto::CompletedPart],
+    etag: &str,
+    headers: &http::HeaderMap,
+) -> S3Result<(FileId, Attributes)> {
+    let (mut stored, parts) = chosen_parts(call, upload, listed).await?;
+    let (algorithm, full) =
+        (algorithm_of(&stored)?, attributes::get(&stored, KIND).as_deref() == Some("FULL_OBJECT"));
+    let part_sum = |part: &Part| {
+        Some((BASE64.decode(attributes::checksum(&part.attributes)?.1.as_bytes()).ok()?, part.size))
+    };
+    let sum = algorithm.and_then(|name| {
+        Some((name, digests::combine(name, full, &parts.iter().map(part_sum).collect::<Option<Vec<_>>>()?)?))
+    });
+    for name in digests::ALGORITHMS {
+        // A composite checksum may be given without the number of parts.
+        let agrees = |given: &str| {
+            sum.as_ref().is_some_and(|(own, sum)| {
+                *own == name && (sum == given || sum.split('-').next() == Some(given))
+            })
+        };
+        if header(headers, &format!("{PREFIX}{name}")).is_some_and(|given| !agrees(given)) {
+            return Err(s3_error!(BadDigest, "the object does not match {PREFIX}{name}"));
+        }
+    }
+    let size: u64 = parts.iter().map(|part| part.size).sum();
+    if header(headers, "x-amz-mp-object-size").is_some_and(|given| given != size.to_string()) {
+        return Err(s3_error!(
+            InvalidRequest,
+            "the parts have {size} bytes, which is not x-amz-mp-object-size"
+        ));
+    }
+    stored.headers.retain(|(name, _)| !name.starts_with(PREFIX));
+    stored.etag = etag.into();
+    attributes::add_checksum(&mut stored, sum);
+    if size > MAX_OBJECT_BYTES {
+        return Err(s3_error!(EntityTooLarge, "an object can have at most 5 TiB"));
+    }
+    // The chunk ids of the parts, and those of the object.
+    call.reserve(size >> 16).await?;
+    let options = write::options(&upload.to, write::condition(call, &upload.to, headers).await?);
+    // A part is in the bucket's pool, even if its file was first stored in another.
+    let fetch = async |Part { file, .. }| {
+        Ok::<_, s3s::S3Error>((call.client().manifest(&Source::File(file)).await.s3()?.0.into(), None))
+    };
+    let fetches: Vec<_> = parts.into_iter().map(fetch).collect();
+    let files: Vec<_> = stream::iter(fetches).buffered(CONCURRENT_MANIFESTS).try_collect().await?;
+    Ok((write::concatenate(call, options, &files, (Purpose::Completion(upload.id), &stored)).await?, stored))
+}
+
+pub(super) async fn complete_multipart_upload(
+    call: &Arc<Call>,
+    request: S3Request<dto::CompleteMultipartUploadInput>,
+) -> S3Result<S3Response<dto::CompleteMultipartUploadOutput>> {
+    let call = call.clone();
+    let mut completing = async move { complete(&call, request).await }.boxed();
+    tokio::time::timeout(KEEP_ALIVE_AFTER, &mut completing).await.unwrap_or_else(|_| {
+        let future = Some(completing.map(|response| Ok(response?.output)).boxed());
+        Ok(S3Response::new(dto::CompleteMultipartUploadOutput { future, ..Default::default() }))
+    })
+}
+
+async fn complete(
+    call: &Call,
+    request: S3Request<dto::CompleteMultipartUploadInput>,
+) -> S3Result<S3Response<dto::CompleteMultipartUploadOutput>> {
+    let S3Request { input, headers, .. } = request;
+    let upload = Upload::of(&input.bucket, &input.key, &input.upload_id)?;
+    write::admit(call, &upload.to.0, &headers).await?;
+    let listed = input.multipart_upload.and_then(|upload| upload.parts).filter(|parts| !parts.is_empty());
+    let listed = listed.ok_or_else(|| s3_error!(MalformedXML, "the request lists no parts"))?;
+    let md5s: Vec<[u8; 16]> =
+        listed.iter().filter_map(|part| parse_hex(part.e_tag.as_ref()?.value())).collect();
+    let etag = format!("{}-{}", to_hex(&Md5::checksum(md5s.as_flattened())), listed.len());
+    let (file, stored) = match assemble(call, &upload, &listed, &etag, &headers).await {
+        // A client that lost the response repeats the request.
+        Err(error) if *error.code() == S3ErrorCode::NoSuchUpload => {
+            let object = call.client().describe(&upload.to.0, &upload.to.1).await.ok();
+            object
+                .and_then(|object| {
+                    Some((object.record.file, object.attributes.filter(|stored| stored.etag == etag)?))
+                })
+                .ok_or(error)?
+        }
+        result => result?,
+    };
+    let output = dto::CompleteMultipartUploadOutput {
+        location: Some(crate::presign::encode_path(&format!("/{}/{}", input.bucket, input.key))),
+        bucket: Some(input.bucket),
+        key: Some(input.key),
+        e_tag: Some(ETag::Strong(etag)),
+        checksum_type: attributes::get(&stored, KIND).map(Into::into),
+        ..Default::default()
+    };
+    Ok(S3Response::with_headers(
+        with_checksum!(attributes::checksum(&stored), output),
+        write_headers(file, &stored),
+    ))
+}

@@ -1,0 +1,221 @@
+//! Multipart uploads. Their state is in the cluster, so each request may go to another gateway.
+
+use futures_util::StreamExt;
+use s3s::dto::ETag;
+use s3s::{S3Request, S3Response, S3Result, dto, s3_error};
+use wmall_proto::UploadId;
+use wmall_proto::attributes::{Attributes, MAX_PART_NUMBER, Multipart, Part, Purpose};
+use wmall_proto::ids::to_hex;
+use wmall_proto::rpc::Condition;
+
+use super::write::{self, MAX_PUT_BYTES, Place, WRITER_BYTES};
+use crate::attributes::{self, time, write_headers};
+use crate::conditions::{header, parse_range};
+use crate::content::Budget;
+use crate::context::{Call, place};
+use crate::digests::{self, Digests};
+use crate::error::IntoS3;
+
+/// Headers under which an upload stores its checksum settings.
+const ALGORITHM: &str = "x-amz-checksum-algorithm";
+pub(super) const KIND: &str = "x-amz-checksum-type";
+
+/// Moves a checksum into the field of its algorithm.
+macro_rules! with_checksum {
+    ($sum:expr, $output:expr) => {{
+        let mut output = $output;
+        match $sum {
+            Some(("crc32", value)) => output.checksum_crc32 = Some(value),
+            Some(("crc32c", value)) => output.checksum_crc32c = Some(value),
+            Some(("crc64nvme", value)) => output.checksum_crc64nvme = Some(value),
+            Some(("sha1", value)) => output.checksum_sha1 = Some(value),
+            Some((_, value)) => output.checksum_sha256 = Some(value),
+            None => {}
+        }
+        output
+    }};
+}
+
+pub(super) use with_checksum;
+
+pub(super) struct Upload {
+    pub(super) to: Place,
+    pub(super) id: UploadId,
+}
+
+impl Upload {
+    pub(super) fn of(bucket: &str, key: &str, id: &str) -> S3Result<Self> {
+        Ok(Self {
+            to: place(bucket, key)?,
+            id: id.parse().map_err(|_| s3_error!(NoSuchUpload, "the upload id is malformed"))?,
+        })
+    }
+
+    pub(super) async fn parts(
+        &self,
+        call: &Call,
+        after: u32,
+        limit: u32,
+    ) -> S3Result<(Attributes, Vec<Part>, bool)> {
+        call.client()
+            .parts(self.to.0.clone(), Multipart { name: self.to.1.clone(), id: self.id }, after, limit)
+            .await
+            .s3()
+    }
+
+    /// Checks that a part may be written, and returns its purpose and the upload's checksum algorithm.
+    async fn admit_part(&self, call: &Call, number: i32) -> S3Result<(Purpose, Option<&'static str>)> {
+        let number = u32::try_from(number).ok().filter(|number| (1..=MAX_PART_NUMBER).contains(number));
+        let number = number.ok_or_else(|| {
+            s3_error!(InvalidArgument, "the part number must be between 1 and {MAX_PART_NUMBER}")
+        })?;
+        write::admit(call, &self.to.0, &http::HeaderMap::new()).await?;
+        Ok((Purpose::Part(self.id, number), algorithm_of(&self.parts(call, MAX_PART_NUMBER, 1).await?.0)?))
+    }
+}
+
+pub(super) fn algorithm_of(upload: &Attributes) -> S3Result<Option<&'static str>> {
+    attributes::get(upload, ALGORITHM).as_deref().map(digests::algorithm).transpose()
+}
+
+pub(super) async fn create_multipart_upload(
+    call: &Call,
+    request: S3Request<dto::CreateMultipartUploadInput>,
+) -> S3Result<S3Response<dto::CreateMultipartUploadOutput>> {
+    let S3Request { input, headers, .. } = request;
+    let (to, mut stored) = (place(&input.bucket, &input.key)?, attributes::from_request(&headers)?);
+    write::admit(call, &to.0, &headers).await?;
+    let mut output = dto::CreateMultipartUploadOutput {
+        bucket: Some(input.bucket),
+        key: Some(input.key),
+        ..Default::default()
+    };
+    if let Some(algorithm) = header(&headers, ALGORITHM).map(digests::algorithm).transpose()? {
+        let kind = header(&headers, KIND).unwrap_or(if algorithm == "crc64nvme" {
+            "FULL_OBJECT"
+        } else {
+            "COMPOSITE"
+        });
+        if !(kind == "COMPOSITE" || (kind == "FULL_OBJECT" && algorithm.starts_with("crc"))) {
+            return Err(s3_error!(
+                InvalidRequest,
+                "the checksum type {kind:?} is not available for {algorithm}"
+            ));
+        }
+        stored.headers.extend([(ALGORITHM.into(), algorithm.into()), (KIND.into(), kind.into())]);
+        (output.checksum_algorithm, output.checksum_type) =
+            (input.checksum_algorithm, Some(kind.to_string().into()));
+    }
+    output.upload_id = Some(call.client().begin_multipart(to.0, to.1, stored).await.s3()?.to_string());
+    Ok(S3Response::new(output))
+}
+
+pub(super) async fn upload_part(
+    call: &Call,
+    request: S3Request<dto::UploadPartInput>,
+) -> S3Result<S3Response<dto::UploadPartOutput>> {
+    let S3Request { input, headers, trailing_headers, .. } = request;
+    let upload = Upload::of(&input.bucket, &input.key, &input.upload_id)?;
+    let (purpose, algorithm) = upload.admit_part(call, input.part_number).await?;
+    let options = write::options(&upload.to, Condition::None);
+    let (writer, etag, sum) =
+        write::receive(call, options, (&headers, input.body, trailing_headers), algorithm).await?;
+    let mut stored = Attributes { etag: etag.clone(), headers: Vec::new() };
+    attributes::add_checksum(&mut stored, sum);
+    let file = writer.finish(purpose, stored.clone()).await.s3()?.id;
+    Ok(S3Response::with_headers(
+        dto::UploadPartOutput { e_tag: Some(ETag::Strong(etag)), ..Default::default() },
+        write_headers(file, &stored),
+    ))
+}
+
+pub(super) async fn upload_part_copy(
+    call: &Call,
+    request: S3Request<dto::UploadPartCopyInput>,
+) -> S3Result<S3Response<dto::UploadPartCopyOutput>> {
+    let S3Request { input, headers, .. } = request;
+    let upload = Upload::of(&input.bucket, &input.key, &input.upload_id)?;
+    let (purpose, algorithm) = upload.admit_part(call, input.part_number).await?;
+    let (_, source) = write::source(call, &input.copy_source, &headers).await?;
+    let size = source.record.size;
+    let range = match input.copy_source_range.as_deref().map(parse_range) {
+        None => 0..size,
+        Some(Some((Some(first), Some(last)))) if last < size => first..last + 1,
+        Some(Some((Some(_), Some(_)))) => return Err(s3_error!(InvalidRange, "the source has {size} bytes")),
+        Some(_) => {
+            return Err(s3_error!(InvalidArgument, "x-amz-copy-source-range must be bytes=FIRST-LAST"));
+        }
+    };
+    if range.end - range.start > MAX_PUT_BYTES {
+        return Err(s3_error!(EntityTooLarge, "a part can have at most 5 GiB"));
+    }
+    call.reserve(WRITER_BYTES + u64::from(source.manifest.chunk_size())).await?;
+    let (none, mut writer) = (
+        http::HeaderMap::new(),
+        call.client().writer(write::options(&upload.to, Condition::None)).await.s3()?,
+    );
+    let (mut digests, mut parts) = (
+        Digests::new(&none, algorithm)?,
+        call.gateway.content.stream(source.manifest, source.pool, range, Budget::Reserved),
+    );
+    while let Some(bytes) = parts.next().await.transpose()? {
+        digests.update(&bytes);
+        writer.write(&bytes).await.s3()?;
+    }
+    let (md5, sum) = digests.finish(&none)?;
+    let mut stored = Attributes { etag: to_hex(&md5), headers: Vec::new() };
+    attributes::add_checksum(&mut stored, sum.clone());
+    writer.finish(purpose, stored).await.s3()?;
+    let result = dto::CopyPartResult {
+        e_tag: Some(ETag::Strong(to_hex(&md5))),
+        last_modified: Some(time(wmall_runtime::clock::now_ms()).into()),
+        ..Default::default()
+    };
+    Ok(S3Response::new(dto::UploadPartCopyOutput {
+        copy_part_result: Some(with_checksum!(sum, result)),
+        ..Default::default()
+    }))
+}
+
+pub(super) async fn abort_multipart_upload(
+    call: &Call,
+    request: S3Request<dto::AbortMultipartUploadInput>,
+) -> S3Result<S3Response<dto::AbortMultipartUploadOutput>> {
+    let Upload { to: (bucket, name), id } =
+        Upload::of(&request.input.bucket, &request.input.key, &request.input.upload_id)?;
+    call.client().abort_multipart(bucket, Multipart { name, id }).await.s3()?;
+    Ok(S3Response::new(dto::AbortMultipartUploadOutput::default()))
+}
+
+pub(super) async fn list_parts(
+    call: &Call,
+    request: S3Request<dto::ListPartsInput>,
+) -> S3Result<S3Response<dto::ListPartsOutput>> {
+    let input = request.input;
+    let (after, limit) =
+        (input.part_number_marker.unwrap_or(0).max(0), input.max_parts.unwrap_or(1000).clamp(1, 1000));
+    let (_, parts, more) = Upload::of(&input.bucket, &input.key, &input.upload_id)?
+        .parts(call, after as u32, limit as u32)
+        .await?;
+    let entry = |part: &Part| {
+        let entry = dto::Part {
+            part_number: Some(part.number as i32),
+            size: Some(part.size as i64),
+            e_tag: Some(ETag::Strong(part.attributes.etag.clone())),
+            last_modified: Some(time(part.modified_ms).into()),
+            ..Default::default()
+        };
+        with_checksum!(attributes::checksum(&part.attributes), entry)
+    };
+    Ok(S3Response::new(dto::ListPartsOutput {
+        bucket: Some(input.bucket),
+        key: Some(input.key),
+        upload_id: Some(input.upload_id),
+        part_number_marker: Some(after),
+        next_part_number_marker: parts.last().map(|part| part.number as i32),
+        max_parts: Some(limit),
+        is_truncated: Some(more),
+        parts: Some(parts.iter().map(entry).collect()),
+        ..Default::default()
+    }))
+}

@@ -1,0 +1,109 @@
+//! Accepts and limits HTTP connections, and drains them at shutdown.
+
+use std::collections::VecDeque;
+use std::net::IpAddr;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use hyper::server::conn::http1;
+use hyper::service::service_fn;
+use hyper_util::rt::{TokioIo, TokioTimer};
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::TcpListener;
+use tokio_util::task::TaskTracker;
+use wmall_runtime::Shutdown;
+use wmall_runtime::tls::Tls;
+
+use crate::front::{Activity, Front};
+use crate::write_timeout::WriteTimeout;
+
+pub(crate) const MAX_CONNECTIONS: usize = 4096;
+/// Timeout for a TLS handshake, for an idle connection, and for the headers of a request.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
+/// A connection is closed if its client accepts no part of a response for this long.
+const READER_TIMEOUT: Duration = Duration::from_secs(60);
+/// Maximum size of each of a connection's buffers, in bytes.
+const BUFFER_BYTES: usize = 64 << 10;
+/// Delay after a failed `accept`.
+const ACCEPT_RETRY: Duration = Duration::from_millis(100);
+
+/// Serves at most `limit` connections until shutdown, and then waits up to `drain` for their requests.
+pub(crate) async fn serve(
+    listener: TcpListener,
+    mut tls: Option<Tls>,
+    front: Front,
+    (limit, drain): (usize, Duration),
+    shutdown: Shutdown,
+) {
+    let (front, tasks, mut open) = (Arc::new(front), TaskTracker::new(), VecDeque::new());
+    while let Some(accepted) = shutdown.or(listener.accept()).await {
+        let Ok((stream, from)) = accepted else {
+            tokio::time::sleep(ACCEPT_RETRY).await;
+            continue;
+        };
+        if !make_room(&mut open, limit) {
+            continue;
+        }
+        let _ = stream.set_nodelay(true);
+        let stream = WriteTimeout::new(stream, READER_TIMEOUT);
+        let connection = Connection {
+            front: front.clone(),
+            activity: Arc::default(),
+            from: from.ip(),
+            shutdown: shutdown.clone(),
+        };
+        open.push_back(Arc::downgrade(&connection.activity));
+        let (evicted, acceptor) =
+            (connection.activity.evicted.clone(), tls.as_mut().map(|tls| tls.acceptor().clone()));
+        tasks.spawn(evicted.run_until_cancelled_owned(async move {
+            let Some(acceptor) = acceptor else { return connection.serve(stream).await };
+            if let Ok(Ok(stream)) = tokio::time::timeout(IDLE_TIMEOUT, acceptor.accept(stream)).await {
+                connection.serve(stream).await;
+            }
+        }));
+    }
+    drop(listener);
+    tasks.close();
+    let _ = tokio::time::timeout(drain, tasks.wait()).await;
+}
+
+/// Returns whether another connection fits, after closing the oldest idle one if necessary.
+fn make_room(open: &mut VecDeque<Weak<Activity>>, limit: usize) -> bool {
+    if open.len() >= limit {
+        open.retain(|activity| activity.strong_count() > 0);
+    }
+    if open.len() >= limit {
+        let idle = open
+            .iter()
+            .position(|activity| activity.upgrade().is_none_or(|activity| !activity.busy.load(Relaxed)));
+        idle.and_then(|at| open.remove(at)?.upgrade()).inspect(|activity| activity.evicted.cancel());
+    }
+    open.len() < limit
+}
+
+struct Connection {
+    front: Arc<Front>,
+    activity: Arc<Activity>,
+    from: IpAddr,
+    shutdown: Shutdown,
+}
+
+impl Connection {
+    async fn serve(self, stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static) {
+        let Self { front, activity, from, shutdown } = self;
+
+        let service = service_fn(move |request| front.clone().respond(request, from, activity.clone()));
+        let mut builder = http1::Builder::new();
+        builder
+            .timer(TokioTimer::new())
+            .header_read_timeout(IDLE_TIMEOUT)
+            .max_buf_size(BUFFER_BYTES)
+            .max_headers(256);
+        let mut connection = Box::pin(builder.serve_connection(TokioIo::new(stream), service));
+        if shutdown.or(&mut connection).await.is_none() {
+            connection.as_mut().graceful_shutdown();
+            let _ = connection.await;
+        }
+    }
+}

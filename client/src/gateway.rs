@@ -1,0 +1,208 @@
+//! Calls that gateways need, and that manage access keys and public buckets. They require feature level 5, and can
+//! fail with the [common errors](Client#errors).
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use wmall_manifest::verify_slice;
+use wmall_proto::access_key::{AccessKey, KeyGrant, KeyId, Secret};
+use wmall_proto::attributes::{Attributes, Multipart, Part};
+use wmall_proto::challenge::LEAF;
+use wmall_proto::file::ListEntry;
+use wmall_proto::health::{GatewayReport, GatewayStatus};
+use wmall_proto::identity::Scope;
+use wmall_proto::rpc::batch::{MAX_PIECE_BYTES, ResolvedObject};
+use wmall_proto::rpc::{
+    DataRequest, MetadataRequest, NameCommand, Query, QueryReply, ReadRequest, Response, UserCommand,
+};
+use wmall_proto::{BucketName, ChunkId, NodeName, ObjectName, PoolId, UploadId};
+
+use crate::error::ClientError;
+use crate::store::{Client, unexpected};
+
+/// Timeout for reading one leaf. The caller then reads the whole chunk, with hedging.
+const LEAF_TIMEOUT: Duration = Duration::from_secs(1);
+
+impl Client {
+    /// Returns whether the cluster has reached the feature level of these calls.
+    pub async fn supports_gateways(&self) -> Result<bool, ClientError> {
+        Ok(self.status().await?.feature_level >= wmall_proto::release::GATEWAYS)
+    }
+
+    /// Creates an access key for `user`, limited to `scopes` unless they are empty. The secret cannot be read later.
+    pub async fn create_key(
+        &self,
+        user: NodeName,
+        scopes: Vec<Scope>,
+        ttl: Option<Duration>,
+    ) -> Result<(KeyId, Secret), ClientError> {
+        let (id, secret) = (KeyId(wmall_base::random::bytes()), Secret(wmall_base::random::bytes()));
+        let ttl_ms = ttl.map(|ttl| u64::try_from(ttl.as_millis()).unwrap_or(u64::MAX));
+        self.administer(UserCommand::CreateKey { id, secret: secret.clone(), user, scopes, ttl_ms }).await?;
+        Ok((id, secret))
+    }
+
+    /// Removes an access key.
+    pub async fn remove_key(&self, id: KeyId) -> Result<(), ClientError> {
+        self.administer(UserCommand::RemoveKey(id)).await
+    }
+
+    /// Lists all access keys, including expired ones.
+    pub async fn keys(&self) -> Result<Vec<AccessKey>, ClientError> {
+        let mut all: Vec<AccessKey> = Vec::new();
+        loop {
+            let QueryReply::Keys(page, more) =
+                self.inner.read(Query::Keys(all.last().map(|key| key.id))).await?
+            else {
+                return Err(unexpected().into());
+            };
+            all.extend(page);
+            if !more {
+                return Ok(all);
+            }
+        }
+    }
+
+    /// Returns what a key grants, or `NotFound` if it is not valid. For gateways only.
+    pub async fn look_up_key(&self, id: KeyId) -> Result<KeyGrant, ClientError> {
+        match self.inner.ask(MetadataRequest::LookUpKey(id)).await? {
+            Response::Key(grant) => Ok(grant),
+            _ => Err(unexpected().into()),
+        }
+    }
+
+    /// Tells the leader that this gateway is running or, with `None`, that it has shut down. For gateways only.
+    pub async fn report_gateway(&self, report: Option<GatewayReport>) -> Result<(), ClientError> {
+        self.inner.ask(MetadataRequest::GatewayBeat(report)).await?;
+        Ok(())
+    }
+
+    /// Returns the gateways that should be running, for [`gateway_health`](wmall_proto::health::gateway_health).
+    pub async fn gateways(&self) -> Result<Vec<GatewayStatus>, ClientError> {
+        match self.inner.ask(MetadataRequest::Gateways).await? {
+            Response::Gateways(gateways) => Ok(gateways),
+            _ => Err(unexpected().into()),
+        }
+    }
+
+    /// Sets whether anonymous callers of a gateway may read and list a bucket.
+    pub async fn set_public(&self, bucket: BucketName, public: bool) -> Result<(), ClientError> {
+        self.administer(UserCommand::SetPublic(bucket, public)).await
+    }
+
+    /// Returns whether a bucket is public.
+    pub async fn is_public(&self, bucket: BucketName) -> Result<bool, ClientError> {
+        match self.inner.read(Query::Public(bucket)).await? {
+            QueryReply::Public(public) => Ok(public),
+            _ => Err(unexpected().into()),
+        }
+    }
+
+    /// Looks up an object, with the start of its chunk list; see [`Client::complete_manifest`]. The attributes are
+    /// returned only to a client from [`Client::acting_for`].
+    pub async fn describe(
+        &self,
+        bucket: &BucketName,
+        name: &ObjectName,
+    ) -> Result<ResolvedObject, ClientError> {
+        self.inner.need_map().await?;
+        let found = self.inner.resolve(bucket, name).await?;
+        if found.record.file != found.file.id {
+            return Err(unexpected().into());
+        }
+        Ok(ResolvedObject { attributes: self.inner.acting_for.and(found.attributes), ..found })
+    }
+
+    /// Like [`Client::list_delimited`], with each object's stored ETag. An empty delimiter groups nothing.
+    pub async fn list_tagged(
+        &self,
+        bucket: BucketName,
+        (prefix, delimiter): (&str, &str),
+        after: Option<ObjectName>,
+        limit: u32,
+    ) -> Result<(Vec<(ListEntry, Option<String>)>, bool), ClientError> {
+        let query =
+            Query::Tagged { bucket, prefix: prefix.into(), delimiter: delimiter.into(), after, limit };
+        match self.inner.read(query).await? {
+            QueryReply::Tagged(entries, more) => Ok((entries, more)),
+            _ => Err(unexpected().into()),
+        }
+    }
+
+    /// Starts a multipart upload, whose parts an [`ObjectWriter`](crate::ObjectWriter) writes.
+    pub async fn begin_multipart(
+        &self,
+        bucket: BucketName,
+        name: ObjectName,
+        attributes: Attributes,
+    ) -> Result<UploadId, ClientError> {
+        self.inner.need_map().await?;
+        let id = UploadId::new(self.inner.map.now_ms(), wmall_base::random::bytes());
+        self.name(NameCommand::BeginMultipart(bucket, name, id, attributes)).await.map(|()| id)
+    }
+
+    /// Aborts a multipart upload.
+    pub async fn abort_multipart(&self, bucket: BucketName, upload: Multipart) -> Result<(), ClientError> {
+        self.name(NameCommand::AbortMultipart(bucket, upload.name, upload.id)).await
+    }
+
+    /// Returns up to 1,000 unfinished multipart uploads, and whether more follow.
+    pub async fn multiparts(
+        &self,
+        bucket: BucketName,
+        prefix: String,
+        after: Option<Multipart>,
+    ) -> Result<(Vec<Multipart>, bool), ClientError> {
+        match self.inner.read(Query::Multiparts { bucket, prefix, after }).await? {
+            QueryReply::Multiparts(uploads, more) => Ok((uploads, more)),
+            _ => Err(unexpected().into()),
+        }
+    }
+
+    /// Returns an upload's attributes, up to `limit` of its parts after the number `after`, and whether more follow.
+    pub async fn parts(
+        &self,
+        bucket: BucketName,
+        upload: Multipart,
+        after: u32,
+        limit: u32,
+    ) -> Result<(Attributes, Vec<Part>, bool), ClientError> {
+        match self.inner.read(Query::Parts { bucket, upload, after, limit }).await? {
+            QueryReply::Parts(attributes, parts, more) => Ok((attributes, parts, more)),
+            _ => Err(unexpected().into()),
+        }
+    }
+
+    /// Reads and verifies a whole chunk of `length` bytes, into a buffer of its own.
+    pub async fn read_chunk(&self, pool: PoolId, chunk: ChunkId, length: u32) -> Result<Bytes, ClientError> {
+        let parts = match length as usize <= MAX_PIECE_BYTES {
+            true => self.inner.fetch_small(pool, chunk, length).await?,
+            false => self.inner.fetch_chunk(pool, chunk, length).await?,
+        };
+        Ok(parts.concat().into())
+    }
+
+    /// Reads and verifies one 64 KiB leaf of a chunk. Makes a single attempt, and only in a replicated pool; after
+    /// `None`, use [`Client::read_chunk`].
+    pub async fn read_leaf(&self, pool: PoolId, chunk: ChunkId, length: u32, leaf: u32) -> Option<Bytes> {
+        let (map, offset) = (&self.inner.map, leaf.checked_mul(LEAF as u32)?);
+        let topology = map.topology();
+        let scheme = Some(topology.pools.get(&pool)?.pool.scheme).filter(|scheme| !scheme.is_striped())?;
+        let slots = map.places(&topology, topology.row_of(pool, &chunk)?.1, scheme.first_slot(&chunk));
+        let slot = slots.into_iter().find(|slot| !slot.silent)?;
+        let read = DataRequest::ReadLeaf(ReadRequest {
+            pool,
+            chunk,
+            disk: Some(slot.disk),
+            slot: None,
+            offset,
+            length,
+        });
+        match self.inner.endpoint.call(&slot.target, &read.into(), LEAF_TIMEOUT).await {
+            Ok(Response::Leaf(proof)) if verify_slice(&chunk.0, length, leaf, &proof) => {
+                Some(proof.bytes.into())
+            }
+            _ => None,
+        }
+    }
+}

@@ -1,0 +1,115 @@
+//! Writes an object whose attributes are known only at its end, from bytes and from stored files. For gateways.
+
+use bytes::BufMut;
+use wmall_manifest::{Chunker, Manifest};
+use wmall_proto::attributes::{Attributes, Purpose};
+use wmall_proto::{ErrorCode, PoolId, RpcError};
+
+use super::upload::{Put, Upload};
+use super::{PutOptions, PutSummary};
+use crate::{Client, ClientError};
+
+/// Maximum bytes of chunks in flight. It is the largest chunk size.
+const WINDOW_BYTES: usize = 16 << 20;
+
+/// An upload that the caller feeds. Nothing is visible before [`ObjectWriter::finish`].
+pub struct ObjectWriter {
+    upload: Upload,
+    options: PutOptions,
+    pool: PoolId,
+    chunk_size: u32,
+    chunker: Chunker,
+    size: u64,
+}
+
+impl Client {
+    /// Starts writing the object that `options` names.
+    ///
+    /// # Errors
+    ///
+    /// `NotFound` if the bucket does not exist, `BadRequest` if `options` names no object.
+    pub async fn writer(&self, options: PutOptions) -> Result<ObjectWriter, ClientError> {
+        let chunk_size = wmall_manifest::check_chunk_size(
+            options.chunk_size.unwrap_or(wmall_proto::chunk::DEFAULT_CHUNK_SIZE),
+        )?;
+        let unnamed = || RpcError::new(ErrorCode::BadRequest, "a writer needs an object name");
+        self.inner.need_map().await?;
+        let pool = self.inner.bucket_pool(&options.object.as_ref().ok_or_else(unnamed)?.0).await?;
+        let upload = Upload::new(self.inner.clone(), (self.new_upload(), pool), &options, false)
+            .with_window(WINDOW_BYTES);
+        Ok(ObjectWriter { upload, options, pool, chunk_size, chunker: Chunker::new(chunk_size), size: 0 })
+    }
+}
+
+impl ObjectWriter {
+    /// Returns the pool of the object's bucket.
+    pub fn pool(&self) -> PoolId {
+        self.pool
+    }
+
+    /// Appends bytes.
+    ///
+    /// # Errors
+    ///
+    /// As [`Client::put`].
+    pub async fn write(&mut self, mut bytes: &[u8]) -> Result<(), ClientError> {
+        self.size += bytes.len() as u64;
+        while !bytes.is_empty() {
+            let mut room = self.chunker.room();
+            let (now, rest) = bytes.split_at(room.remaining_mut().min(bytes.len()));
+            room.put_slice(now);
+            bytes = rest;
+            if let Some(chunk) = self.chunker.take_full() {
+                self.upload.send(chunk).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Appends the leading chunks of a stored file that can be shared without moving their bytes, and returns their
+    /// total size. The caller writes the rest. A short last chunk is shared only if the file `is_last`, after which
+    /// nothing may be appended.
+    ///
+    /// # Errors
+    ///
+    /// As [`Client::put`].
+    pub async fn share(&mut self, file: &Manifest, pool: PoolId, is_last: bool) -> Result<u64, ClientError> {
+        let start = self.size;
+        if pool == self.pool
+            && file.chunk_size() == self.chunk_size
+            && start.is_multiple_of(self.chunk_size.into())
+        {
+            for (number, id) in file.chunks().iter().enumerate() {
+                let length = file.chunk_length(number);
+                if length == self.chunk_size || is_last {
+                    self.upload.claim(*id, length as usize).await?;
+                    self.size += u64::from(length);
+                }
+            }
+        }
+        Ok(self.size - start)
+    }
+
+    /// Commits the file.
+    ///
+    /// # Errors
+    ///
+    /// As [`Client::put`]. Also `UploadFenced` if a shared chunk is no longer stored safely.
+    pub async fn finish(
+        mut self,
+        purpose: Purpose,
+        attributes: Attributes,
+    ) -> Result<PutSummary, ClientError> {
+        if let (Some(chunk), _) = self.chunker.finish() {
+            self.upload.send_last(chunk).await?;
+        }
+        self.upload.annotation = Some((purpose, attributes));
+        match self.upload.finish(self.size, self.chunk_size, &self.options).await? {
+            Put::Done(summary) => Ok(summary),
+            Put::NeedChunks => {
+                let reason = "some chunks of the object were deleted or lost during the upload";
+                Err(RpcError::new(ErrorCode::UploadFenced, reason).hint("upload the object again").into())
+            }
+        }
+    }
+}

@@ -1,0 +1,112 @@
+//! Requests of gateways: those made for an access key or an anonymous caller, and their own.
+
+use wmall_proto::access_key::{KeyGrant, KeyId};
+use wmall_proto::health::GatewayReport;
+
+use wmall_proto::rpc::{CallKind, MetadataRequest, Query, Response};
+use wmall_proto::{ErrorCode, NodeName, Role, RpcError, codec};
+use wmall_state::QueryError;
+use wmall_state::command::Command;
+use wmall_transport::Peer;
+
+use super::authorize::{authorize, bucket_read_by};
+use super::caller::{Caller, Via};
+use super::{Service, store_failed};
+
+impl Service {
+    /// Returns the caller and the request that an `ActFor` stands for.
+    pub(super) async fn unwrap(
+        &self,
+        gateway: Peer,
+        key: Option<KeyId>,
+        request: &[u8],
+    ) -> Result<(Caller, MetadataRequest), RpcError> {
+        use CallKind::{Administer, Commit, Name, Read, Resolve, Store, WriteBatch};
+        self.state.check_gateways()?;
+        let mut request: MetadataRequest = codec::decode(request)
+            .map_err(|error| RpcError::new(ErrorCode::BadRequest, error.to_string()))?;
+        match (request.kind(), &mut request) {
+            // Wait first, so that the rights are as current as the data.
+            (_, MetadataRequest::Read { linearizable: wait @ true, .. }) => {
+                self.reads.wait().await?;
+                *wait = false;
+            }
+            (Read, _) => {}
+            (Administer | Commit | Name | Resolve | Store | WriteBatch, _) => self.must_lead()?,
+            (kind, _) => {
+                let reason = format!("{} cannot be called for an access key", kind.as_str());
+                return Err(RpcError::new(ErrorCode::Denied, reason));
+            }
+        }
+        let peer = Peer { role: Role::Client, ..gateway };
+        let Some(id) = key else { return Ok((Caller { peer, via: Via::Anonymous }, request)) };
+        let KeyGrant { user, scopes, .. } = self.key_grant(&id, ErrorCode::Denied)?;
+        Ok((Caller { peer: Peer { node: user, ..peer }, via: Via::Key(scopes) }, request))
+    }
+
+    /// Records a gateway's report, or that it has shut down.
+    pub(super) async fn gateway_beat(
+        &self,
+        name: &NodeName,
+        report: Option<GatewayReport>,
+    ) -> Result<Response, RpcError> {
+        self.must_lead()?;
+        self.state.check_gateways()?;
+        let known = self.state.gateways().map_err(|e| store_failed(&e))?;
+        if known.contains(name) != report.is_some() {
+            self.proposer.propose(None, Command::SetGateway(name.clone(), report.is_some())).await?;
+        }
+        if let Some(report) = report {
+            self.status.gateways.record(name, report, &known);
+        }
+        Ok(Response::Done)
+    }
+
+    pub(super) fn gateways(&self) -> Result<Response, RpcError> {
+        self.must_lead()?;
+        self.status.gateways().map(Response::Gateways).map_err(|e| store_failed(&e))
+    }
+
+    pub(super) async fn look_up_key(&self, id: &KeyId) -> Result<Response, RpcError> {
+        self.reads.wait().await?;
+        self.key_grant(id, ErrorCode::NotFound).map(Response::Key)
+    }
+
+    fn key_grant(&self, id: &KeyId, code: ErrorCode) -> Result<KeyGrant, RpcError> {
+        let grant = self.state.key_grant(id, self.clock.now_ms()).map_err(|e| store_failed(&e))?;
+        grant.ok_or_else(|| RpcError::new(code, format!("access key {id} is unknown, expired or revoked")))
+    }
+
+    /// Checks the caller's scopes. Records a denial in the audit log, unless the caller is anonymous.
+    pub(super) fn authorize(
+        &self,
+        Caller { peer, via }: &Caller,
+        request: &MetadataRequest,
+    ) -> Result<(), RpcError> {
+        let scopes = || match via {
+            Via::Certificate => self.state.scopes(&peer.node).map_err(|e| store_failed(&e)),
+            Via::Key(scopes) => Ok(scopes.clone()),
+            Via::Anonymous => Ok(Vec::new()),
+        };
+        let Err(denied) = authorize(peer.role, request, scopes) else { return Ok(()) };
+        match via {
+            Via::Key(_) | Via::Anonymous if self.reads_public_bucket(request)? => Ok(()),
+            // The chunk list of a large public object is read by id. A gateway offers anonymous callers no way to
+            // name an id.
+            Via::Anonymous if matches!(request, MetadataRequest::Read { query: Query::File { .. }, .. }) => {
+                Ok(())
+            }
+            Via::Anonymous => Err(denied),
+            Via::Certificate | Via::Key(_) => Err(self.record_denial(peer, request.kind(), denied)),
+        }
+    }
+
+    /// Fails with `NotFound` if the request reads a bucket that does not exist, as S3 does.
+    fn reads_public_bucket(&self, request: &MetadataRequest) -> Result<bool, RpcError> {
+        let Some(bucket) = bucket_read_by(request) else { return Ok(false) };
+        self.state.is_public(bucket).map_err(|error| match error {
+            QueryError::Answer(error) => error,
+            QueryError::Store(error) => store_failed(&error),
+        })
+    }
+}

@@ -1,0 +1,27 @@
+//! The principal on whose behalf a request is made.
+
+use wmall_proto::identity::{Actor, Scope};
+use wmall_transport::Peer;
+
+/// The principal whose rights apply to a request.
+pub(super) struct Caller {
+    /// The peer, or for an access key the peer with the role and name of the key's user.
+    pub(super) peer: Peer,
+    pub(super) via: Via,
+}
+
+pub(super) enum Via {
+    Certificate,
+    Key(Vec<Scope>),
+    Anonymous,
+}
+
+impl Caller {
+    pub(super) fn direct(peer: Peer) -> Self {
+        Self { peer, via: Via::Certificate }
+    }
+
+    pub(super) fn actor(&self) -> Actor {
+        self.peer.actor()
+    }
+}

@@ -1,0 +1,74 @@
+//! Creates, removes and validates access keys.
+
+use wmall_kv::StoreError;
+use wmall_proto::access_key::{AccessKey, KeyGrant, KeyId, Secret};
+use wmall_proto::identity::{MAX_SCOPES, User};
+use wmall_proto::rpc::Response;
+use wmall_proto::{ErrorCode, NodeName, RpcError};
+
+use crate::context::{Context, Outcome, Refusal, exists};
+use crate::txn::decode;
+use crate::{State, keys};
+
+/// Maximum number of keys per user, so that revoking the user can remove them in one step.
+const MAX_KEYS_PER_USER: usize = 256;
+
+pub(crate) type StoredKey = (AccessKey, Secret);
+
+impl Context<'_> {
+    pub(crate) fn create_key(&mut self, key: AccessKey, secret: Secret) -> Outcome {
+        if key.scopes.len() > MAX_SCOPES {
+            let reason = format!("a key can have at most {MAX_SCOPES} scopes");
+            return Err(RpcError::new(ErrorCode::OutOfBounds, reason).into());
+        }
+        if self.txn.get::<User>(&keys::user(&key.user))?.is_none() {
+            let hint = format!("give the user scopes first: `wmall user set {} BUCKET:write`", key.user);
+            return Err(RpcError::not_found(format!("user named {}", key.user)).hint(hint).into());
+        }
+        if self.txn.get::<StoredKey>(&keys::access_key(&key.id))?.is_some() {
+            return Err(exists(format!("access key {}", key.id)).into());
+        }
+        if self.txn.first_under(&keys::access_keys_of(&key.user), MAX_KEYS_PER_USER)?.len()
+            == MAX_KEYS_PER_USER
+        {
+            let reason =
+                format!("{} already has {MAX_KEYS_PER_USER} access keys, counting expired ones", key.user);
+            return Err(RpcError::new(ErrorCode::OutOfBounds, reason)
+                .hint("remove one with `wmall key rm`")
+                .into());
+        }
+        self.txn.put(keys::access_key_of(&key.user, &key.id), &key.id);
+        self.txn.put(keys::access_key(&key.id), &(key, secret));
+        Ok(Response::Done)
+    }
+
+    pub(crate) fn remove_key(&mut self, id: &KeyId) -> Outcome {
+        let missing =
+            || RpcError::not_found(format!("access key {id}")).hint("`wmall key ls` lists the keys");
+        let (key, _): StoredKey = self.txn.get(&keys::access_key(id))?.ok_or_else(missing)?;
+        self.txn.remove(keys::access_key_of(&key.user, id));
+        self.txn.remove(keys::access_key(id));
+        Ok(Response::Done)
+    }
+
+    pub(crate) fn remove_keys_of(&mut self, user: &NodeName) -> Result<(), Refusal> {
+        for entry in self.txn.first_under(&keys::access_keys_of(user), MAX_KEYS_PER_USER)? {
+            if let Some(id) = self.txn.get(&entry)? {
+                self.remove_key(&id)?;
+            }
+        }
+        Ok(())
+    }
+}
+
+impl State {
+    /// Returns what a key grants at `now_ms`, or `None` if it is unknown or expired.
+    pub fn key_grant(&self, id: &KeyId, now_ms: u64) -> Result<Option<KeyGrant>, StoreError> {
+        let Some(stored) = self.store.get(&keys::access_key(id))? else { return Ok(None) };
+        let (key, secret): StoredKey = decode(&stored)?;
+        if key.expires_ms.is_some_and(|at| at <= now_ms) {
+            return Ok(None);
+        }
+        Ok(Some(KeyGrant { scopes: key.effective_scopes(&self.scopes(&key.user)?), user: key.user, secret }))
+    }
+}

@@ -1,0 +1,160 @@
+//! Multipart uploads. Each part is a file that the upload refers to, and counts towards the bucket's byte quota.
+//!
+//! An upload ends when it is completed, aborted or expired. It then stops counting at once, and releases its parts in
+//! bounded steps through the expiry queue.
+
+use bincode::{Decode, Encode};
+use wmall_proto::attributes::{Attributes, MAX_PART_NUMBER, MULTIPART_EXPIRY_MS, Multipart, Part};
+use wmall_proto::pool::Bucket;
+use wmall_proto::rpc::Response;
+use wmall_proto::{BucketName, ErrorCode, ObjectName, RpcError, UploadId};
+
+use super::buckets::check_quota;
+use crate::command::{Due, FileCommit};
+use crate::context::{Context, Outcome, Refusal, exists};
+use crate::keys;
+
+/// Maximum number of unfinished uploads per bucket. Their records count towards no quota.
+const MAX_OPEN: usize = 10_000;
+/// Maximum number of parts released per step.
+const PARTS_PER_STEP: usize = 256;
+
+type Place = (BucketName, ObjectName);
+
+/// The stored record of a multipart upload.
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct StoredMultipart {
+    pub(crate) place: Place,
+    /// See [`Bucket::made_at`].
+    pub(crate) made_at: u64,
+    pub(crate) attributes: Attributes,
+    /// Bytes charged to the bucket.
+    pub(crate) bytes: u64,
+    /// Time of its entry in the expiry queue.
+    due_ms: u64,
+    ended: bool,
+}
+
+impl StoredMultipart {
+    /// Returns the record if it is an unfinished upload of `name` in `bucket`.
+    pub(crate) fn if_open(
+        found: Option<Self>,
+        bucket: &Bucket,
+        name: &ObjectName,
+        id: &UploadId,
+    ) -> Result<Self, RpcError> {
+        let found = found
+            .filter(|upload| !upload.ended && upload.made_at == bucket.made_at && upload.place.1 == *name);
+        found.ok_or_else(|| RpcError::not_found(format!("multipart upload {id} of {}/{name}", bucket.name)))
+    }
+}
+
+impl Context<'_> {
+    pub(crate) fn begin_multipart(&mut self, place: Place, id: &UploadId, attributes: Attributes) -> Outcome {
+        let made_at = self.bucket(&place.0)?.made_at;
+        if self.txn.get::<StoredMultipart>(&keys::multipart(id))?.is_some() {
+            return Err(exists(format!("multipart upload {id}")).into());
+        }
+        if self.txn.first_under(&keys::multiparts_of(made_at), MAX_OPEN)?.len() == MAX_OPEN {
+            let reason =
+                format!("bucket {} has {MAX_OPEN} unfinished multipart uploads; abort some", place.0);
+            return Err(RpcError::new(ErrorCode::QuotaExceeded, reason).into());
+        }
+        self.txn.put(
+            keys::listed_multipart(made_at, &place.1, id),
+            &Multipart { name: place.1.clone(), id: *id },
+        );
+        let upload = StoredMultipart { place, made_at, attributes, bytes: 0, due_ms: 0, ended: false };
+        self.schedule_multipart(id, upload, MULTIPART_EXPIRY_MS);
+        Ok(Response::Done)
+    }
+
+    pub(crate) fn open_multipart(
+        &self,
+        (bucket, name): &Place,
+        id: &UploadId,
+    ) -> Result<StoredMultipart, Refusal> {
+        Ok(StoredMultipart::if_open(self.txn.get(&keys::multipart(id))?, &self.bucket(bucket)?, name, id)?)
+    }
+
+    /// Checks that an upload accepts a part that adds `bytes` to its bucket.
+    pub(crate) fn check_part(
+        &self,
+        place: &Place,
+        (id, number): (&UploadId, u32),
+        bytes: u64,
+    ) -> Result<(), Refusal> {
+        if !(1..=MAX_PART_NUMBER).contains(&number) {
+            let reason = format!("part number {number} is not between 1 and {MAX_PART_NUMBER}");
+            return Err(RpcError::new(ErrorCode::OutOfBounds, reason).into());
+        }
+        self.open_multipart(place, id)?;
+        let (bucket, replaced) =
+            (self.bucket(&place.0)?, self.txn.get::<Part>(&keys::multipart_part(id, number))?);
+        let wanted =
+            bucket.all_bytes().saturating_add(bytes).saturating_sub(replaced.map_or(0, |part| part.size));
+        Ok(check_quota(&place.0, "bytes", wanted, bucket.rules.max_bytes)?)
+    }
+
+    /// Makes a file a part. The caller must have called [`Context::check_part`] first.
+    pub(crate) fn add_part(
+        &mut self,
+        place: &Place,
+        (id, number): (&UploadId, u32),
+        file: &FileCommit,
+        attributes: Attributes,
+    ) -> Result<(), Refusal> {
+        let (mut upload, key) = (self.open_multipart(place, id)?, keys::multipart_part(id, number));
+        let mut bytes = upload.bytes + file.size;
+        self.change_references(&file.id, 1)?;
+        if let Some(replaced) = self.txn.get::<Part>(&key)? {
+            bytes -= replaced.size;
+            self.change_references(&replaced.file, -1)?;
+        }
+        self.txn
+            .put(key, &Part { number, file: file.id, size: file.size, modified_ms: self.now_ms, attributes });
+        self.charge_multipart(&mut upload, bytes)?;
+        self.schedule_multipart(id, upload, MULTIPART_EXPIRY_MS);
+        Ok(())
+    }
+
+    /// Ends an upload if it has not ended, and releases some of its parts.
+    pub(crate) fn end_multipart(&mut self, id: &UploadId) -> Result<(), Refusal> {
+        let Some(mut upload) = self.txn.get::<StoredMultipart>(&keys::multipart(id))? else { return Ok(()) };
+        self.txn.remove(keys::listed_multipart(upload.made_at, &upload.place.1, id));
+        self.charge_multipart(&mut upload, 0)?;
+        let parts = self.txn.first_under(&keys::parts_of(id), PARTS_PER_STEP)?;
+        if parts.len() < PARTS_PER_STEP {
+            self.txn.remove(keys::due(upload.due_ms, &Due::Multipart(*id)));
+            self.txn.remove(keys::multipart(id));
+        } else {
+            self.schedule_multipart(id, StoredMultipart { ended: true, ..upload }, 0);
+        }
+        for key in parts {
+            if let Some(part) = self.txn.get::<Part>(&key)? {
+                self.change_references(&part.file, -1)?;
+            }
+            self.txn.remove(key);
+        }
+        Ok(())
+    }
+
+    /// Sets the bytes that an upload charges to its bucket, unless that bucket has been removed.
+    fn charge_multipart(&mut self, upload: &mut StoredMultipart, bytes: u64) -> Result<(), Refusal> {
+        let key = keys::bucket(&upload.place.0);
+        if let Some(mut bucket) = self.txn.get::<Bucket>(&key)?.filter(|b| b.made_at == upload.made_at) {
+            bucket.staged_bytes = (bucket.staged_bytes + bytes).saturating_sub(upload.bytes);
+            self.txn.put(key, &bucket);
+        }
+        upload.bytes = bytes;
+        Ok(())
+    }
+
+    /// Stores an upload, and makes it due after `delay_ms`.
+    fn schedule_multipart(&mut self, id: &UploadId, mut upload: StoredMultipart, delay_ms: u64) {
+        self.txn.remove(keys::due(upload.due_ms, &Due::Multipart(*id)));
+        upload.due_ms = self.now_ms.saturating_add(delay_ms);
+        self.txn.put(keys::due(upload.due_ms, &Due::Multipart(*id)), &());
+        self.txn.put(keys::multipart(id), &upload);
+    }
+}

@@ -1,0 +1,124 @@
+//! Access keys, with which S3 clients sign their requests to a gateway. A key acts for a user.
+
+use std::fmt;
+
+use bincode::{Decode, Encode};
+use schemars::JsonSchema;
+use serde::Serialize;
+
+use crate::NodeName;
+use crate::identity::Scope;
+use crate::ids::{parse_hex, to_hex};
+use crate::schema::text_schema;
+
+/// Public id of an access key, written as `WM` and 18 hexadecimal digits.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
+pub struct KeyId(pub [u8; 9]);
+
+impl fmt::Display for KeyId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "WM{}", to_hex(&self.0).to_uppercase())
+    }
+}
+
+impl std::str::FromStr for KeyId {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let bytes = text.strip_prefix("WM").and_then(|digits| parse_hex(&digits.to_lowercase()));
+        bytes.map(Self).ok_or("the id of an access key is WM followed by 18 hexadecimal digits")
+    }
+}
+
+impl Serialize for KeyId {
+    fn serialize<S: serde::Serializer>(&self, s: S) -> Result<S::Ok, S::Error> {
+        s.collect_str(self)
+    }
+}
+
+text_schema!(KeyId, "WM followed by 18 hexadecimal digits.");
+
+/// The secret of an access key. `Debug` does not show it.
+#[derive(Clone, PartialEq, Eq, Encode, Decode)]
+pub struct Secret(pub [u8; 20]);
+
+impl Secret {
+    /// Returns the secret as S3 clients are configured with it.
+    pub fn expose(&self) -> String {
+        to_hex(&self.0)
+    }
+}
+
+impl fmt::Debug for Secret {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Secret(..)")
+    }
+}
+
+/// An access key, without its secret.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, JsonSchema)]
+pub struct AccessKey {
+    /// Id of the key.
+    pub id: KeyId,
+    /// User that the key acts for.
+    pub user: NodeName,
+    /// Scopes that the key is limited to. If empty, the key has all scopes of its user.
+    pub scopes: Vec<Scope>,
+    /// Creation time, in milliseconds since the Unix epoch.
+    pub created_ms: u64,
+    /// Expiry time, in milliseconds since the Unix epoch. Unset if the key does not expire.
+    pub expires_ms: Option<u64>,
+}
+
+impl AccessKey {
+    /// Returns what both the key and its user, who has the scopes `of_user`, are allowed.
+    pub fn effective_scopes(&self, of_user: &[Scope]) -> Vec<Scope> {
+        if self.scopes.is_empty() {
+            return of_user.to_vec();
+        }
+        let within = |scopes: &[Scope], limits: &[Scope]| -> Vec<Scope> {
+            let narrow = |scope: &Scope| {
+                let covers = |limit: &&Scope| limit.bucket.is_none() || limit.bucket == scope.bucket;
+                let limit = limits.iter().filter(covers).map(|limit| limit.access).max()?;
+                Some(Scope { bucket: scope.bucket.clone(), access: scope.access.min(limit) })
+            };
+            scopes.iter().filter_map(narrow).collect()
+        };
+        [within(&self.scopes, of_user), within(of_user, &self.scopes)].concat()
+    }
+}
+
+/// A valid access key, as a gateway needs it.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct KeyGrant {
+    /// User that the key acts for.
+    pub user: NodeName,
+    /// See [`AccessKey::effective_scopes`].
+    pub scopes: Vec<Scope>,
+    /// The key's secret.
+    pub secret: Secret,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::identity::Access;
+
+    #[test]
+    fn a_key_allows_exactly_what_it_and_its_user_both_allow() {
+        let all = ["a:read", "a:admin", "b:write", "*:read", "*:write"].map(|s| s.parse::<Scope>().unwrap());
+        let subset = |bits: usize| (0..5).filter(|i| bits >> i & 1 == 1).map(|i| all[i].clone()).collect();
+        for (of_key, of_user) in (0..32).flat_map(|key| (0..32).map(move |user| (key, user))) {
+            let (id, user, of_user): (_, _, Vec<Scope>) =
+                (KeyId([0; 9]), "u".parse().unwrap(), subset(of_user));
+            let key = AccessKey { id, user, scopes: subset(of_key), created_ms: 0, expires_ms: None };
+            let effective = key.effective_scopes(&of_user);
+            for bucket in [None, "a".parse().ok(), "b".parse().ok(), "c".parse().ok()] {
+                for access in [Access::Read, Access::Write, Access::Admin] {
+                    let allows = |scopes: &[Scope]| scopes.iter().any(|s| s.allows(bucket.as_ref(), access));
+                    assert_eq!(allows(&effective), allows(&of_user) && (of_key == 0 || allows(&key.scopes)));
+                }
+            }
+        }
+    }
+}

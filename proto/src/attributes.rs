@@ -1,0 +1,72 @@
+//! Attributes of objects, and multipart uploads. Gateways write them, from feature level
+//! [`GATEWAYS`](crate::release::GATEWAYS).
+
+use bincode::{Decode, Encode};
+
+use crate::{ErrorCode, FileId, ObjectName, RpcError, UploadId};
+
+/// Maximum encoded size of [`Attributes`], in bytes.
+pub const MAX_ATTRIBUTE_BYTES: usize = 12 << 10;
+/// Highest part number of a multipart upload. The lowest is 1.
+pub const MAX_PART_NUMBER: u32 = 10_000;
+/// Time after its last part at which a multipart upload expires, in milliseconds.
+pub const MULTIPART_EXPIRY_MS: u64 = 7 * 86_400_000;
+
+/// What S3 clients store with an object or a part. The metadata nodes do not interpret it.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
+pub struct Attributes {
+    /// The ETag, without quotes.
+    pub etag: String,
+    /// Content headers, user metadata and checksums, with names in lower case.
+    pub headers: Vec<(String, Vec<u8>)>,
+}
+
+impl Attributes {
+    /// Checks the size limit.
+    ///
+    /// # Errors
+    ///
+    /// Fails with [`ErrorCode::OutOfBounds`] above [`MAX_ATTRIBUTE_BYTES`], or if the ETag is longer than 128 bytes.
+    pub fn check(&self) -> Result<(), RpcError> {
+        if self.etag.len() <= 128 && crate::codec::encode(self).len() <= MAX_ATTRIBUTE_BYTES {
+            return Ok(());
+        }
+        let reason = format!("attributes are limited to {MAX_ATTRIBUTE_BYTES} bytes, and an ETag to 128");
+        Err(RpcError::new(ErrorCode::OutOfBounds, reason))
+    }
+}
+
+/// What a committed file becomes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
+pub enum Purpose {
+    /// The object.
+    Object,
+    /// The part with this number of a multipart upload of the object. It replaces an earlier one.
+    Part(UploadId, u32),
+    /// The object, as the result of this multipart upload. The upload ends, and releases its parts.
+    Completion(UploadId),
+}
+
+/// An unfinished multipart upload, in a listing.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct Multipart {
+    /// Name of the future object.
+    pub name: ObjectName,
+    /// Id of the upload, which includes its start time.
+    pub id: UploadId,
+}
+
+/// A part of a multipart upload.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct Part {
+    /// Number of the part.
+    pub number: u32,
+    /// File that holds the part's content.
+    pub file: FileId,
+    /// Size of the part in bytes.
+    pub size: u64,
+    /// When the part was written, in milliseconds since the Unix epoch.
+    pub modified_ms: u64,
+    /// The part's ETag and checksum.
+    pub attributes: Attributes,
+}

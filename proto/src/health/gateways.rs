@@ -1,0 +1,146 @@
+//! Health checks on gateways, which report to the metadata leader every few seconds.
+
+use bincode::{Decode, Encode};
+
+use super::{Finding, Severity, span};
+use crate::NodeName;
+
+/// A gateway that has not reported for this many milliseconds is down.
+const DOWN_AFTER_MS: u64 = 15_000;
+
+/// The validity period of a certificate, in milliseconds.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode)]
+pub struct Validity {
+    /// Time until the certificate expires.
+    pub left_ms: u64,
+    /// Length of the whole period.
+    pub total_ms: u64,
+}
+
+/// What a gateway reports about itself.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
+pub struct GatewayReport {
+    /// Requests of the last minute that failed through no fault of the caller.
+    pub failed: u64,
+    /// The gateway's cluster certificate.
+    pub identity: Validity,
+    /// The certificate that the gateway serves HTTPS with.
+    pub https: Option<Validity>,
+}
+
+/// A gateway that has started, and has neither shut down nor been revoked.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct GatewayStatus {
+    /// Name of the gateway.
+    pub name: NodeName,
+    /// Milliseconds since its last report, or since the leader's election.
+    pub silent_ms: u64,
+    /// Its last report to this leader.
+    pub report: Option<GatewayReport>,
+}
+
+/// A health check of gateways. A failure is a warning.
+pub struct GatewayCheck {
+    /// Code of the finding. Stable across releases.
+    pub code: &'static str,
+    /// The condition that should hold.
+    pub promise: &'static str,
+    advice: &'static str,
+    broken: fn(&GatewayStatus) -> Option<String>,
+}
+
+/// All health checks of gateways.
+pub const GATEWAY_CHECKS: &[GatewayCheck] = &[
+    GatewayCheck {
+        code: "GATEWAYS_DOWN",
+        promise: "Every gateway that has not shut down reports to the leader at least every 15 seconds",
+        advice: "start the gateway; if it is gone permanently, run `wmall node revoke NAME`",
+        broken: |gateway| {
+            gateway.is_down().then(|| format!("has not reported for {}", span(gateway.silent_ms)))
+        },
+    },
+    GatewayCheck {
+        code: "GATEWAY_FAILING",
+        promise: "No gateway responded with 500, 503 or 507, or cut off a response, in the last minute",
+        advice: "resolve the other findings first, then read the gateway's log; if it is overloaded, raise \
+                 `memory` or add a gateway",
+        broken: |gateway| {
+            let failed = gateway.current()?.failed;
+            (failed > 0).then(|| format!("failed {failed} request(s) in the last minute"))
+        },
+    },
+    GatewayCheck {
+        code: "GATEWAY_CERTIFICATE",
+        promise: "The cluster and HTTPS certificates of every gateway have a quarter of their validity period left",
+        advice: "read the gateway's log for renewal errors; for HTTPS, replace the files under `[tls]`",
+        broken: |gateway| {
+            let report = gateway.current()?;
+            [("a cluster", Some(report.identity)), ("an HTTPS", report.https)].into_iter().find_map(
+                |(kind, validity)| match validity
+                    .filter(|validity| validity.left_ms < validity.total_ms / 4)?
+                    .left_ms
+                {
+                    0 => Some(format!("has {kind} certificate that has expired")),
+                    left_ms => Some(format!("has {kind} certificate that expires in {}", span(left_ms))),
+                },
+            )
+        },
+    },
+];
+
+impl GatewayStatus {
+    fn is_down(&self) -> bool {
+        self.silent_ms > DOWN_AFTER_MS
+    }
+
+    fn current(&self) -> Option<&GatewayReport> {
+        self.report.as_ref().filter(|_| !self.is_down())
+    }
+}
+
+/// Runs all of [`GATEWAY_CHECKS`], and returns a finding for each that fails.
+pub fn gateway_health(gateways: &[GatewayStatus]) -> Vec<Finding> {
+    let finding = |&GatewayCheck { code, advice, broken, .. }: &GatewayCheck| {
+        let each: Vec<String> = gateways
+            .iter()
+            .filter_map(|gateway| Some(format!("{} {}", gateway.name, broken(gateway)?)))
+            .collect();
+        (!each.is_empty()).then(|| Finding {
+            code,
+            severity: Severity::Warning,
+            what: each.join(", "),
+            advice,
+            muted: false,
+        })
+    };
+    GATEWAY_CHECKS.iter().filter_map(finding).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_check_fails_for_its_own_cause_only() {
+        let codes = |silent_ms, report| {
+            let gateways = [GatewayStatus { name: "g".parse().unwrap(), silent_ms, report }];
+            gateway_health(&gateways).iter().map(|finding| finding.code).collect::<Vec<_>>()
+        };
+        let (fresh, late) =
+            (Validity { left_ms: 25, total_ms: 100 }, Validity { left_ms: 24, total_ms: 100 });
+        let good = GatewayReport { failed: 0, identity: fresh, https: Some(fresh) };
+        assert!(codes(DOWN_AFTER_MS, Some(good.clone())).is_empty() && codes(0, None).is_empty());
+        let failing = Some(GatewayReport { failed: 1, ..good });
+        assert_eq!(codes(0, failing.clone()), ["GATEWAY_FAILING"]);
+        assert_eq!(codes(DOWN_AFTER_MS + 1, failing), ["GATEWAYS_DOWN"]);
+        assert_eq!(codes(0, Some(GatewayReport { identity: late, ..good })), ["GATEWAY_CERTIFICATE"]);
+        assert_eq!(codes(0, Some(GatewayReport { https: Some(late), ..good })), ["GATEWAY_CERTIFICATE"]);
+    }
+
+    #[test]
+    fn the_documentation_has_this_table() {
+        let row = |check: &GatewayCheck| format!("| `{}` | warning | {} |\n", check.code, check.promise);
+        let table: String = GATEWAY_CHECKS.iter().map(row).collect();
+        assert!(include_str!("../../../docs/health.md").contains(&table), "docs/health.md lacks:\n\n{table}");
+    }
+}

@@ -1,0 +1,153 @@
+//! Runs real S3 and HTTP clients through a load balancer, while a data node and one of two gateways are killed.
+
+use std::net::{SocketAddr, TcpListener};
+use std::path::Path;
+use std::process::Command;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+
+use futures_util::TryStreamExt;
+use object_store::{ObjectStore, ObjectStoreExt, PutMode, WriteMultipart};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
+use tokio::sync::Semaphore;
+use wmall_tests::s3::environment;
+use wmall_tests::{Cluster, bytes, repository, wait_until};
+
+use super::{LONG, MIB, up};
+
+/// The clients that `tests/s3/clients.sh` runs.
+const CLIENTS: [&str; 6] = ["aws", "boto3", "rclone", "restic", "curl", "aria2"];
+
+/// Stalls each connection to the doomed gateway after this many bytes, so that the kill interrupts transfers.
+const STALL_AFTER: usize = 2 * MIB;
+
+#[derive(Clone)]
+struct Balancer {
+    gateways: [String; 2],
+    stalled: Arc<AtomicU64>,
+    /// Closed after the kill.
+    gate: Arc<Semaphore>,
+}
+
+impl Balancer {
+    /// Listens on loopback, and sends each connection to the first gateway that accepts it.
+    fn start(&self) -> SocketAddr {
+        let (listener, balancer) = (TcpListener::bind("127.0.0.1:0").unwrap(), self.clone());
+        let address = listener.local_addr().unwrap();
+        listener.set_nonblocking(true).unwrap();
+        tokio::spawn(async move {
+            let listener = tokio::net::TcpListener::from_std(listener).unwrap();
+            while let Ok((client, _)) = listener.accept().await {
+                tokio::spawn(balancer.clone().forward(client));
+            }
+        });
+        address
+    }
+
+    async fn forward(self, mut client: TcpStream) -> std::io::Result<()> {
+        let mut server = match TcpStream::connect(&self.gateways[0]).await {
+            Err(_) => TcpStream::connect(&self.gateways[1]).await?,
+            Ok(server) => server,
+        };
+        let (mut up, mut down, mut moved) = (vec![0; 1 << 16], vec![0; 1 << 16], 0);
+        while moved < STALL_AFTER {
+            let count = tokio::select! {
+                read = client.read(&mut up) => server.write_all(&up[..*read.as_ref().unwrap_or(&0)]).await.and(read)?,
+                read = server.read(&mut down) => client.write_all(&down[..*read.as_ref().unwrap_or(&0)]).await.and(read)?,
+            };
+            if count == 0 {
+                return Ok(());
+            }
+            moved += count;
+        }
+        self.stalled.fetch_add(1, Relaxed);
+        let _ = self.gate.acquire().await;
+        tokio::io::copy_bidirectional(&mut client, &mut server).await.map(drop)
+    }
+}
+
+fn run_client(cluster: &Cluster, client: &str, endpoint: SocketAddr) {
+    let (home, tools) = (cluster.path(client), repository().join("target/tools/s3"));
+    std::fs::create_dir(&home).unwrap();
+    let mut script = Command::new("timeout");
+    script.arg("200").arg(repository().join("tests/s3/clients.sh")).args([client, &cluster.path("in")]);
+    // Nothing of the user's own configuration, proxies or credentials may apply.
+    script.env_clear().env("PATH", format!("{}/bin:{}", tools.display(), std::env::var("PATH").unwrap()));
+    script.envs(environment(cluster)).env("AWS_ENDPOINT_URL", format!("http://{endpoint}"));
+    script.env("AWS_EC2_METADATA_DISABLED", "true").env("HOME", &home).current_dir(&home);
+    let output = script.output().unwrap();
+    assert!(
+        output.status.success(),
+        "{client}: {}",
+        String::from_utf8_lossy(&[output.stdout, output.stderr].concat())
+    );
+}
+
+async fn run_object_store(
+    cluster: &Cluster,
+    endpoint: SocketAddr,
+    content: &[u8],
+) -> object_store::Result<()> {
+    let env = environment(cluster);
+    let store = object_store::aws::AmazonS3Builder::new()
+        .with_endpoint(format!("http://{endpoint}"))
+        .with_client_options(object_store::ClientOptions::new().with_allow_http(true).with_timeout(3 * LONG))
+        .with_region(&env["AWS_REGION"])
+        .with_access_key_id(&env["AWS_ACCESS_KEY_ID"])
+        .with_secret_access_key(&env["AWS_SECRET_ACCESS_KEY"])
+        .with_bucket_name("blocks")
+        .build()?;
+    let (name, copy) = ("object_store/large".into(), "object_store/copy".into());
+    let mut upload = WriteMultipart::new(store.put_multipart(&name).await?);
+    upload.write(content);
+    upload.finish().await?;
+    store.rename(&name, &copy).await?;
+    assert!(store.get(&copy).await?.bytes().await? == content);
+    let created = store.put_opts(&name, "1".into(), PutMode::Create.into()).await?;
+    let again = store.put_opts(&name, "2".into(), PutMode::Create.into()).await;
+    assert!(matches!(again, Err(object_store::Error::AlreadyExists { .. })), "{again:?}");
+    store.put_opts(&name, "3".into(), PutMode::Update(created.into()).into()).await?;
+    let listed: Vec<_> = store.list_with_offset(Some(&"object_store".into()), &copy).try_collect().await?;
+    assert_eq!(listed.into_iter().map(|object| object.location).collect::<Vec<_>>(), [name]);
+    Ok(())
+}
+
+#[test]
+#[ignore = "test-all: needs aws-cli, boto3, rclone, restic, curl and aria2"]
+fn real_clients_survive_the_loss_of_a_gateway_and_a_data_node() {
+    let (cluster, s3) = up(&["--metadata", "1", "--data", "4"]);
+    let content = bytes(1, 21 * MIB);
+    std::fs::create_dir_all(Path::new(&cluster.path("in")).join("sub dir")).unwrap();
+    cluster.write("in/large", &content);
+    cluster.write("in/empty", b"");
+    cluster.write("in/sub dir/ü+%&.txt", b"small");
+    s3.put("/blocks/large", &content);
+    cluster.run(&["bucket", "set", "blocks", "--public"]);
+    let runtime = tokio::runtime::Runtime::new().unwrap();
+    let (_entered, gate) = (runtime.enter(), Arc::new(Semaphore::new(0)));
+    let gateways = ["gateway-1", "gateway-2"].map(|name| cluster.address(name));
+    let balancers: [_; CLIENTS.len() + 1] = std::array::from_fn(|_| Balancer {
+        gateways: gateways.clone(),
+        stalled: Arc::default(),
+        gate: gate.clone(),
+    });
+    let (cluster, endpoints) = (&cluster, balancers.each_ref().map(Balancer::start));
+    std::thread::scope(|scope| {
+        let run = |(client, endpoint)| scope.spawn(move || run_client(cluster, client, endpoint));
+        let mut clients: Vec<_> = CLIENTS.into_iter().zip(endpoints).map(run).collect();
+        clients.push(scope.spawn(|| {
+            runtime.block_on(run_object_store(cluster, endpoints[CLIENTS.len()], &content)).unwrap()
+        }));
+        wait_until("every client is in the middle of a transfer", LONG, || {
+            clients
+                .iter()
+                .zip(&balancers)
+                .all(|(client, balancer)| client.is_finished() || balancer.stalled.load(Relaxed) > 0)
+        });
+        cluster.devnet("kill", "gateway-1", &[]);
+        cluster.devnet("kill", "data-1", &[]);
+        gate.close();
+    });
+    assert!(balancers.iter().all(|balancer| balancer.stalled.load(Relaxed) > 0));
+}

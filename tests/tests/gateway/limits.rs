@@ -1,0 +1,94 @@
+//! Tests that bad requests get typed responses, store nothing, and do not keep other callers out.
+
+use std::io::Write;
+use std::net::{Shutdown, TcpStream};
+
+use wmall_tests::s3::{Reply, sha256};
+use wmall_tests::{bytes, wait_until};
+
+use super::{LONG, MIB, small_cluster};
+
+#[test]
+fn a_bad_upload_leaves_no_object() {
+    let (_cluster, s3) = small_cluster();
+    let other_sha256 = sha256(b"other");
+    for (header, code) in [
+        (("content-md5", "AAAAAAAAAAAAAAAAAAAAAA=="), "BadDigest"),
+        (("x-amz-checksum-crc32c", "AAAAAA=="), "BadDigest"),
+        (("x-amz-content-sha256", &other_sha256), "XAmzContentSHA256Mismatch"),
+    ] {
+        s3.send("PUT /blocks/bad", &[header], b"hello").fails(400, code);
+        s3.put("/blocks/kept", b"");
+        let xml = b"<Delete><Object><Key>kept</Key></Object></Delete>";
+        s3.send("POST /blocks?delete", &[header], xml).fails(400, code);
+    }
+    let chunked = |name: &str, length: &str, body: &[u8]| {
+        let headers = [
+            ("x-amz-content-sha256", "STREAMING-UNSIGNED-PAYLOAD-TRAILER"),
+            ("content-encoding", "aws-chunked"),
+            ("x-amz-trailer", "x-amz-checksum-crc32"),
+            ("x-amz-decoded-content-length", length),
+        ];
+        s3.send(&format!("PUT /blocks/{name}"), &headers, body)
+    };
+    chunked("good", "5", b"2\r\nhe\r\n3\r\nllo\r\n0\r\nx-amz-checksum-crc32:NhCmhg==\r\n\r\n").is(200);
+    chunked("bad", "5", b"5\r\nhellO\r\n0\r\nx-amz-checksum-crc32:NhCmhg==\r\n\r\n").fails(400, "BadDigest");
+    chunked("bad", "5", b"5\r\nhello\r\n0\r\n\r\n").fails(400, "InvalidRequest");
+    chunked("bad", "6", b"5\r\nhello\r\n0\r\nx-amz-checksum-crc32:NhCmhg==\r\n\r\n")
+        .fails(400, "IncompleteBody");
+    chunked("bad", "5", b"7fffffff\r\nhello").fails(400, "IncompleteBody");
+    // One unsigned chunk may hold the whole object. The checksum is that of 17 MiB of zeros.
+    let whole =
+        [b"1100000\r\n", &vec![0; 17 * MIB][..], b"\r\n0\r\nx-amz-checksum-crc32:j3cJCw==\r\n\r\n"].concat();
+    chunked("good", "17825792", &whole).is(200);
+    // A signed one is rejected before its data arrives.
+    let signed = [
+        ("x-amz-content-sha256", "STREAMING-AWS4-HMAC-SHA256-PAYLOAD"),
+        ("x-amz-decoded-content-length", "1073741824"),
+    ];
+    let mut stream = s3.begin("PUT /blocks/bad", &signed, 1 << 31);
+    write!(stream, "40000000;chunk-signature={other_sha256}\r\n").unwrap();
+    Reply::read(&stream).fails(400, "EntityTooLarge");
+    Reply::read(&s3.begin("PUT /blocks/bad", &[], 6 << 30)).fails(400, "EntityTooLarge");
+
+    let mut cut = s3.begin("PUT /blocks/bad", &[], 9 << 20);
+    cut.write_all(&bytes(1, 8 * MIB)).and_then(|()| cut.shutdown(Shutdown::Write)).unwrap();
+    let _ = std::io::copy(&mut cut, &mut std::io::sink());
+    s3.send("PUT /blocks/bad", &[("x-pad", &"x".repeat(40_000))], b"")
+        .fails(400, "RequestHeaderSectionTooLarge");
+    s3.send("PUT /blocks/bad", &[("x-amz-meta-pad", &"x".repeat(9000))], b"").fails(400, "MetadataTooLarge");
+    let entities = br#"<!DOCTYPE d [<!ENTITY a "kept"><!ENTITY b "&a;&a;">]><Delete><Object><Key>&b;</Key></Object></Delete>"#;
+    s3.send("POST /blocks?delete", &[], entities).fails(400, "MalformedXML");
+    s3.send("POST /blocks?delete", &[], "<Delete>".repeat(100_000).as_bytes()).fails(400, "MalformedXML");
+    Reply::read(&s3.begin("POST /blocks?delete", &[], 1 << 30)).fails(400, "MaxMessageLengthExceeded");
+    assert_eq!(s3.call("GET /blocks").all("Key"), ["good", "kept"]);
+}
+
+#[test]
+fn slow_and_idle_clients_neither_keep_others_out_nor_hold_memory() {
+    const BUDGET: u64 = 128 << 20;
+    let (cluster, s3) = small_cluster();
+    cluster.reconfigure("gateway-1", |config| drop(config.insert("memory".into(), "128MiB".into())));
+    let content = bytes(1, 40 * MIB);
+    s3.put("/blocks/large", &content);
+    // More copies than fit in the budget take turns.
+    let (upload, source) = (
+        s3.begin_multipart("/blocks/copy"),
+        [("x-amz-copy-source", "blocks/large"), ("x-amz-copy-source-range", "bytes=0-9")],
+    );
+    let copies: Vec<_> =
+        (1..=12).map(|n| s3.begin(&format!("PUT {upload}&partNumber={n}"), &source, 0)).collect();
+    copies.iter().for_each(|stream| drop(Reply::read(stream).is(200)));
+    let stalled_sender = s3.begin("PUT /blocks/slow", &[], 1000);
+    // With a full read-ahead each, seven of these would use up the budget.
+    let stalled_readers: Vec<_> = (0..12).map(|_| s3.begin("GET /blocks/large", &[], 0)).collect();
+    stalled_readers.iter().for_each(|stream| assert_eq!(stream.peek(&mut [0]).unwrap(), 1));
+    let count = (wmall_runtime::files::raise_limit() / 2).min(5000);
+    let idle: Vec<_> = (0..count).map(|_| TcpStream::connect(&s3.address).unwrap()).collect();
+    assert!(s3.call("GET /blocks/large").is(200).body == content);
+    let free = || cluster.metric("gateway-1", "wmall_gateway_free_memory_bytes");
+    assert!(free() < BUDGET - 12 * MIB as u64, "the stalled downloads are not counted");
+    drop((stalled_readers, idle));
+    Reply::read(&stalled_sender).fails(400, "RequestTimeout");
+    wait_until("all memory is returned", LONG, || free() == BUDGET);
+}
