@@ -8,12 +8,12 @@ program=$(realpath "$1") package=$(realpath "$2") debian=$(realpath "$3")
 source=$(realpath "$(dirname "$0")/..")
 work=$(mktemp -d)
 export CONTAINERS_CONF=$work/containers.conf CONTAINERS_STORAGE_CONF=$work/storage.conf
-export DOCKER_HOST=unix://$work/socket
+export DOCKER_HOST=unix://$work/socket GATEWAY_PORT=27900
 service=
 clean() {
   status=$?
   if [ $status != 0 ]; then compose logs --tail=20 || true; fi
-  compose --profile chain down --timeout 5 >/dev/null 2>&1 || true
+  compose --profile chain --profile gateway down --timeout 5 >/dev/null 2>&1 || true
   podman rm --force --time 1 wmall-machine >/dev/null 2>&1 || true
   if [ -n "$service" ]; then kill "$service" || true; fi
   rm -rf "$work"
@@ -83,9 +83,13 @@ sed -n 's/^#   //p' deploy/docker/compose.yaml >commands
 grep -q 'chain status' commands
 # shellcheck disable=SC1091 # The file is generated above.
 source ./commands
+compose run --rm -T client bucket create public
+compose run --rm -T client bucket set public --public
+curl -fs --noproxy '*' --retry 30 --retry-all-errors --retry-delay 1 -m 10 -o index "http://127.0.0.1:$GATEWAY_PORT/public/"
+grep -q '<html>' index
 # Docker restarts containers with this policy after a reboot.
 test "$(compose ps -q | xargs podman inspect --format '{{.HostConfig.RestartPolicy.Name}}' | sort -u)" = unless-stopped
-compose --profile chain down --timeout 5 >/dev/null 2>&1
+compose --profile chain --profile gateway down --timeout 5 >/dev/null 2>&1
 
 # Install all nodes of the inventory in one container, with Ansible's `local` connection instead of SSH.
 mkdir "$work/machine"
@@ -122,11 +126,15 @@ sha256sum package.deb >package.deb.hash
 record
 play ansible/upgrade.yml --limit meta-1.example,store-1.example,chain-1.example
 record
+token=$(wmall -q node token create --role gateway --name gateway-1)
+wmall gateway init --join "$token" --dir /var/lib/wmall/gateway-1 --listen 127.0.0.1:9000
+chown -R wmall:wmall /var/lib/wmall/gateway-1
+systemctl start wmall-gateway@gateway-1
 # Reloading must work without /bin/kill, which the package does not depend on.
 rm -f /bin/kill
-systemctl reload wmall-metadata-node@metadata-1 wmall-data-node@data-1 wmall-validator@validator-1
+systemctl reload wmall-metadata-node@metadata-1 wmall-data-node@data-1 wmall-validator@validator-1 wmall-gateway@gateway-1
 wmall health
-test "$(systemctl list-units --plain --no-legend --state=running 'wmall-*' | wc -l)" = 10
+test "$(systemctl list-units --plain --no-legend --state=running 'wmall-*' | wc -l)" = 11
 END
 podman run --detach --name wmall-machine --privileged --systemd=always -v "$work/machine:/machine" wmall-machine >/dev/null
 timeout 60 podman exec wmall-machine sh -c 'until systemctl is-system-running --wait; do sleep 0.2; done'

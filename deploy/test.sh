@@ -42,9 +42,10 @@ mkdir "$work/bin" "$work/volume" "$work/secret"
 "$program" cluster init --dir "$work/net" --metadata metadata-1=127.0.0.1:27400 --data data-1=127.0.0.1:27402@a >/dev/null
 tar -C "$work/net/nodes/metadata-1" -cf "$work/secret/node.tar" .
 helm template wmall deploy/helm --set monitoring.serviceMonitor=true,monitoring.rules=true >"$work/chart.yaml"
-nodes=(--set 'validators[0].name=validator-1' --set 'validators[0].size=1Gi')
+nodes=(--set 'validators[0].name=validator-1' --set 'validators[0].size=1Gi'
+  --set 'gateways[0].name=gateway-1' --set gatewayService.tlsSecret=s3)
 helm template wmall deploy/helm "${nodes[@]}" >"$work/objects.yaml"
-./deploy/kubernetes.sh "$work/objects.yaml" 7
+./deploy/kubernetes.sh "$work/objects.yaml" 8
 promtool check rules deploy/helm/files/wmall.rules.yml >/dev/null
 # A data node takes the size of its volume from the chart's variable.
 size=$(sed -n 's/.*WMALL__DISKS__0__MAX_BYTES, value: "\(.*\)".*/\1/p' "$work/chart.yaml" | sort -u)

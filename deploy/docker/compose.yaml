@@ -1,5 +1,5 @@
 # Three metadata nodes and three data nodes on one machine, one container each. The `chain` profile adds four
-# validators that archive their chain in this cluster.
+# validators that archive their chain in this cluster, and the `gateway` profile serves S3 at http://127.0.0.1:9000.
 #
 #   docker build -f deploy/docker/Dockerfile -t wmall-store .
 #   mkdir cluster && sudo chown 7400:7400 cluster
@@ -15,6 +15,10 @@
 #     --validator validator-3=validator-3:7600 --validator validator-4=validator-4:7600
 #   docker compose --project-directory . -f deploy/docker/compose.yaml --profile chain up -d
 #   docker compose --project-directory . -f deploy/docker/compose.yaml exec validator-1 wmall --config client.toml chain status
+#
+#   WMALL_TOKEN=$(docker compose --project-directory . -f deploy/docker/compose.yaml run --rm -T client -q \
+#     node token create --role gateway --name gateway-1) && export WMALL_TOKEN
+#   docker compose --project-directory . -f deploy/docker/compose.yaml --profile gateway up -d
 x-node: &node
   image: wmall-store
   restart: unless-stopped
@@ -70,8 +74,22 @@ services:
   validator-4:
     <<: *validator
     volumes: ["${CLUSTER:-./cluster}/nodes/validator-4:/var/lib/wmall"]
+  gateway-1:
+    <<: *node
+    profiles: [gateway]
+    # Only the first start uses the token.
+    environment: [WMALL_TOKEN]
+    entrypoint:
+      - sh
+      - -c
+      - test -f gateway.toml || wmall gateway init --dir . --listen 0.0.0.0:9000 --allow-plain-http; exec wmall --config gateway.toml gateway run
+    ports: ["127.0.0.1:${GATEWAY_PORT:-9000}:9000"]
+    volumes: ["gateway-1:/var/lib/wmall"]
   client:
     image: wmall-store
     profiles: [client]
     entrypoint: [wmall, --config, client.toml]
     volumes: ["${CLUSTER:-./cluster}:/var/lib/wmall"]
+
+volumes:
+  gateway-1:

@@ -28,6 +28,14 @@ data:
     size: 100Gi
     nodeSelector: {}
 validators: []
+# For example: [{ name: gateway-1 }, { name: gateway-2 }]
+gateways: []
+
+# The Service that balances port 9000 over the gateways.
+gatewayService:
+  type: ClusterIP
+  # A Secret of type kubernetes.io/tls. If empty, the gateways serve plain HTTP, for an ingress that terminates TLS.
+  tlsSecret: ""
 
 # Storage class of the volumes; empty selects the Kubernetes default. Prefer local disks, because the nodes
 # already replicate the data.
@@ -37,6 +45,7 @@ resources:
   metadata: { requests: { cpu: 500m, memory: 1Gi }, limits: { memory: 4Gi } }
   data: { requests: { cpu: 500m, memory: 1Gi }, limits: { memory: 4Gi } }
   validator: { requests: { cpu: "1", memory: 1Gi }, limits: { memory: 4Gi } }
+  gateway: { requests: { cpu: 500m, memory: 1Gi }, limits: { memory: 3Gi } }
 
 # Resources for the Prometheus Operator.
 monitoring:

@@ -4,6 +4,7 @@
 {{- range .Values.metadata }}{{ $all = append $all (merge (dict "role" "metadata-node" "kind" "metadata" "folder" "data" "port" 7400) .) }}{{ end -}}
 {{- range .Values.data }}{{ $all = append $all (merge (dict "role" "data-node" "kind" "data" "folder" "disk-1" "port" 7500) .) }}{{ end -}}
 {{- range .Values.validators }}{{ $all = append $all (merge (dict "role" "validator" "kind" "validator" "folder" "data" "port" 7700) .) }}{{ end -}}
+{{- range .Values.gateways }}{{ $all = append $all (merge (dict "role" "gateway" "kind" "gateway" "folder" "identity" "port" 9000) . (dict "size" "1Gi")) }}{{ end -}}
 {{- dict "nodes" $all | toJson -}}
 {{- end -}}
 

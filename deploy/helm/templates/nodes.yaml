@@ -1,4 +1,6 @@
 {{- range $node := (include "wmall.nodes" . | fromJson).nodes }}
+{{- $isGateway := eq $node.role "gateway" }}
+{{- $tls := and $isGateway $.Values.gatewayService.tlsSecret }}
 ---
 apiVersion: v1
 kind: Service
@@ -13,7 +15,7 @@ spec:
   selector: {{- include "wmall.labels" $ | nindent 4 }}
     wmall/node: {{ $node.name }}
   ports:
-    - { name: calls, port: {{ $node.port }}, protocol: UDP }
+    - { name: calls, port: {{ $node.port }}, protocol: {{ ternary "TCP" "UDP" $isGateway }} }
     {{- if eq $node.role "metadata-node" }}
     - { name: join, port: 8400, protocol: UDP }
     {{- end }}
@@ -71,8 +73,17 @@ spec:
             # Use the whole volume, overriding `max_bytes` in the configuration file.
             - { name: WMALL__DISKS__0__MAX_BYTES, value: "{{ $node.size }}B" }
             {{- end }}
+            {{- if $isGateway }}
+            - { name: WMALL__LISTEN, value: "0.0.0.0:{{ $node.port }}" }
+            {{- if $tls }}
+            - { name: WMALL__TLS__CERTIFICATE, value: /tls/tls.crt }
+            - { name: WMALL__TLS__KEY, value: /tls/tls.key }
+            {{- else }}
+            - { name: WMALL__ALLOW_PLAIN_HTTP, value: "true" }
+            {{- end }}
+            {{- end }}
           ports:
-            - { name: calls, containerPort: {{ $node.port }}, protocol: UDP }
+            - { name: calls, containerPort: {{ $node.port }}, protocol: {{ ternary "TCP" "UDP" $isGateway }} }
             - { name: ops, containerPort: 7401 }
           # /livez does not depend on other nodes. Log replay at startup can take a long time.
           startupProbe: { httpGet: { path: /livez, port: ops }, periodSeconds: 5, failureThreshold: 720 }
@@ -83,7 +94,14 @@ spec:
           volumeMounts:
             - { name: store, mountPath: /var/lib/wmall }
             - { name: folder, mountPath: /secret, readOnly: true }
+            {{- if $tls }}
+            - { name: tls, mountPath: /tls, readOnly: true }
+            {{- end }}
       volumes:
+        {{- if $tls }}
+        - name: tls
+          secret: { secretName: {{ $tls }}, defaultMode: 0440 }
+        {{- end }}
         - name: folder
           secret: { secretName: {{ $node.name }}, defaultMode: 0440 }
   volumeClaimTemplates:
