@@ -112,7 +112,7 @@ fn main() -> Result<()> {
     if which.wants("consensus") {
         consensus::run(&mut report)?;
     }
-    let needs_peers = which.is("peers") || which.is("batches");
+    let needs_peers = ["peers", "batches", "gateway", "ranges"].iter().any(|name| which.is(name));
     anyhow::ensure!(
         cfg!(feature = "peers") || !needs_peers,
         "this build has no clients for other storage systems; run it with `make bench`"
@@ -120,6 +120,14 @@ fn main() -> Result<()> {
     #[cfg(feature = "peers")]
     if which.is("peers") {
         runtime.block_on(peers::run(folder.path(), &mut report))?;
+    } else if which.is("gateway") {
+        runtime.block_on(peers::gateway::compare(folder.path(), Path::new(&binary), &mut report))?;
+    } else if which.is("ranges") {
+        runtime.block_on(peers::gateway::ranges_and_listings(
+            folder.path(),
+            Path::new(&binary),
+            &mut report,
+        ))?;
     }
     if which.is("older") {
         older::run(&runtime, folder.path(), Path::new(&binary), &mut report)?;
@@ -136,7 +144,7 @@ fn main() -> Result<()> {
     if which.is("operators") {
         runtime.block_on(operators::run(&mut report))?;
     }
-    if !["planner", "consensus", "state", "files", "traces", "operators", "older"]
+    if !["planner", "consensus", "state", "files", "traces", "operators", "older", "gateway", "ranges"]
         .iter()
         .any(|alone| which.is(alone))
     {

@@ -12,8 +12,13 @@ use crate::small::CLIENTS;
 const NODES: usize = 3;
 
 pub(super) async fn run(garage: &Path, folder: &Path, fsync: bool, report: &mut Report) -> Result<()> {
-    let number = release(garage)?;
-    let name = format!("Garage {number}, {}, S3", if fsync { "fsync" } else { "no fsync" });
+    let name = format!("Garage {}, {}, S3", release(garage)?, if fsync { "fsync" } else { "no fsync" });
+    let (_processes, clients) = up(garage, folder, fsync).await?;
+    s3::run(&clients, &name, report).await
+}
+
+/// Starts a cluster with a bucket, and returns its clients.
+pub(super) async fn up(garage: &Path, folder: &Path, fsync: bool) -> Result<(Processes, s3::Clients)> {
     let mut processes = Processes::default();
     let (rpc, s3_ports): ([u16; NODES], [u16; NODES]) = (ports()?, ports()?);
     for node in 0..NODES {
@@ -60,7 +65,7 @@ pub(super) async fn run(garage: &Path, folder: &Path, fsync: bool, report: &mut 
     let clients: Vec<_> = (0..CLIENTS)
         .map(|client| s3::client(s3_ports[client % NODES], "garage", (&id, &secret)))
         .collect::<Result<_>>()?;
-    s3::run(&clients, &name, report).await
+    Ok((processes, clients))
 }
 
 /// Returns Garage's version. The conda-forge build reports only a commit, so its package record is read first.

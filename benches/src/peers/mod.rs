@@ -4,6 +4,7 @@
 //! `make bench BENCH=peers` installs them. A system that is not installed is reported as missing.
 
 mod garage;
+pub(crate) mod gateway;
 mod s3;
 mod seaweed;
 

@@ -14,10 +14,13 @@ use crate::report::Report;
 use crate::small::{self, CLIENTS, SIZE};
 
 pub(super) const BUCKET: &str = "bench";
-const LARGE: u64 = 1 << 30;
+pub(super) const LARGE: u64 = 1 << 30;
 /// Size of a multipart upload's parts in bytes, and number of parts in flight.
 const PART: usize = 8 << 20;
 const PARTS: usize = 6;
+
+/// One client per concurrent caller.
+pub(super) type Clients = Vec<Arc<AmazonS3>>;
 
 /// Creates an S3 client for the benchmark bucket on a local port.
 pub(super) fn client(port: u16, region: &str, (id, secret): (&str, &str)) -> Result<Arc<AmazonS3>> {
@@ -39,9 +42,15 @@ pub(super) async fn run(clients: &[Arc<AmazonS3>], name: &str, report: &mut Repo
     // The S3 gateway may start later than the other components.
     super::until(|| put(clients[0].clone(), "ready".into())).await?;
     super::add(report, name, &small::measure(clients, put, get).await?);
-    let (store, large) = (&clients[0], Path::from("large"));
+    report.bytes(&format!("put 1 GiB, {name}"), put_large(&clients[0]).await?);
+    report.bytes(&format!("get 1 GiB, {name}"), get_large(&clients[0]).await?);
+    Ok(())
+}
+
+/// Uploads the object `large` in parts, and returns the bytes per second.
+pub(super) async fn put_large(store: &AmazonS3) -> Result<f64> {
     let started = Instant::now();
-    let mut upload = WriteMultipart::new_with_chunk_size(store.put_multipart(&large).await?, PART);
+    let mut upload = WriteMultipart::new_with_chunk_size(store.put_multipart(&"large".into()).await?, PART);
     let (mut source, mut part) = (Generated::new(7, LARGE), vec![0; 1 << 20]);
     loop {
         let read = source.read(&mut part).await?;
@@ -52,11 +61,14 @@ pub(super) async fn run(clients: &[Arc<AmazonS3>], name: &str, report: &mut Repo
         upload.write(&part[..read]);
     }
     upload.finish().await?;
-    report.bytes(&format!("put 1 GiB, {name}"), LARGE as f64 / started.elapsed().as_secs_f64());
+    Ok(LARGE as f64 / started.elapsed().as_secs_f64())
+}
+
+/// Downloads the object `large` with one request, and returns the bytes per second.
+pub(super) async fn get_large(store: &AmazonS3) -> Result<f64> {
     let started = Instant::now();
-    ensure!(length(store, &large).await? == LARGE, "the downloaded file has the wrong length");
-    report.bytes(&format!("get 1 GiB, {name}"), LARGE as f64 / started.elapsed().as_secs_f64());
-    Ok(())
+    ensure!(length(store, &"large".into()).await? == LARGE, "the downloaded file has the wrong length");
+    Ok(LARGE as f64 / started.elapsed().as_secs_f64())
 }
 
 async fn length(store: &AmazonS3, path: &Path) -> Result<u64> {
@@ -68,12 +80,12 @@ async fn length(store: &AmazonS3, path: &Path) -> Result<u64> {
     Ok(length)
 }
 
-async fn put(store: Arc<AmazonS3>, name: String) -> Result<()> {
+pub(super) async fn put(store: Arc<AmazonS3>, name: String) -> Result<()> {
     store.put(&Path::from(name.as_str()), small::content(&name).into()).await?;
     Ok(())
 }
 
-async fn get(store: Arc<AmazonS3>, name: String) -> Result<()> {
+pub(super) async fn get(store: Arc<AmazonS3>, name: String) -> Result<()> {
     ensure!(
         length(&store, &Path::from(name)).await? == SIZE as u64,
         "the downloaded file has the wrong length"

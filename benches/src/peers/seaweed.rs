@@ -64,6 +64,19 @@ impl<'a> Seaweed<'a> {
 
 pub(super) async fn run(weed: &Path, directory: &Path, fsync: bool, report: &mut Report) -> Result<()> {
     let name = format!("{}, {}", short_version(weed)?, if fsync { "fsync" } else { "no fsync" });
+    let (_processes, clients, native) = with_s3(weed, directory, fsync).await?;
+    s3::run(&clients, &format!("{name}, S3"), report).await?;
+    let small = small::measure(&vec![native; CLIENTS], NativeClient::put, NativeClient::get).await?;
+    add(report, &format!("{name}, native HTTP"), &small);
+    Ok(())
+}
+
+/// Starts a cluster with an S3 gateway and a bucket, and returns its clients.
+pub(super) async fn with_s3(
+    weed: &Path,
+    directory: &Path,
+    fsync: bool,
+) -> Result<(Processes, s3::Clients, NativeClient)> {
     let (mut cluster, native) = Seaweed::up(weed, directory, fsync).await?;
     let (master, filer, gateway) = (address(cluster.master), ports()?, ports()?);
     cluster.start("filer", filer, &[&format!("-master={master}")])?;
@@ -75,10 +88,7 @@ pub(super) async fn run(weed: &Path, directory: &Path, fsync: bool, report: &mut
     }
     let clients: Vec<_> =
         (0..CLIENTS).map(|_| s3::client(gateway[0], "us-east-1", CREDENTIALS)).collect::<Result<_>>()?;
-    s3::run(&clients, &format!("{name}, S3"), report).await?;
-    let small = small::measure(&vec![native; CLIENTS], NativeClient::put, NativeClient::get).await?;
-    add(report, &format!("{name}, native HTTP"), &small);
-    Ok(())
+    Ok((cluster.processes, clients, native))
 }
 
 /// Returns the puts and gets per second of the native API with fsync, after a warm-up.
@@ -116,7 +126,7 @@ fn run_in_shell(weed: &Path, master: &str, command: &str) -> Result<()> {
 
 /// A client for the native HTTP API: the master assigns a URL, and the file is uploaded to it.
 #[derive(Clone)]
-struct NativeClient {
+pub(super) struct NativeClient {
     master: u16,
     fsync: bool,
     client: Client,
