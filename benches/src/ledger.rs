@@ -16,7 +16,7 @@ use tokio::task::JoinSet;
 use wmall_chain_api::{Bytes, ChainApiClient, GenesisFiles, Hex, KeyFile, Stage};
 use wmall_chain_runtime::records::Record;
 use wmall_devnet::{Devnet, NodeKind};
-use wmall_ledger::{Genesis, Unsigned, encode};
+use wmall_ledger::{Body, Genesis, Unsigned, encode};
 use wmall_proto::NodeName;
 use wmall_rbft::ChainId;
 
@@ -153,10 +153,13 @@ pub(crate) async fn connect(address: std::net::SocketAddr) -> Result<WsClient> {
     Ok(builder.build(format!("ws://{address}")).await?)
 }
 
-fn record(chain: &ChainId, key: &KeyFile, nonce: u64, bytes: usize) -> Vec<u8> {
-    let body = Record { topic: "bench".into(), data: vec![nonce as u8; bytes] }.body();
+pub(crate) fn signed(chain: &ChainId, key: &KeyFile, nonce: u64, body: Body) -> Vec<u8> {
     let until = wmall_runtime::clock::now_ms() + 3_600_000;
     encode(&key.sign(Unsigned::new(chain, key.account(), nonce, until, body)))
+}
+
+fn record(chain: &ChainId, key: &KeyFile, nonce: u64, bytes: usize) -> Vec<u8> {
+    signed(chain, key, nonce, Record { topic: "bench".into(), data: vec![nonce as u8; bytes] }.body())
 }
 
 /// Submits all calls in order. Transactions rejected because the mempool is full are retried after a short
@@ -219,12 +222,23 @@ async fn probe_latency(
     Ok(all)
 }
 
+/// Submits records from new accounts.
 pub(crate) async fn load(
     devnet: &Devnet,
     chain: &ChainId,
     Load { accounts, count, bytes }: Load,
 ) -> Result<Loaded> {
     let keys = (0..accounts).map(|_| KeyFile::generate()).collect::<Result<Vec<_>, _>>()?;
+    load_from(devnet, chain, (&keys, count, bytes), |key, nonce| record(chain, key, nonce, bytes)).await
+}
+
+/// Submits `count` transactions of about `bytes` bytes from unused `keys`. `make` signs one for a key and a nonce.
+pub(crate) async fn load_from(
+    devnet: &Devnet,
+    chain: &ChainId,
+    (keys, count, bytes): (&[KeyFile], usize, usize),
+    make: impl Fn(&KeyFile, u64) -> Vec<u8>,
+) -> Result<Loaded> {
     let all = validators(devnet);
     let mut calls: Vec<Vec<Vec<Bytes>>> = Vec::new();
     // Each account uses one validator and one connection, so that its nonces arrive in order even while the
@@ -235,7 +249,7 @@ pub(crate) async fn load(
         // Limit each call to 4 MiB, and to one transaction per account.
         let at_once = AT_ONCE.min((4 << 20) / bytes).min(own.len());
         let own_count = count / (all.len() * CALLS);
-        let transaction = |n| Bytes(record(chain, own[n % own.len()], (n / own.len()) as u64, bytes));
+        let transaction = |n| Bytes(make(own[n % own.len()], (n / own.len()) as u64));
         let transactions: Vec<Bytes> = (0..own_count).map(transaction).collect();
         calls.push(transactions.chunks(at_once).map(<[Bytes]>::to_vec).collect());
     }
@@ -297,7 +311,8 @@ pub(crate) async fn run(devnet: &mut Devnet, report: &mut Report) -> Result<()> 
     let chain = chain_of(devnet)?;
     let [ordered, last] = alone(devnet, &chain).await?;
     report.at_most("time until a transaction is ordered, idle chain (p50)", ordered, 150.0, "ms");
-    report.at_most("time until a transaction is final, idle chain (p50)", last, 3000.0, "ms");
+    report.plain("time until a transaction is final, idle chain (p50)", &format!("{last:.0} ms"), "");
+    report.at_most("same, as a multiple of the time until it is ordered", last / ordered, 20.0, "×");
     let (checks, count) = (checks_per_second()?, validators(devnet).len());
     let transactions = env_or("WMALL_TRANSACTIONS", 60_000) as usize;
     let Loaded { rate, busy, ordered } =

@@ -28,12 +28,14 @@ mod processor;
 mod records;
 mod recovery;
 mod report;
+mod scale;
 mod simulated;
 mod small;
 mod snapshots;
 mod state;
 mod sync;
 mod traced;
+mod transfers;
 mod upgrade;
 
 use std::path::Path;
@@ -69,7 +71,7 @@ impl Selection {
         match self.0.as_deref() {
             Some("records") => options.settings.max_bytes = records::DISK_BYTES,
             Some("striped") => options.data = 6,
-            Some("ledger" | "opaque") => {
+            Some("ledger" | "opaque" | "transfers") => {
                 options.validators = env_or("WMALL_VALIDATORS", 4) as u32;
                 options.settings.segment_blocks = 0;
                 // Match the validators that `wmall chain init` creates.
@@ -135,6 +137,9 @@ fn main() -> Result<()> {
     if which.is("state") {
         state::run(folder.path(), &mut report)?;
     }
+    if which.is("scale") {
+        scale::run(folder.path(), &mut report)?;
+    }
     if which.is("files") {
         files::run(folder.path(), &mut report)?;
     }
@@ -144,15 +149,26 @@ fn main() -> Result<()> {
     if which.is("operators") {
         runtime.block_on(operators::run(&mut report))?;
     }
-    if !["planner", "consensus", "state", "files", "traces", "operators", "older", "gateway", "ranges"]
-        .iter()
-        .any(|alone| which.is(alone))
+    if ![
+        "planner",
+        "consensus",
+        "state",
+        "scale",
+        "files",
+        "traces",
+        "operators",
+        "older",
+        "gateway",
+        "ranges",
+    ]
+    .iter()
+    .any(|alone| which.is(alone))
     {
         let net = folder.path().join("net");
         let mut devnet = runtime.block_on(Devnet::up(&net, Path::new(&binary), &which.cluster()))?;
-        let measured =
-            measure(&which, &runtime, &mut devnet, (folder.path(), Path::new(&binary)), &mut report)
-                .and_then(|()| measure_long(&which, &runtime, &mut devnet, &mut report));
+        let places = (folder.path(), Path::new(&binary));
+        let measured = measure(&which, &runtime, &mut devnet, places, &mut report)
+            .and_then(|()| measure_long(&which, &runtime, &mut devnet, places, &mut report));
         devnet.down()?;
         measured?;
     }
@@ -271,6 +287,7 @@ fn measure_long(
     which: &Selection,
     runtime: &Runtime,
     devnet: &mut Devnet,
+    (folder, binary): (&Path, &Path),
     report: &mut Report,
 ) -> Result<()> {
     if which.is("records") {
@@ -281,6 +298,9 @@ fn measure_long(
     }
     if which.is("ledger") {
         runtime.block_on(ledger::run(devnet, report))?;
+    }
+    if which.is("transfers") {
+        runtime.block_on(transfers::run((devnet, which.cluster()), (folder, binary), report))?;
     }
     if which.is("opaque") {
         opaque::run(devnet, report)?;

@@ -17,6 +17,11 @@ pub(crate) fn resident(pid: u32) -> Result<u64> {
     counted(pid, "VmRSS:")
 }
 
+/// Resets this process's peak memory to its current resident memory.
+pub(crate) fn reset_peak() -> Result<()> {
+    std::fs::write("/proc/self/clear_refs", "5").context("cannot reset the peak memory")
+}
+
 fn counted(pid: u32, name: &str) -> Result<u64> {
     let status = std::fs::read_to_string(format!("/proc/{pid}/status"))?;
     let line = status

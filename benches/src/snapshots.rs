@@ -24,7 +24,7 @@ const VALUE: usize = 48;
 const CHANGED: usize = 100;
 
 /// Generates the leaves of a state in key order. With `is_second`, some values differ.
-fn leaves(count: u64, is_second: bool) -> impl Iterator<Item = (Key, Vec<u8>)> {
+pub(crate) fn leaves(count: u64, is_second: bool) -> impl Iterator<Item = (Key, Vec<u8>)> {
     let mut keys: Vec<Key> = (0..count).map(|n| *blake3::hash(&n.to_le_bytes()).as_bytes()).collect();
     keys.sort_unstable();
     let changed = keys.len() / CHANGED;
@@ -46,7 +46,7 @@ async fn put(devnet: &Devnet, files: &[(FileId, PathBuf)]) -> Result<f64> {
     Ok(took)
 }
 
-fn bytes<'a>(files: impl Iterator<Item = &'a (FileId, PathBuf)>) -> Result<u64> {
+pub(crate) fn bytes<'a>(files: impl Iterator<Item = &'a (FileId, PathBuf)>) -> Result<u64> {
     files.map(|(_, path)| Ok(std::fs::metadata(path)?.len())).sum()
 }
 

@@ -42,7 +42,7 @@ impl Pages for Cached<'_> {
 type Numbered = fn(u64) -> Key;
 
 /// Returns a uniformly distributed key.
-fn key(n: u64) -> Key {
+pub(crate) fn key(n: u64) -> Key {
     *blake3::hash(&n.to_le_bytes()).as_bytes()
 }
 
@@ -65,7 +65,7 @@ fn keys(leaves: u64, key: Numbered) -> Vec<Key> {
 /// Returns the number of measured rounds. A large state gets more, so that several compactions occur during
 /// the run.
 fn rounds(leaves: u64) -> u64 {
-    (3 * leaves / 10 / CHANGES).max(100)
+    (3 * leaves / 10 / CHANGES).clamp(100, 600)
 }
 
 /// Returns the keys that change in a round. Both keys of an account change together.
@@ -74,16 +74,18 @@ fn changed(round: u64, leaves: u64, key: Numbered) -> impl Iterator<Item = Key> 
 }
 
 /// Measured cost of state updates.
-struct Cost {
+pub(crate) struct Cost {
     /// Microseconds and bytes of changed pages, both per changed key.
-    micros: f64,
-    bytes: f64,
+    pub(crate) micros: f64,
+    pub(crate) bytes: f64,
     /// Bytes written to files per changed key, including compaction.
-    written: f64,
+    pub(crate) written: f64,
     /// Resident memory of the process after the last change, in bytes.
-    memory: u64,
+    pub(crate) memory: u64,
+    /// Size of the database in bytes.
+    pub(crate) disk: u64,
     /// Time to reopen the database and read the state root.
-    restart: Duration,
+    pub(crate) restart: Duration,
 }
 
 /// Returns the number of bytes that this process has written so far.
@@ -96,7 +98,16 @@ fn written() -> Result<f64> {
         .parse()?)
 }
 
-fn pages(folder: &Path, leaves: u64, key: Numbered) -> Result<Cost> {
+fn size_of_directory(directory: &Path) -> Result<u64> {
+    let size = |entry: std::fs::DirEntry| match entry.metadata()? {
+        found if found.is_dir() => size_of_directory(&entry.path()),
+        found => Ok(found.len()),
+    };
+    std::fs::read_dir(directory)?.map(|entry| size(entry?)).sum()
+}
+
+/// Fills a state with `leaves` keys, and measures updates of it.
+pub(crate) fn pages(folder: &Path, leaves: u64, key: Numbered) -> Result<Cost> {
     let disk = Disk(Buffered::write_back(LsmStore::create_anew(folder)?));
     let mut upper = UpperPages::default();
     let mut change = |keys: &mut dyn Iterator<Item = Key>, value: u8| -> Result<usize> {
@@ -124,10 +135,11 @@ fn pages(folder: &Path, leaves: u64, key: Numbered) -> Result<Cost> {
     let written = (written()? - written_before) / count;
     let root = update(&disk, &Writes::new())?.root;
     drop(disk);
+    let size = size_of_directory(folder)?;
     let started = Instant::now();
     let disk = Disk(Buffered::write_back(LsmStore::open(folder)?));
     ensure!(update(&disk, &Writes::new())?.root == root, "the state root changed after a restart");
-    Ok(Cost { micros, bytes: bytes as f64 / count, written, memory, restart: started.elapsed() })
+    Ok(Cost { micros, bytes: bytes as f64 / count, written, memory, disk: size, restart: started.elapsed() })
 }
 
 /// Measures an in-memory Jellyfish Merkle tree (the `jmt` crate) with the same keys and hash function.
@@ -181,7 +193,7 @@ fn jellyfish(leaves: u64) -> Result<f64> {
 /// Runs the `state` benchmark.
 pub(crate) fn run(folder: &Path, report: &mut Report) -> Result<()> {
     let leaves = env_or("WMALL_LEAVES", 1_000_000);
-    let Cost { micros, bytes, written, memory, restart } = pages(&folder.join("state"), leaves, key)?;
+    let Cost { micros, bytes, written, memory, restart, .. } = pages(&folder.join("state"), leaves, key)?;
     let of_account = pages(&folder.join("accounts"), leaves, key_of_account)?.micros;
     let what = format!("time per changed key, {leaves} keys, 10,000 changes per checkpoint");
     report.at_most(&what, micros, 8.0, "µs");

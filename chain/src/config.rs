@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
-use wmall_chain_api::Hex;
+use wmall_chain_api::{Hex, deserialize_key, deserialize_keys};
 use wmall_proto::NodeName;
 use wmall_proto::address::Address;
 use wmall_runtime::config::{self, ConfigError};
@@ -64,6 +64,7 @@ pub struct RawConfig {
 #[serde(deny_unknown_fields)]
 pub struct MovedValidator {
     /// The validator's public key, as shown by `wmall chain seats`.
+    #[serde(deserialize_with = "deserialize_key")]
     pub key: Hex,
     /// The validator's new address.
     pub address: Address,
@@ -74,6 +75,7 @@ pub struct MovedValidator {
 #[serde(deny_unknown_fields, default)]
 pub struct FollowersConfig {
     /// Public keys of the peers that may read the chain and relay transactions without being validators.
+    #[serde(deserialize_with = "deserialize_keys")]
     pub allow: Vec<Hex>,
     /// Lets any peer that has the genesis read the chain. Such a peer may relay transactions only if
     /// `[rpc.access]` is not set.
@@ -93,6 +95,9 @@ pub struct RpcConfig {
     /// which disables the index, because it costs disk space and time.
     #[serde(default)]
     pub index_blocks: u64,
+    /// Origins of the web pages that may call the server, such as `https://shop.example`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub allowed_origins: Vec<String>,
 }
 
 /// The `[rpc.access]` section: files that secure remote access. Relative paths are resolved against the
@@ -190,6 +195,17 @@ impl RawConfig {
             return Err(format!(
                 "no validator can connect to {address}; `advertise` and `moved` need an address that other \
                  validators can reach"
+            ));
+        }
+        let is_origin = |origin: &&String| {
+            let host = origin.strip_prefix("https://").or(origin.strip_prefix("http://"));
+            host.is_some_and(|host| !host.is_empty() && !host.contains(['/', '*', ' ']))
+        };
+        if let Some(origin) =
+            self.rpc.iter().flat_map(|rpc| &rpc.allowed_origins).find(|origin| !is_origin(origin))
+        {
+            return Err(format!(
+                "{origin:?} in `rpc.allowed_origins` is not SCHEME://HOST[:PORT], without a path or `*`"
             ));
         }
         match &self.rpc {

@@ -33,6 +33,7 @@ mod crash;
 mod followers;
 mod golden;
 mod interface;
+mod json_rpc;
 mod liars;
 mod payments;
 mod sdk;
@@ -79,7 +80,12 @@ fn configure(root: &Path, i: usize) -> Config {
         genesis: root.join("genesis"),
         key: home.join("validator.key"),
         data_dir: home.join("data"),
-        rpc: Some(RpcConfig { listen: addresses[1], access: None, index_blocks: 1_000 }),
+        rpc: Some(RpcConfig {
+            listen: addresses[1],
+            access: None,
+            index_blocks: 1_000,
+            allowed_origins: Vec::new(),
+        }),
         ..RawConfig::new(format!("validator-{i}").parse().unwrap(), addresses[0])
     };
     let config = raw.validate().unwrap();
@@ -90,7 +96,7 @@ fn configure(root: &Path, i: usize) -> Config {
 /// Returns a chain file in which `user` is the whole council and owns all units of the only asset.
 fn first_chain(user: &KeyFile) -> ChainFile {
     ChainFile {
-        version: 1,
+        version: Genesis::version_for(wmall_ledger::NEWEST_PROTOCOL),
         archive: ArchiveEntry::None,
         predecessor: None,
         time_ms: wmall_runtime::clock::now_ms(),
@@ -119,7 +125,7 @@ impl Chain {
         let mut file = first_chain(&user);
         change(&mut file);
         let archive = file.archive;
-        files.create(&ChainFile { version: ChainFile::version_of(archive, None), ..file }).unwrap();
+        files.create(&file).unwrap();
         let store = root.path().join("store.toml");
         let client = ClientConfig::new("no-identity".into(), vec!["metadata-1=127.0.0.1:1".parse().unwrap()]);
         std::fs::write(&store, client.to_text().unwrap()).unwrap();

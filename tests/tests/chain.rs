@@ -1,12 +1,16 @@
 //! Tests a chain of real processes whose validators are killed at random under load, halted, wiped, rolled
 //! back to an older data directory, and duplicated.
 
+#[path = "chain/assets.rs"]
+mod assets;
 #[path = "chain/full_disk.rs"]
 mod full_disk;
 #[path = "chain/load.rs"]
 mod load;
 #[path = "chain/payments.rs"]
 mod payments;
+#[path = "chain/protocol.rs"]
+mod protocol;
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -397,6 +401,7 @@ fn users_transfer_record_and_read_by_commands() {
     let changes = statement["changes"].as_array().unwrap().iter();
     let changes: Vec<_> = changes.map(|change| (&change["id"], &change["balance"])).collect();
     assert_eq!(changes, [(&done["id"], &Value::from(250)), (&placed["id"], &Value::from(300))]);
+    assert!(cluster.run(&["chain", "statement", &other]).contains("(scheduled transfers)"));
     // A key exported with a passphrase imports as the same key.
     let (copy, back, phrase) =
         (cluster.path("copy"), cluster.path("back"), cluster.write("phrase", b"horse\n"));

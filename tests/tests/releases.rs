@@ -94,11 +94,25 @@ fn read_and_extend_the_chain(cluster: &Cluster) {
     cluster.run(&["chain", "audit", "--from", "1", "--to", &height.to_string()]);
 }
 
+/// Activates protocol 2, and gives the chain's asset a symbol.
+fn upgrade_the_chain(cluster: &Cluster) {
+    let key = cluster.folder().join("accounts/operator.key").display().to_string();
+    let decision = cluster.path("upgrade");
+    cluster.run(&["chain", "council", "upgrade", "--out", &decision]);
+    cluster.run(&["chain", "council", "sign", "--key", &key, &decision]);
+    cluster.run(&["--timeout", "120s", "chain", "submit", &decision]);
+    cluster.wait_answer(&["chain", "status"], "protocol 2 is in force", LONG, |status| {
+        status["validators"].as_array().unwrap().iter().all(|v| v["protocol"]["current"] == 2)
+    });
+    cluster.run(&["asset", "set", "0", "--symbol", "PTS", "--key", &key]);
+}
+
 #[test]
 fn a_cluster_of_format_2_is_read_extended_and_restored() {
     let Restored { cluster, .. } = &Restored::start("format_2");
     read_and_extend_the_store(cluster);
     read_and_extend_the_chain(cluster);
+    upgrade_the_chain(cluster);
     let (config, runtime) = (cluster.config(), tokio::runtime::Runtime::new().unwrap());
     runtime.block_on(format_2::program::run(Path::new(&config)));
     cluster.run(&["upgrade", "finalize"]);

@@ -52,7 +52,7 @@ const EDGES: &[(&str, &[&str])] = &[
             "wmall-runtime",
         ],
     ),
-    ("wmall-chain-api", &["wmall-rbft", "wmall-ledger", "wmall-base"]),
+    ("wmall-chain-api", &["wmall-rbft", "wmall-ledger", "wmall-chain-runtime", "wmall-base"]),
     (
         "wmall-chain",
         &[

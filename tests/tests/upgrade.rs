@@ -111,7 +111,7 @@ fn load(cluster: &Cluster, stop: &AtomicBool, rounds: &AtomicU64) {
 /// of load.
 fn under_load(replace: impl FnOnce(&Cluster, &dyn Fn())) -> Cluster {
     let options = ["--metadata", "3", "--data", "4", "--validators", "4", "--feature-level", "1"];
-    let cluster = Cluster::up_with(&options);
+    let cluster = Cluster::up_with(&[&options[..], &["--protocol", "1"]].concat());
     cluster.run(&["bucket", "create", "b"]);
     let (stop, rounds) = (AtomicBool::new(false), AtomicU64::new(0));
     std::thread::scope(|scope| {

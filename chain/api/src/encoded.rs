@@ -27,13 +27,15 @@ impl fmt::Debug for Hex {
     }
 }
 
+/// Also accepts an account's address, but not the checksummed form of a public key.
 impl FromStr for Hex {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let bytes = HEXLOWER_PERMISSIVE.decode(wmall_base::text::hex_digits(text).as_bytes()).ok();
-        let bytes = bytes.and_then(|bytes| <[u8; 32]>::try_from(bytes).ok());
-        bytes.map(Self).ok_or_else(|| format!("{text:?} is not 64 hexadecimal digits"))
+        wmall_base::text::hex_digits(text)
+            .parse::<AccountId>()
+            .map(Self::from)
+            .map_err(|error| error.to_string())
     }
 }
 

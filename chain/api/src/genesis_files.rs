@@ -7,22 +7,27 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use serde::de::IntoDeserializer;
 use serde::{Deserialize, Serialize};
+use toml::de::DeTable;
 use wmall_base::human;
+use wmall_chain_runtime::{Sections, launch};
 use wmall_ledger::{
-    AccountId, ArchiveRule, AssetId, BadGenesis, Council, FeeRule, FirstAsset, FirstValidator, Genesis,
-    Parameters, Predecessor, encode,
+    AccountId, ArchiveRule, AssetId, BadGenesis, BadParameters, Council, FeeRule, FirstAsset, FirstValidator,
+    Genesis, Parameters, Predecessor, encode,
 };
 use wmall_rbft::{Checker, Signer, Time, Zip215};
 
 use crate::encoded::{Bytes, Hex};
 use crate::files::{FileError, at, malformed, read, write_new};
-use crate::key_file::KeyFile;
+use crate::key_file::{KeyFile, deserialize_keys};
 use crate::units::{ParametersEntry, WrittenRule};
 use crate::views::{FeeView, ParametersView};
 
 const CHAIN: &str = "chain.toml";
 const VALIDATORS: &str = "validators";
+/// The table of `chain.toml` that has the modules' sections.
+const MODULES: &str = "modules";
 
 /// The council: the multi-signature account that decides on validators and parameters.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -31,6 +36,7 @@ pub struct CouncilEntry {
     /// Number of signatures that a council transaction needs.
     pub threshold: u8,
     /// Public keys of the council's members.
+    #[serde(deserialize_with = "deserialize_keys")]
     pub keys: Vec<Hex>,
 }
 
@@ -134,11 +140,11 @@ pub struct PredecessorEntry {
     pub checkpoint: Hex,
 }
 
-/// The contents of `chain.toml`.
+/// The contents of `chain.toml`, apart from the modules' [`Sections`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ChainFile {
-    /// Format version: 3 if the chain archives to a store, otherwise 2 if it has a predecessor, otherwise 1.
+    /// Format version; see [`Genesis::version`].
     pub version: u8,
     /// Genesis time, in milliseconds since the Unix epoch.
     pub time_ms: u64,
@@ -203,10 +209,10 @@ impl From<&ParametersView> for Parameters {
 }
 
 impl ChainFile {
-    /// Creates a chain definition with default parameters, no predecessor and no assets.
+    /// Creates a chain definition for the newest protocol, with default parameters, no predecessor and no assets.
     pub fn new(time_ms: u64, council: CouncilEntry, archive: ArchiveEntry) -> Self {
         Self {
-            version: Self::version_of(archive, None),
+            version: Genesis::version_for(wmall_ledger::NEWEST_PROTOCOL),
             time_ms,
             archive,
             parameters: (&Parameters::default()).into(),
@@ -216,7 +222,7 @@ impl ChainFile {
         }
     }
 
-    /// Returns the format version that a file with this archive and predecessor needs.
+    /// Returns the format version that a file of protocol 1 with this archive and predecessor needs.
     pub fn version_of(archive: ArchiveEntry, predecessor: Option<PredecessorEntry>) -> u8 {
         Genesis::version_of(predecessor.is_some(), archive.rule().is_some())
     }
@@ -245,9 +251,16 @@ impl ChainFile {
         }
     }
 
-    /// Returns the digest that a validator signs.
-    fn signed(&self, address: &String) -> [u8; 32] {
-        blake3::derive_key("wmall 2026 genesis validator v1", &encode(&(self.genesis().id().0, address)))
+    /// Returns the digest that a validator signs. The chain id covers the validators' keys, and their signatures
+    /// cover the sections.
+    fn signed(&self, sections: &Sections, address: &String) -> [u8; 32] {
+        let mut signed = encode(&(self.genesis().id().0, address));
+        if !sections.is_empty() {
+            let mut sections = serde_json::json!(sections);
+            sections.sort_all_objects();
+            signed.extend(sections.to_string().as_bytes());
+        }
+        blake3::derive_key("wmall 2026 genesis validator v1", &signed)
     }
 }
 
@@ -269,7 +282,14 @@ impl GenesisFiles {
 
     /// Creates the directory and writes `chain.toml`. Fails if that file exists.
     pub fn create(&self, chain: &ChainFile) -> Result<(), FileError> {
-        self.begin(&toml::to_string(chain).map_err(|e| malformed(&self.folder.join(CHAIN), e))?)
+        self.create_with(chain, &Sections::new())
+    }
+
+    /// Like [`Self::create`], with sections for the modules.
+    pub fn create_with(&self, chain: &ChainFile, sections: &Sections) -> Result<(), FileError> {
+        let modules = BTreeMap::from_iter((!sections.is_empty()).then_some((MODULES, sections)));
+        let text = toml::to_string(chain).and_then(|chain| Ok(chain + "\n" + &toml::to_string(&modules)?));
+        self.begin(&text.map_err(|e| malformed(&self.folder.join(CHAIN), e))?)
     }
 
     fn begin(&self, chain: &str) -> Result<(), FileError> {
@@ -278,16 +298,34 @@ impl GenesisFiles {
         write_new(&self.folder.join(CHAIN), chain, 0o644)
     }
 
-    fn chain(&self) -> Result<ChainFile, FileError> {
+    fn chain(&self) -> Result<(ChainFile, Sections), FileError> {
         let path = self.folder.join(CHAIN);
-        toml::from_str(&read(&path)?).map_err(|e| malformed(&path, e))
+        let text = read(&path)?;
+        // Deserializing the parsed document keeps the line numbers in errors.
+        let parse = || {
+            let mut document = DeTable::parse(&text)?;
+            let modules = document.get_mut().remove(MODULES);
+            let sections =
+                modules.map(|modules| Sections::deserialize(modules.into_deserializer())).transpose()?;
+            Ok((ChainFile::deserialize(document.into_deserializer())?, sections.unwrap_or_default()))
+        };
+        parse().map_err(|mut error: toml::de::Error| {
+            error.set_input(Some(&text));
+            malformed(&path, error)
+        })
+    }
+
+    /// Returns the modules' sections. [`Self::load`] verifies them.
+    pub fn sections(&self) -> Result<Sections, FileError> {
+        Ok(self.chain()?.1)
     }
 
     /// Adds a validator's file, signed with its key, and returns the file's path. Fails if the key was
     /// already added.
     pub fn add(&self, key: &KeyFile, address: &str) -> Result<PathBuf, FileError> {
         let address = address.to_string();
-        let signature = key.signer().sign(&self.chain()?.signed(&address));
+        let (chain, sections) = self.chain()?;
+        let signature = key.signer().sign(&chain.signed(&sections, &address));
         let public = Hex(key.public());
         let path = self.folder.join(VALIDATORS).join(format!("{public}.toml"));
         let file = ValidatorFile { key: public, address, signature: Bytes(signature.to_vec()) };
@@ -320,11 +358,11 @@ impl GenesisFiles {
     /// Reads all files, verifies every signature and returns the genesis. Validators are ordered by public
     /// key.
     pub fn load(&self) -> Result<Genesis, GenesisError> {
-        let (chain, mut validators) = (self.chain()?, BTreeMap::new());
+        let ((chain, sections), mut validators) = (self.chain()?, BTreeMap::new());
         for path in self.validator_files()? {
             let file: ValidatorFile = toml::from_str(&read(&path)?).map_err(|e| malformed(&path, e))?;
             let signature = file.signature.0.try_into().unwrap_or([0; 64]);
-            if !Zip215.check(&file.key.0, &chain.signed(&file.address), &signature) {
+            if !Zip215.check(&file.key.0, &chain.signed(&sections, &file.address), &signature) {
                 return Err(malformed(
                     &path,
                     "the signature does not match this chain.toml, address and key",
@@ -334,8 +372,13 @@ impl GenesisFiles {
             validators.insert(file.key.0, FirstValidator { key: file.key.0, address: file.address });
         }
         let genesis = Genesis { validators: validators.into_values().collect(), ..chain.genesis() };
-        genesis.check()?;
-        Ok(genesis)
+        match launch(&genesis, &sections, &BTreeMap::new()) {
+            // The fee asset may come from the predecessor's state.
+            Err(BadGenesis::Parameters(BadParameters::Fees(_))) if genesis.predecessor.is_some() => {
+                Ok(genesis)
+            }
+            launched => Ok(launched.map(|_| genesis)?),
+        }
     }
 }
 
@@ -377,6 +420,25 @@ mod tests {
         }
         assert!(read(&text.replace("256KiB", "4GiB")).unwrap_err().contains("4GiB is too large"));
         assert!(read(&text.replace("\"1h\"", "3600")).is_err(), "seconds would pass for milliseconds");
+    }
+
+    #[test]
+    fn the_validators_signatures_cover_the_sections() {
+        let (keys, directory) =
+            ([(); 4].map(|()| KeyFile::generate().unwrap()), tempfile::tempdir().unwrap());
+        let (files, path) = (GenesisFiles::new(directory.path()), directory.path().join(CHAIN));
+        let sections = serde_json::json!({ "ledger": { "restricted": 1 }, "council": { "permits": [keys[2].account().address()] } });
+        let sections: Sections = serde_json::from_value(sections).unwrap();
+        files
+            .create_with(&ChainFile { version: Genesis::version_for(2), ..chain(&keys) }, &sections)
+            .unwrap();
+        keys.iter().for_each(|key| drop(files.add(key, "v:7600").unwrap()));
+        assert_eq!((files.load().unwrap().protocol(), files.sections().unwrap()), (2, sections));
+        let text = fs::read_to_string(&path).unwrap();
+        for (changed, error) in [("restricted = 0", "signature"), ("restricted = 1\n[other]", "line ")] {
+            fs::write(&path, text.replace("restricted = 1", changed)).unwrap();
+            assert!(files.load().unwrap_err().to_string().contains(error));
+        }
     }
 
     #[test]

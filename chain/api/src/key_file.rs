@@ -7,7 +7,9 @@ use std::path::Path;
 use data_encoding::HEXLOWER_PERMISSIVE;
 use ed25519_zebra::{SigningKey, VerificationKey};
 use rustix::rand::{GetRandomFlags, getrandom};
-use wmall_ledger::{AccountId, Signed, Transaction, Unsigned};
+use serde::de::Error as _;
+use serde::{Deserialize, Deserializer};
+use wmall_ledger::{AccountId, Signed, Transaction, Unsigned, parse_key};
 use wmall_rbft::{Ed25519Signer, PublicKey, Signer};
 
 use crate::encoded::Hex;
@@ -107,12 +109,25 @@ impl KeyFile {
     }
 }
 
-/// Parses and validates a hexadecimal Ed25519 public key.
+/// Parses and validates an Ed25519 public key, in its checksummed form or as hexadecimal digits.
 pub fn parse_public_key(text: &str) -> Result<PublicKey, String> {
-    let Hex(key) = text.parse()?;
+    let key = parse_key(text).map_err(|error| error.to_string())?;
     VerificationKey::try_from(key)
         .map(|_| key)
         .map_err(|_| format!("{text} is not a valid Ed25519 public key"))
+}
+
+/// Reads a public key in either form, for `#[serde(deserialize_with)]`.
+pub fn deserialize_key<'de, D: Deserializer<'de>>(from: D) -> Result<Hex, D::Error> {
+    parse_key(&String::deserialize(from)?).map(Hex).map_err(D::Error::custom)
+}
+
+/// Reads a list of public keys in either form, for `#[serde(deserialize_with)]`.
+pub fn deserialize_keys<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<Hex>, D::Error> {
+    Vec::<String>::deserialize(from)?
+        .iter()
+        .map(|key| parse_key(key).map(Hex).map_err(D::Error::custom))
+        .collect()
 }
 
 #[cfg(test)]

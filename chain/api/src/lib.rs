@@ -6,6 +6,7 @@
 #![warn(missing_docs)]
 
 mod conditions;
+mod decoded;
 mod encoded;
 mod files;
 mod genesis_files;
@@ -18,13 +19,14 @@ mod units;
 mod views;
 
 pub use conditions::{ArchiveView, DiskView, RejoinView};
+pub use decoded::{DecodedEvent, DecodedReceipt, DecodedTransaction, DecodedView};
 pub use encoded::{Bytes, Hex};
 pub use files::FileError;
 pub use genesis_files::{
     ArchiveEntry, ArchiveRuleEntry, AssetEntry, BalanceEntry, ChainFile, CouncilEntry, GenesisError,
     GenesisFiles, PredecessorEntry,
 };
-pub use key_file::{KeyFile, parse_public_key};
+pub use key_file::{KeyFile, deserialize_key, deserialize_keys, parse_public_key};
 pub use openrpc::openrpc;
 #[cfg(feature = "server")]
 pub use rpc::ChainApiServer;
@@ -33,6 +35,7 @@ pub use sealed_key::SealError;
 pub use token::Token;
 pub use views::{
     AccountView, BlockView, EntryView, EstimateView, FeeView, HistoryView, HoldingView, LookupView,
-    ParametersView, PlaceView, ProgressView, ProofView, RefusalCode, ReleaseView, ReportView, SeatView,
-    SimulationView, Stage, StatusView, Subject, Submitted, TransactionState, TransactionView, ValidatorsView,
+    ModuleParameterView, ParametersView, PlaceView, ProgressView, ProofView, ProtocolView, RefusalCode,
+    ReleaseView, ReportView, SeatView, SimulationView, Stage, StatusView, Subject, Submitted,
+    TransactionState, TransactionView, ValidatorsView,
 };

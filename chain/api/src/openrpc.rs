@@ -5,11 +5,17 @@ use schemars::generate::SchemaSettings;
 use schemars::{JsonSchema, SchemaGenerator};
 use serde_json::{Value, json};
 
+use crate::decoded::DecodedView;
 use crate::encoded::{Bytes, Hex};
+use crate::rpc::ApiCode::{self, Denied, NotFound, OutOfBounds, Pending, Timeout, Unavailable};
 use crate::views::{
-    AccountView, BlockView, EstimateView, HistoryView, LookupView, ParametersView, PlaceView, ProofView,
-    ReportView, SimulationView, Stage, StatusView, Subject, Submitted, TransactionView, ValidatorsView,
+    AccountView, BlockView, EntryView, EstimateView, HistoryView, LookupView, ModuleParameterView,
+    ParametersView, PlaceView, ProofView, ReportView, SimulationView, Stage, StatusView, Subject, Submitted,
+    TransactionView, ValidatorsView,
 };
+
+/// A parameter's descriptor, and its value in the example.
+type Parameter = (Value, Value);
 
 /// Collects methods, and the schemas that they share.
 struct Document {
@@ -17,145 +23,190 @@ struct Document {
     methods: Vec<Value>,
 }
 
+fn error(code: ApiCode) -> Value {
+    let message = match code {
+        NotFound => "this validator does not have the block, checkpoint or transaction",
+        OutOfBounds => "the request exceeds a limit, or has an invalid argument",
+        Timeout => "the transaction did not reach the stage in time; data.state has its state",
+        Unavailable => "the validator cannot serve the request now; retry, or use another validator",
+        Denied => "the call requires an operator token",
+        Pending => "the transaction has not been executed yet",
+    };
+    json!({ "code": code as i32, "message": message })
+}
+
 impl Document {
-    fn schema<T: JsonSchema>(&mut self) -> Value {
-        self.schemas.subschema_for::<T>().into()
-    }
-
-    fn parameter<T: JsonSchema>(&mut self, name: &str) -> Value {
+    fn parameter<T: JsonSchema>(&mut self, name: &str, example: impl Into<Value>) -> Parameter {
         let required = !T::schema_name().starts_with("Nullable");
-        json!({ "name": name, "required": required, "schema": self.schema::<T>() })
+        (
+            json!({ "name": name, "required": required, "schema": self.schemas.subschema_for::<T>() }),
+            example.into(),
+        )
     }
 
-    fn method<T: JsonSchema>(&mut self, name: &str, summary: &str, parameters: Vec<Value>) {
-        let result = json!({ "name": "result", "schema": self.schema::<T>() });
-        self.methods.push(json!({
-            "name": format!("chain_{name}"), "summary": summary, "paramStructure": "by-position",
-            "params": parameters, "result": result,
-        }));
+    fn method<T: JsonSchema>(
+        &mut self,
+        name: &str,
+        parameters: &[&Parameter],
+        errors: &[ApiCode],
+        summary: &str,
+    ) -> &mut Value {
+        let example: Vec<_> = parameters
+            .iter()
+            .map(|(about, value)| json!({ "name": about["name"], "value": value }))
+            .collect();
+        self.methods.push_mut(json!({
+            "name": format!("chain_{name}"),
+            "summary": summary,
+            "paramStructure": "either",
+            "params": Vec::from_iter(parameters.iter().map(|(about, _)| about)),
+            "result": { "name": "result", "schema": self.schemas.subschema_for::<T>() },
+            "errors": Vec::from_iter(errors.iter().copied().chain([Unavailable]).map(error)),
+            "examples": [{ "name": name, "params": example }],
+        }))
+    }
+
+    /// Adds the methods that start and end a subscription. `x-notification` describes the messages in between.
+    fn subscription<T: JsonSchema>(
+        &mut self,
+        (subject, notification): (&str, &str),
+        parameters: &[&Parameter],
+        summary: &str,
+    ) {
+        let schema = self.schemas.subschema_for::<T>();
+        let summary = format!("{summary} Needs a WebSocket, and returns the id of the subscription.");
+        self.method::<u64>(&format!("subscribe{subject}"), parameters, &[], &summary)["x-notification"] =
+            json!({ "method": format!("chain_{notification}"), "result": schema });
+        let id = self.parameter::<u64>("subscription", 1);
+        self.method::<bool>(
+            &format!("unsubscribe{subject}"),
+            &[&id],
+            &[],
+            "Ends a subscription. Takes its id by position.",
+        )["paramStructure"] = "by-position".into();
     }
 }
 
-fn add_account_methods(all: &mut Document, id: Value) {
-    let after = vec![id.clone(), all.parameter::<Option<u32>>("after")];
-    all.method::<AccountView>(
-        "account",
-        "Returns an account's nonces and up to 1,000 balances. Pass the result's `next` as `after` for the \
-         next page.",
-        after,
+fn add_transaction_methods(all: &mut Document, id: &Parameter) {
+    let transactions = all.parameter::<Vec<Bytes>>("transactions", ["AQ=="]);
+    let summary = "Submits up to 100 signed transactions to the mempool, and returns one result for each. Acceptance does \
+                   not guarantee execution.";
+    all.method::<Vec<Submitted>>("submit", &[&transactions], &[OutOfBounds], summary);
+    let (until, timeout) =
+        (all.parameter::<Stage>("until", "final"), all.parameter::<u64>("timeout_ms", 100));
+    let summary = "Waits until a transaction reaches the given stage, for at most 60 seconds.";
+    all.method::<TransactionView>("wait", &[id, &until, &timeout], &[Timeout], summary);
+    let summary =
+        "Returns a recent transaction with its stage and result, and a proof of its receipt if it is final.";
+    all.method::<TransactionView>("transaction", &[id], &[NotFound], summary);
+    let summary = "Returns an executed transaction and its receipt as JSON.";
+    all.method::<DecodedView>("receipt", &[id], &[NotFound, Pending], summary);
+    let summary = "Reports whether a transaction is pending, ordered, final, dropped, expired or unknown at this validator.";
+    all.method::<LookupView>("lookup", &[id], &[], summary);
+    let summary =
+        "Returns a proof that a transaction is in a committed block. Available only until it is final.";
+    all.method::<Bytes>("orderProof", &[id], &[NotFound], summary);
+    let draft = all.parameter::<Bytes>("transaction", "AQ==");
+    let summary = "Simulates a transaction against the current state and returns its fee and result code. Signatures are \
+                   not verified.";
+    all.method::<EstimateView>("estimate", &[&draft], &[OutOfBounds], summary);
+    let summary = "Like `chain_estimate`, and adds a human-readable reason for a failure.";
+    all.method::<SimulationView>("simulate", &[&draft], &[OutOfBounds], summary);
+}
+
+fn add_state_methods(all: &mut Document, id: &Parameter) {
+    let after = all.parameter::<Option<u32>>("after", Value::Null);
+    let summary = "Returns an account's nonces and up to 1,000 balances. Pass the result's `next` as `after` for the next \
+                   page.";
+    all.method::<AccountView>("account", &[id, &after], &[], summary);
+    let summary = "Returns a proof of all balances of an account that holds at most 10,000 assets.";
+    all.method::<ProofView>("accountProof", &[id], &[NotFound, OutOfBounds], summary);
+    let from = all.parameter::<Option<Hex>>("from", Value::Null);
+    let summary =
+        "Returns a proof of up to 4,096 state entries of an account, starting at the state key `from`.";
+    all.method::<ProofView>("accountPage", &[id, &from], &[NotFound], summary);
+    let asset = all.parameter::<Option<u32>>("asset", 0);
+    let summary =
+        "Returns a proof of an account's balance of one asset, or of its keys and nonces without an asset.";
+    all.method::<ProofView>("entryProof", &[id, &asset], &[NotFound], summary);
+    let key = all.parameter::<Hex>("key", id.1.clone());
+    let summary =
+        "Returns a proof of the value at any state key, such as a table entry, or that the key is absent.";
+    all.method::<ProofView>("stateProof", &[&key], &[NotFound], summary);
+    let (module, query) = (
+        all.parameter::<String>("module", "issuers"),
+        all.parameter::<Value>("query", json!({ "symbol": "POINTS" })),
     );
-    all.method::<ProofView>(
-        "accountProof",
-        "Returns a proof of all balances of an account that holds at most 10,000 assets.",
-        vec![id.clone()],
+    let summary = "Runs a module's query on the latest state, without a proof. `x-modules` has the schemas.";
+    all.method::<Value>("query", &[&module, &query], &[OutOfBounds], summary);
+    all.method::<ValidatorsView>("validators", &[], &[], "Returns the validator set of the current epoch.");
+    all.method::<ParametersView>(
+        "parameters",
+        &[],
+        &[],
+        "Returns the chain parameters in force, including fees.",
     );
-    let page = vec![id.clone(), all.parameter::<Option<Hex>>("from")];
-    all.method::<ProofView>(
-        "accountPage",
-        "Returns a proof of up to 4,096 state entries of an account, starting at the state key `from`.",
-        page,
-    );
-    let entry = vec![id, all.parameter::<Option<u32>>("asset")];
-    all.method::<ProofView>(
-        "entryProof",
-        "Returns a proof of an account's balance of one asset, or of its keys and nonces if the asset is \
-         omitted.",
-        entry,
+    all.method::<Vec<ModuleParameterView>>(
+        "moduleParameters",
+        &[],
+        &[],
+        "Returns the module parameters in force.",
     );
 }
 
-/// Returns the OpenRPC document.
-///
-/// OpenRPC cannot describe subscriptions. `chain_subscribeBlocks` takes the first height, and
-/// `chain_subscribeHistory` takes the first two parameters of `chain_history`.
+fn add_history_methods(all: &mut Document) {
+    let height = all.parameter::<Option<u64>>("height", 1);
+    let summary = "Returns the block at a height, or the latest block if the height is omitted.";
+    all.method::<BlockView>("block", &[&height], &[NotFound], summary);
+    let height = all.parameter::<u64>("height", 1);
+    all.method::<Bytes>(
+        "blockProof",
+        &[&height],
+        &[NotFound],
+        "Returns a complete final block with its proof.",
+    );
+    let (from, limit) = (all.parameter::<u64>("from", 1), all.parameter::<u32>("limit", 10));
+    let summary = "Returns up to 100 consecutive blocks, starting at a height.";
+    all.method::<Vec<BlockView>>("blocks", &[&from, &limit], &[], summary);
+    all.subscription::<BlockView>(("Blocks", "newBlock"), &[&from], "Streams final blocks without gaps.");
+    let ends = all.parameter::<Option<u64>>("ends", Value::Null);
+    let summary =
+        "Returns the last checkpoint of epoch `ends`, or the latest stable checkpoint if it is omitted.";
+    all.method::<Bytes>("checkpoint", &[&ends], &[NotFound], summary);
+    let of = all.parameter::<Subject>("of", json!({ "topic": "invoices" }));
+    let from = all.parameter::<PlaceView>("from", json!(PlaceView::default()));
+    let summary = "Returns up to 100 final transactions of an account or topic, starting at a position. Requires a \
+                   validator with a transaction index.";
+    all.method::<HistoryView>("history", &[&of, &from, &limit], &[], summary);
+    all.subscription::<EntryView>(("History", "newEntry"), &[&of, &from], "Streams a history without gaps.");
+}
+
+/// Returns the OpenRPC document. Its extension `x-modules` describes each module's actions, events and queries, the
+/// module parameters, and the result codes of receipts.
 pub fn openrpc() -> Value {
     let mut settings = SchemaSettings::draft07();
     settings.definitions_path = "/components/schemas".into();
     let mut all = Document { schemas: settings.into_generator(), methods: Vec::new() };
-    all.method::<StatusView>("status", "Returns this validator's status.", vec![]);
-    let transactions = all.parameter::<Vec<Bytes>>("transactions");
-    all.method::<Vec<Submitted>>(
-        "submit",
-        "Submits up to 100 signed transactions to the mempool, and returns one result for each. Acceptance \
-         does not guarantee execution.",
-        vec![transactions],
-    );
-    let id = all.parameter::<Hex>("id");
-    let until = vec![id.clone(), all.parameter::<Stage>("until"), all.parameter::<u64>("timeout_ms")];
-    all.method::<TransactionView>(
-        "wait",
-        "Waits until a transaction reaches the given stage, for at most 60 seconds.",
-        until,
-    );
-    let known =
-        "Returns a recent transaction's stage and result, with a proof of its receipt if it is final.";
-    all.method::<TransactionView>("transaction", known, vec![id.clone()]);
-    let lookup = "Reports whether a transaction is pending, ordered, final, dropped, expired or unknown at this \
-         validator.";
-    all.method::<LookupView>("lookup", lookup, vec![id.clone()]);
-    let ordered = "Returns a proof that a transaction is in a committed block. Available only until the transaction \
-         is final.";
-    all.method::<Bytes>("orderProof", ordered, vec![id.clone()]);
-    let draft = vec![all.parameter::<Bytes>("transaction")];
-    all.method::<EstimateView>(
-        "estimate",
-        "Simulates a transaction against the current state and returns its fee and result code. Signatures \
-         are not verified.",
-        draft.clone(),
-    );
-    all.method::<SimulationView>(
-        "simulate",
-        "Like `chain_estimate`, and adds a human-readable reason for a failure.",
-        draft,
-    );
-    let height = all.parameter::<Option<u64>>("height");
-    all.method::<BlockView>(
-        "block",
-        "Returns the block at a height, or the latest block if the height is omitted.",
-        vec![height],
-    );
-    let height = vec![all.parameter::<u64>("height")];
-    all.method::<Bytes>("blockProof", "Returns a complete final block with its proof.", height);
-    let range = vec![all.parameter::<u64>("from"), all.parameter::<u32>("limit")];
-    all.method::<Vec<BlockView>>(
-        "blocks",
-        "Returns up to 100 consecutive blocks, starting at a height.",
-        range,
-    );
-    add_account_methods(&mut all, id);
-    let ends = all.parameter::<Option<u64>>("ends");
-    let checkpoint = "Returns the last checkpoint of epoch `ends`, or the latest stable checkpoint if the epoch is \
-         omitted.";
-    all.method::<Bytes>("checkpoint", checkpoint, vec![ends]);
-    all.method::<ValidatorsView>("validators", "Returns the validator set of the current epoch.", vec![]);
-    all.method::<ParametersView>(
-        "parameters",
-        "Returns the chain parameters in force, including fees.",
-        vec![],
-    );
-    let report = "Returns this validator's settings, metrics and recent log lines. Operators only.";
-    all.method::<ReportView>("report", report, vec![]);
-    let setting = vec![all.parameter::<String>("key"), all.parameter::<String>("value")];
-    all.method::<()>(
-        "changeSetting",
-        "Changes a setting until the validator restarts or reloads its configuration. Operators only.",
-        setting,
-    );
-    let part = vec![
-        all.parameter::<Subject>("of"),
-        all.parameter::<PlaceView>("from"),
-        all.parameter::<u32>("limit"),
-    ];
-    let history = "Returns up to 100 final transactions of an account or topic, starting at a position. Requires a \
-         validator with a transaction index.";
-    all.method::<HistoryView>("history", history, part);
-    all.method::<Value>("discover", "Returns this OpenRPC document.", vec![]);
-    let schemas = all.schemas.take_definitions(true);
+    all.method::<StatusView>("status", &[], &[], "Returns this validator's status.");
+    let id = all.parameter::<Hex>("id", "5a".repeat(32));
+    add_transaction_methods(&mut all, &id);
+    add_state_methods(&mut all, &id);
+    add_history_methods(&mut all);
+    let summary = "Returns this validator's settings, metrics and recent log lines. Operators only.";
+    all.method::<ReportView>("report", &[], &[Denied], summary);
+    let (key, value) =
+        (all.parameter::<String>("key", "log.filter"), all.parameter::<String>("value", "info"));
+    let summary =
+        "Changes a setting until the validator restarts or reloads its configuration. Operators only.";
+    all.method::<()>("changeSetting", &[&key, &value], &[Denied, OutOfBounds], summary);
+    all.method::<Value>("discover", &[], &[], "Returns this OpenRPC document.");
+    let modules = wmall_chain_runtime::schemas(&mut all.schemas);
     json!({
         "openrpc": "1.3.2",
         "info": { "title": "Wmall chain", "version": env!("CARGO_PKG_VERSION") },
         "methods": all.methods,
-        "components": { "schemas": schemas },
+        "components": { "schemas": all.schemas.take_definitions(true) },
+        "x-modules": modules,
     })
 }
 
@@ -172,7 +223,9 @@ mod tests {
         let methods = document["methods"].as_array().unwrap();
         let named: BTreeSet<&str> =
             methods.iter().map(|m| m["name"].as_str().unwrap().strip_prefix("chain_").unwrap()).collect();
-        let source = include_str!("rpc.rs").split("#[method(name = \"").skip(1);
+        let source = ["name = \"", "unsubscribe = \""]
+            .iter()
+            .flat_map(|mark| include_str!("rpc.rs").split(*mark).skip(1));
         let there: BTreeSet<&str> = source.map(|rest| rest.split_once('"').unwrap().0).collect();
         assert_eq!(named, there);
         for reference in text.split("\"#/components/schemas/").skip(1) {

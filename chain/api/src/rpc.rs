@@ -4,11 +4,12 @@ use jsonrpsee::core::RpcResult;
 use jsonrpsee::proc_macros::rpc;
 use jsonrpsee::types::{ErrorCode, ErrorObjectOwned};
 
+use crate::decoded::DecodedView;
 use crate::encoded::{Bytes, Hex};
 use crate::views::{
-    AccountView, BlockView, EntryView, EstimateView, HistoryView, LookupView, ParametersView, PlaceView,
-    ProofView, ReportView, SimulationView, Stage, StatusView, Subject, Submitted, TransactionView,
-    ValidatorsView,
+    AccountView, BlockView, EntryView, EstimateView, HistoryView, LookupView, ModuleParameterView,
+    ParametersView, PlaceView, ProofView, ReportView, SimulationView, Stage, StatusView, Subject, Submitted,
+    TransactionView, ValidatorsView,
 };
 
 /// Application error codes, used in addition to the standard JSON-RPC 2.0 codes.
@@ -25,6 +26,8 @@ pub enum ApiCode {
     Unavailable = 4,
     /// The call requires an operator token.
     Denied = 5,
+    /// The validator holds the transaction, but has not executed it yet.
+    Pending = 6,
 }
 
 /// The default response of methods that were added after the trait was first released.
@@ -47,13 +50,20 @@ pub trait ChainApi {
     async fn submit(&self, transactions: Vec<Bytes>) -> RpcResult<Vec<Submitted>>;
 
     /// Waits until a transaction reaches the stage `until`. Fails with [`ApiCode::Timeout`] after
-    /// `timeout_ms`, which is capped at one minute.
+    /// `timeout_ms`, which is capped at one minute. The error's `data` has the transaction's `state`.
     #[method(name = "wait")]
     async fn wait(&self, id: Hex, until: Stage, timeout_ms: u64) -> RpcResult<TransactionView>;
 
     /// Returns a recent transaction's stage and result, with a proof of its receipt if it is final.
     #[method(name = "transaction")]
     async fn transaction(&self, id: Hex) -> RpcResult<TransactionView>;
+
+    /// Returns an executed transaction and its receipt as JSON. Fails with [`ApiCode::Pending`] while it waits, and
+    /// with [`ApiCode::NotFound`] if it is unknown.
+    #[method(name = "receipt")]
+    async fn receipt(&self, id: Hex) -> RpcResult<DecodedView> {
+        Err(unsupported(id))
+    }
 
     /// Reports what this validator knows of a transaction, including that it was dropped or has expired.
     #[method(name = "lookup")]
@@ -113,6 +123,24 @@ pub trait ChainApi {
     /// Returns a proof of an account's balance of `asset`, or of its keys and nonces if `asset` is omitted.
     #[method(name = "entryProof")]
     async fn entry_proof(&self, id: Hex, asset: Option<u32>) -> RpcResult<ProofView>;
+
+    /// Returns a proof of the value at any state key, such as a table entry, or that the key is absent.
+    #[method(name = "stateProof")]
+    async fn state_proof(&self, key: Hex) -> RpcResult<ProofView> {
+        Err(unsupported(key))
+    }
+
+    /// Runs a module's query on the state after the last executed block. The response has no proof.
+    #[method(name = "query")]
+    async fn query(&self, module: String, query: serde_json::Value) -> RpcResult<serde_json::Value> {
+        Err(unsupported((module, query)))
+    }
+
+    /// Returns the module parameters of the protocol version in force.
+    #[method(name = "moduleParameters")]
+    async fn module_parameters(&self) -> RpcResult<Vec<ModuleParameterView>> {
+        Err(unsupported(()))
+    }
 
     /// Returns the last checkpoint of epoch `ends`, or the latest stable checkpoint if `ends` is omitted, as
     /// an encoded `wmall_ledger::CertifiedCheckpoint`.

@@ -1,9 +1,11 @@
 //! Parameter and result types of the RPC API.
 
 use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Serialize, Serializer};
+use wmall_ledger::json::{Decimal, MaybeDecimal};
 
 use crate::conditions::{ArchiveView, DiskView, RejoinView};
+use crate::decoded::DecodedView;
 use crate::encoded::{Bytes, Hex};
 
 /// The stages that a transaction passes through, in order.
@@ -34,8 +36,17 @@ pub struct TransactionView {
     pub code: Option<u16>,
     /// Fee paid, in the smallest unit of the fee asset.
     pub fee: Option<u64>,
+    /// `fee` as a decimal string. Absent in older releases.
+    #[serde(default)]
+    pub fee_text: Option<String>,
     /// Proof of the receipt of a final transaction: an encoded `wmall_ledger::FinalReceipt`.
     pub proof: Option<Bytes>,
+    /// The encoded `wmall_ledger::Transaction`, once executed. Only `chain_transaction` returns it.
+    #[serde(default)]
+    pub transaction: Option<Bytes>,
+    /// The transaction and its receipt as JSON, once executed. Only `chain_transaction` returns it.
+    #[serde(default)]
+    pub decoded: Option<DecodedView>,
 }
 
 /// The current state of a transaction.
@@ -72,7 +83,8 @@ pub struct LookupView {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum RefusalCode {
-    /// The transaction is malformed, has an invalid signature, or is for another chain.
+    /// The transaction is malformed, has an invalid signature, is for another chain, or has an action that the
+    /// protocol version in force does not know.
     Invalid,
     /// The nonce has already been used.
     NonceUsed,
@@ -80,7 +92,7 @@ pub enum RefusalCode {
     NonceTooHigh,
     /// The transaction has expired, expires too soon, or expires more than a day from now.
     NotValidNow,
-    /// The signers are not authorised for the account.
+    /// The signers are not authorised for the account, or a restricted chain requires a permit.
     NotAllowed,
     /// The account cannot pay the fee.
     CannotPay,
@@ -109,6 +121,9 @@ pub struct Submitted {
 pub struct EstimateView {
     /// Fee that would be charged, in the smallest unit of the fee asset.
     pub fee: u64,
+    /// `fee` as a decimal string. Absent in older releases.
+    #[serde(default)]
+    pub fee_text: Option<String>,
     /// Result code: 0 for success, otherwise an error code of the ledger or of the module that would run it.
     pub code: u16,
 }
@@ -118,6 +133,9 @@ pub struct EstimateView {
 pub struct SimulationView {
     /// Fee that would be charged, in the smallest unit of the fee asset.
     pub fee: u64,
+    /// `fee` as a decimal string. Absent in older releases.
+    #[serde(default)]
+    pub fee_text: Option<String>,
     /// Result code that the receipt would have: 0 for success.
     pub code: u16,
     /// Human-readable reason why the transaction would fail.
@@ -214,6 +232,37 @@ pub struct StatusView {
     /// Whether any peer that has the genesis may connect as a follower.
     #[serde(default)]
     pub followers_open: bool,
+    /// The protocol versions of the chain and of this validator. Absent in releases that know only protocol 1.
+    #[serde(default)]
+    pub protocol: Option<ProtocolView>,
+}
+
+/// The ledger's protocol version, and the newest that a validator supports.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct ProtocolView {
+    /// The version of the next block.
+    pub current: u16,
+    /// The version of the next epoch, if the council has decided on an upgrade.
+    pub next: Option<u16>,
+    /// The newest version that this validator's release supports.
+    pub newest: u16,
+    /// The validator's signed announcement of `newest`: an encoded `wmall_chain_runtime::council::Support`.
+    pub support: Bytes,
+}
+
+/// A module parameter and its value.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct ModuleParameterView {
+    /// `MODULE.NAME`.
+    pub name: String,
+    /// What the parameter does.
+    pub about: String,
+    /// The value in force.
+    #[serde(with = "Decimal")]
+    pub value: u64,
+    /// The value from the next epoch on, if the council has set one.
+    #[serde(with = "MaybeDecimal")]
+    pub next: Option<u64>,
 }
 
 /// The software release of a validator.
@@ -312,6 +361,12 @@ pub struct HoldingView {
     pub name: String,
     /// Balance, in the asset's smallest unit.
     pub balance: u64,
+    /// `balance` as a decimal string. Absent in older releases.
+    #[serde(default)]
+    pub balance_text: Option<String>,
+    /// Symbol of the asset, if it has one.
+    #[serde(default)]
+    pub symbol: Option<String>,
     /// Number of decimal places used to display amounts.
     pub decimals: u8,
     /// Number of changes to this balance so far.
@@ -371,7 +426,7 @@ pub struct BlockView {
     pub time_ms: u64,
     /// Whether the block is final, that is, covered by a stable checkpoint.
     pub is_final: bool,
-    /// Ids of the executed transactions (those with a receipt), in order.
+    /// Ids of the receipts: those of the executed transactions in order, then those of scheduled actions.
     pub transactions: Vec<Hex>,
 }
 
@@ -379,10 +434,12 @@ pub struct BlockView {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Subject {
-    /// Transactions that this account sent or paid for, or that name it, for example as a recipient.
+    /// Transactions that this account sent or paid for, that name it, or that changed its balance.
     Account(Hex),
     /// Transactions that emitted an event with this topic. This includes records stored under the topic.
     Topic(String),
+    /// Scheduled actions that concern this account, such as the expiry of a hold. They exist from protocol 2 on.
+    Scheduled(Hex),
 }
 
 /// The position of a transaction in the chain. Positions are ordered by height, then by index.
@@ -407,8 +464,17 @@ pub struct EntryView {
     pub code: u16,
     /// Fee paid, in the smallest unit of the fee asset.
     pub fee: u64,
-    /// The encoded `wmall_ledger::Transaction`.
+    /// `fee` as a decimal string. Absent in older releases.
+    #[serde(default)]
+    pub fee_text: Option<String>,
+    /// The encoded `wmall_ledger::Transaction`. Empty for a scheduled action.
     pub transaction: Bytes,
+    /// The encoded `wmall_ledger::Receipt`. Absent in older releases.
+    #[serde(default)]
+    pub receipt: Option<Bytes>,
+    /// The transaction and its receipt as JSON. Absent in older releases.
+    #[serde(default)]
+    pub decoded: Option<DecodedView>,
 }
 
 /// One page of a transaction history.
@@ -445,5 +511,23 @@ pub struct ParametersView {
     /// Maximum size of a batch in bytes.
     pub max_batch_bytes: u32,
     /// The fee schedule.
+    #[serde(serialize_with = "with_texts")]
+    #[schemars(with = "FeesWithTexts")]
     pub fees: FeeView,
+}
+
+/// The fee schedule, with each amount also as a decimal string.
+#[derive(Serialize, JsonSchema)]
+struct FeesWithTexts {
+    #[serde(flatten)]
+    fees: FeeView,
+    base_text: String,
+    per_byte_text: String,
+    per_leaf_text: String,
+}
+
+fn with_texts<S: Serializer>(fees: &FeeView, to: S) -> Result<S::Ok, S::Error> {
+    let [base_text, per_byte_text, per_leaf_text] =
+        [fees.base, fees.per_byte, fees.per_leaf].map(|n| n.to_string());
+    FeesWithTexts { fees: fees.clone(), base_text, per_byte_text, per_leaf_text }.serialize(to)
 }

@@ -22,7 +22,7 @@ pub struct StoredBlock {
     pub header: Header,
     /// The block's batches, in order.
     pub batches: Vec<StoredBatch>,
-    /// Receipts of the executed transactions, in order. Skipped transactions have none.
+    /// Receipts of the executed transactions in order, then those of scheduled actions. Skipped transactions have none.
     pub receipts: Vec<Receipt>,
 }
 

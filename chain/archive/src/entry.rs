@@ -98,16 +98,21 @@ impl Entry {
         let mut skipped = skipped.into_iter().peekable();
         let having: Vec<_> =
             (0..).zip(ids).filter(|(number, _)| skipped.next_if_eq(number).is_none()).collect();
-        if having.len() != receipts.len() || skipped.peek().is_some() {
-            return Err(BadSegment::Block(sequence, "the receipts do not match the transactions".into()));
+        let mismatch = || BadSegment::Block(sequence, "the receipts do not match the transactions".into());
+        if having.len() > receipts.len() || skipped.peek().is_some() {
+            return Err(mismatch());
         }
-        let whole = |((_, id), BareReceipt { code, fee, events })| Receipt { id, code, fee, events };
+        // The receipts of scheduled actions come last, and their ids follow from their events.
+        let mut ids = having.into_iter().map(|(_, id)| id);
+        let whole = |BareReceipt { code, fee, events }| {
+            Some(Receipt { id: ids.next().or_else(|| Receipt::id_of_scheduled(&events))?, code, fee, events })
+        };
         Ok(Opened {
             epoch,
             proposed_ms: start_ms.wrapping_add_signed(since_ms),
             writes,
             batches,
-            receipts: having.into_iter().zip(receipts).map(whole).collect(),
+            receipts: receipts.into_iter().map(whole).collect::<Option<_>>().ok_or_else(mismatch)?,
         })
     }
 }

@@ -3,7 +3,9 @@
 use bincode::{Decode, Encode};
 use wmall_rbft::PublicKey;
 
+use crate::codec::decode;
 use crate::ids::{AccountId, AssetId, TransactionId};
+use crate::keys::{self, Key};
 
 /// Maximum number of keys of an account.
 pub const MAX_KEYS: usize = 16;
@@ -109,6 +111,13 @@ impl Holding {
     /// Returns a zero balance with no history.
     pub(crate) fn new(asset: AssetId) -> Self {
         Self { asset, balance: 0, entries: 0, head: [0; 32] }
+    }
+
+    /// Decodes `value` as a holding if `key` is a holding's key, whose second half is derived from the asset.
+    pub(crate) fn stored_at(key: &Key, value: &[u8]) -> Option<Self> {
+        let found: Self = decode(value).ok()?;
+        let like = keys::holding(&AccountId([0; 32]), found.asset);
+        (like.get(16..) == key.get(16..)).then_some(found)
     }
 
     /// Sets the balance and appends the change to the hash chain.

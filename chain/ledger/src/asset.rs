@@ -1,14 +1,18 @@
 //! Assets, such as loyalty points, vouchers or currencies.
 
 use bincode::{Decode, Encode};
+use schemars::JsonSchema;
+use serde::Serialize;
 
-use crate::ids::AccountId;
+use crate::ids::{AccountId, AssetId};
+use crate::json::{Decimal, MaybeDecimal};
+use crate::table::Table;
 
 /// Maximum length of an asset's name in bytes.
 pub const MAX_NAME: usize = 32;
 
 /// An asset's definition and total supply.
-#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, JsonSchema)]
 pub struct Asset {
     /// Display name. It need not be unique.
     pub name: String,
@@ -17,5 +21,32 @@ pub struct Asset {
     /// The account that may issue new units.
     pub issuer: AccountId,
     /// Total supply in units: the sum of all balances.
+    #[serde(with = "Decimal")]
     pub supply: u64,
+}
+
+/// The terms of each asset that has a symbol.
+pub const ASSET_TERMS: Table<AssetId, AssetTerms> = Table::new(0, "asset-terms");
+/// The asset of each symbol.
+pub const SYMBOLS: Table<String, AssetId> = Table::new(0, "symbols");
+/// The frozen accounts of each asset, by [`AccountId::prefix`].
+pub const FROZEN: Table<(AssetId, [u8; 16]), ()> = Table::new(0, "frozen");
+
+/// The properties of an asset that never change. The ledger enforces them for all modules.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, JsonSchema)]
+pub struct AssetTerms {
+    /// Unique symbol, such as `TEA`.
+    pub symbol: String,
+    /// Maximum supply in units.
+    #[serde(with = "MaybeDecimal")]
+    pub cap: Option<u64>,
+    /// Whether the issuer may freeze accounts.
+    pub freezable: bool,
+}
+
+/// Whether `text` is 2 to 12 capital letters and digits, and starts with a letter.
+pub fn is_symbol(text: &str) -> bool {
+    (2..=12).contains(&text.len())
+        && text.starts_with(|first: char| first.is_ascii_uppercase())
+        && text.bytes().all(|byte| byte.is_ascii_uppercase() || byte.is_ascii_digit())
 }

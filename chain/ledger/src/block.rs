@@ -4,6 +4,7 @@ use bincode::{Decode, Encode};
 use wmall_rbft::{Digest, Epoch, Sequence, Time};
 
 use crate::codec::encode;
+use crate::fault::Fault;
 use crate::history::root;
 use crate::ids::TransactionId;
 use crate::transaction::Transaction;
@@ -39,7 +40,7 @@ pub struct Header {
     pub parent: Digest,
     /// Digest of the committed proposal.
     pub proposal: Digest,
-    /// Number of transactions that have a receipt. Skipped transactions are not counted.
+    /// Number of receipts: those of the transactions that were not skipped, then those of scheduled actions.
     pub count: u32,
     /// Merkle root over the ids of the transactions that have a receipt (RFC 9162, with BLAKE3).
     pub transactions: Digest,
@@ -82,7 +83,7 @@ pub struct Receipt {
     pub code: u16,
     /// Fee paid, in units of the fee asset.
     pub fee: u64,
-    /// Events that the transaction emitted. Empty if it failed.
+    /// Events that the transaction emitted. A failed one has at most the event of its fee.
     pub events: Vec<Event>,
 }
 
@@ -138,6 +139,12 @@ pub enum Skipped {
         /// The minimum fee of the transaction, in units of the fee asset.
         fee: u64,
     },
+    /// The chain is restricted, and the transaction would add an account, asset or record for free.
+    #[error("{}", Fault::NotPermitted)]
+    NotPermitted,
+    /// The block had used up its work. The transaction can execute in a later block.
+    #[error("the block had no work left")]
+    BlockFull,
 }
 
 /// The outcome of a transaction in a block.

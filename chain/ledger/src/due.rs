@@ -1,9 +1,9 @@
 //! Scheduled actions. A module schedules an action for a time, and the first block at or after that time runs
 //! it before its transactions.
 //!
-//! The state supports only point lookups, so the queue is stored as a binary heap with the next action at
-//! entry 0. Scheduled actions have no receipts. Account histories attribute their changes to the transaction
-//! that scheduled them.
+//! Protocol 1 keeps the queue as a binary heap with the next action at entry 0, and gives its actions no
+//! receipts. Later protocols add actions to an ordered table, from which they can be cancelled, and still drain
+//! the heap. Account histories attribute an action's changes to the transaction that scheduled it.
 
 use std::cmp::Ordering;
 
@@ -11,12 +11,19 @@ use bincode::{Decode, Encode};
 use wmall_rbft::{ChainId, Time};
 
 use crate::ids::{AccountId, TransactionId};
-use crate::keys;
 use crate::state::Overlay;
+use crate::table::{Position, Table};
 use crate::transaction::Body;
+use crate::{keys, protocol};
 
 /// Maximum number of scheduled actions that one block runs. The rest are deferred to the following blocks.
 pub const DUE_AT_ONCE: usize = 256;
+/// The latest time in the table, about the year 10,000. It keeps the table's keys in a narrow range.
+const LATEST_MS: u64 = 1 << 48;
+
+/// Scheduled actions by time and serial number.
+const SCHEDULE: Table<Position, Due> = Table::new(0, "schedule");
+const LAST_SCHEDULED: Table<(), u64> = Table::new(0, "last-scheduled");
 
 /// A scheduled action.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -65,12 +72,48 @@ impl Queue {
     }
 }
 
-/// Returns the time of the next scheduled action, if there is one.
-pub(crate) fn next(state: &Overlay<'_>) -> Option<Time> {
-    state.read::<Due>(&keys::due(0)).map(|first| first.at)
+fn position(at: u64, number: u64) -> Position {
+    Position(u128::from(at.min(LATEST_MS)) << 64 | u128::from(number))
 }
 
-/// Schedules an action.
+/// Returns the next action, with its position if it is in the table.
+fn first(state: &Overlay<'_>) -> Option<(Option<Position>, Due)> {
+    let of_heap = state.read::<Due>(&keys::due(0)).map(|due| (None, due));
+    if protocol::version(state) < 2 {
+        return of_heap;
+    }
+    let of_table = state.scan(&SCHEDULE, 0..=position(u64::MAX, u64::MAX).0, 1).pop();
+    of_heap.into_iter().chain(of_table.map(|(at, due)| (Some(at), due))).min_by_key(|(_, due)| due.at)
+}
+
+/// Returns the time of the next scheduled action, if there is one.
+pub(crate) fn next(state: &Overlay<'_>) -> Option<Time> {
+    first(state).map(|(_, due)| due.at)
+}
+
+/// Adds an action to the table.
+pub(crate) fn insert(
+    state: &mut Overlay<'_>,
+    at: Time,
+    (chain, sender, by): (&ChainId, AccountId, TransactionId),
+    body: Body,
+) -> Position {
+    let number = state.get(&LAST_SCHEDULED, &()).unwrap_or(0).saturating_add(1);
+    state.put(&LAST_SCHEDULED, &(), &number);
+    state.put(&SCHEDULE, &position(at.0, number), &Due { at, number, chain: chain.0.0, sender, by, body });
+    position(at.0, number)
+}
+
+/// Removes an action of `module` from the table. Returns false if there is none at that position.
+pub(crate) fn cancel(state: &mut Overlay<'_>, module: u16, at: Position) -> bool {
+    let is_own = state.get(&SCHEDULE, &at).is_some_and(|due| due.body.module == module);
+    if is_own {
+        state.remove(SCHEDULE.key(&at));
+    }
+    is_own
+}
+
+/// Adds an action to the heap.
 pub(crate) fn push(
     state: &mut Overlay<'_>,
     at: Time,
@@ -94,7 +137,11 @@ pub(crate) fn push(
 
 /// Removes and returns the next action if it is due at `now`.
 pub(crate) fn pop(state: &mut Overlay<'_>, now: Time) -> Option<Due> {
-    let first = state.read::<Due>(&keys::due(0)).filter(|first| first.at <= now)?;
+    let (in_table, first) = first(state).filter(|(_, first)| first.at <= now)?;
+    if let Some(at) = in_table {
+        state.remove(SCHEDULE.key(&at));
+        return Some(first);
+    }
     let Queue { length, next } = Queue::of(state);
     let end = length.saturating_sub(1);
     let last: Option<Due> = state.read(&keys::due(end));

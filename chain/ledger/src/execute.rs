@@ -2,27 +2,33 @@
 //!
 //! Each transaction is checked against the state that the previous ones left. It is either skipped with no
 //! effect, or consumes its nonce and pays a fee. Its module then runs the body. If that fails, the body's
-//! changes are rolled back, but the nonce and the fee stay spent. Fees are summed and credited to the fee
-//! account once, at the end of the block.
+//! changes are rolled back, but the nonce and the fee stay spent.
+//!
+//! Protocol 1 credits the sum of the fees at the end of the block. Later protocols credit each fee at once, so
+//! that its event is in the transaction's receipt.
 
 use wmall_rbft::{ChainId, Digest, Epoch, Sequence, SetChange, Time};
 
 use crate::account::{Account, Holding};
-use crate::block::{Block, Header, Outcome, Receipt, ReceiptRoots, Skipped};
-use crate::codec::length;
-use crate::context::Context;
+use crate::block::{Block, Event, Header, Outcome, Receipt, ReceiptRoots, Skipped};
+use crate::codec::{decode, length};
+use crate::context::{Authority, BLOCK_WORK, Call, Context, signed_for};
 use crate::due::{self, DUE_AT_ONCE};
+use crate::events::LedgerEvent;
+use crate::fault::Fault;
 use crate::fees::FeeRule;
 use crate::genesis::council;
 use crate::history::Frontier;
 use crate::ids::{AccountId, TransactionId};
 use crate::keys;
-use crate::money::{self, MoneyError, pot};
+use crate::money::{self, MoneyError, fee_pot};
 use crate::parameters::Parameters;
+use crate::protocol::{self, PERMITS, Rules};
+use crate::runtime::Runtime;
 use crate::seats::Seats;
 use crate::state::{Overlay, State, StateError, Writes, hash_writes};
 use crate::supply;
-use crate::transaction::{Body, MAX_VALID_MS, Transaction, Unsigned};
+use crate::transaction::{MAX_VALID_MS, Transaction, Unsigned};
 
 /// Result code: the fee, including the state keys that the body adds, exceeds `max_fee` or the balance that
 /// the body leaves the payer.
@@ -32,34 +38,13 @@ pub const FEE_TOO_LOW: u16 = 1;
 pub const FREE_ACTS: u32 = 64;
 const DAY_MS: u64 = 86_400_000;
 
-/// The modules that interpret transaction bodies.
-pub trait Runtime {
-    /// Executes the body of a transaction.
-    ///
-    /// # Errors
-    ///
-    /// Returns a result code of 16 or more if the transaction fails. The code goes into the receipt, and the
-    /// body's changes are rolled back.
-    fn run(&self, transaction: &Transaction, context: &mut Context<'_, '_>) -> Result<(), u16>;
-
-    /// Runs an action that a module scheduled with [`Context::schedule`].
-    ///
-    /// # Errors
-    ///
-    /// Returns a result code if the action fails. Its changes are rolled back, and it is not retried.
-    fn run_due(&self, act: &Body, context: &mut Context<'_, '_>) -> Result<(), u16>;
-
-    /// Whether this is a system transaction, which the chain needs from its validators or the council. Each
-    /// of them gets [`FREE_ACTS`] of these free per day, so that no fee setting can lock them out.
-    fn is_duty(&self, unsigned: &Unsigned) -> bool;
-}
-
 /// The result of executing a block.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Executed {
     /// The block's header.
     pub header: Header,
-    /// The outcome of each transaction, in order.
+    /// The outcome of each transaction, in order. From protocol 2 on, the receipts of scheduled actions follow,
+    /// although those actions ran first.
     pub outcomes: Vec<Outcome>,
     /// The state keys that changed, with their new values.
     pub writes: Writes,
@@ -69,18 +54,13 @@ pub struct Executed {
     pub wake_at: Option<Time>,
 }
 
-/// Returns the account that collects fees.
-pub(crate) fn fee_pot() -> AccountId {
-    pot(0, "fees")
-}
-
 /// Executes a block on top of `below`, the state before it. `below` is not modified: the caller applies the
 /// returned writes.
 ///
 /// # Errors
 ///
-/// Returns [`StateError`] if the state cannot be read or holds a corrupt value. A transaction that fails or
-/// is skipped is not an error; see [`Executed::outcomes`].
+/// Returns [`StateError`] if the state cannot be read or holds a corrupt value, or if the protocol version in
+/// force is newer than this release. A transaction that fails or is skipped is not an error; see [`Executed::outcomes`].
 pub fn execute(runtime: &dyn Runtime, below: &dyn State, block: &Block) -> Result<Executed, StateError> {
     let mut state = Overlay::new(below);
     // The state stores the frontier of the block history tree, so the tree can be extended from any snapshot.
@@ -89,12 +69,13 @@ pub fn execute(runtime: &dyn Runtime, below: &dyn State, block: &Block) -> Resul
     state.write(keys::history(), &history);
     enter_epoch(&mut state, block.epoch);
     state.keep();
-    run_due(runtime, &mut state, block);
-    let rule = Parameters::of(&state).fees;
+    let rules = Rules::of(&state)?;
+    let mut execution = Execution { runtime, block, rules, work: 0, reason: None };
+    let scheduled = execution.run_due(&mut state);
     let (mut outcomes, mut fees) = (Vec::with_capacity(block.transactions.len()), 0u64);
     for transaction in &block.transactions {
         let id = transaction.unsigned.id();
-        let outcome = match run(runtime, &mut state, (block, &rule), (transaction, id), &mut None) {
+        let outcome = match execution.run(&mut state, transaction, id) {
             Ok(receipt) => {
                 fees = fees.saturating_add(receipt.fee);
                 Outcome::Done(receipt)
@@ -103,8 +84,12 @@ pub fn execute(runtime: &dyn Runtime, below: &dyn State, block: &Block) -> Resul
         };
         outcomes.push(outcome);
     }
+    outcomes.extend(scheduled.into_iter().map(Outcome::Done));
     // Fees come out of balances, so they cannot exceed the supply or overflow the fee account.
-    if fees > 0 && money::give(&mut state, (&fee_pot(), &fee_pot()), (rule.asset, fees), None).is_ok() {
+    if rules.protocol < 2
+        && fees > 0
+        && money::give(&mut state, (&fee_pot(), &fee_pot()), (rules.fees.asset, fees), None).is_ok()
+    {
         state.keep();
     }
     let (change, wake_at) = (Seats::of(&state).change()?, due::next(&state));
@@ -133,108 +118,174 @@ pub fn execute(runtime: &dyn Runtime, below: &dyn State, block: &Block) -> Resul
     Ok(Executed { header, outcomes, writes, change, wake_at })
 }
 
-/// Runs the scheduled actions that are due, up to `DUE_AT_ONCE`.
-fn run_due(runtime: &dyn Runtime, state: &mut Overlay<'_>, block: &Block) {
-    for _ in 0..DUE_AT_ONCE {
-        let Some(due) = due::pop(state, block.time) else { return };
-        state.keep();
-        let (module, events, chain) = (due.body.module, Vec::new(), due.chain());
-        let (sequence, time) = (block.sequence, block.time);
-        let mut context = Context {
-            state,
-            events,
-            module,
-            reason: None,
-            chain,
-            sequence,
-            time,
-            sender: due.sender,
-            id: due.by,
-        };
-        match runtime.run_due(&due.body, &mut context) {
-            Ok(()) => state.keep(),
-            Err(_) => state.discard(),
-        }
-    }
+/// The execution of one block.
+struct Execution<'a> {
+    runtime: &'a dyn Runtime,
+    block: &'a Block,
+    rules: Rules,
+    /// The work done so far.
+    work: u64,
+    /// The human-readable cause if the last transaction failed or was skipped.
+    reason: Option<String>,
 }
 
-/// Executes one transaction. If it fails or is skipped, `reason` may receive a human-readable cause.
-fn run(
-    runtime: &dyn Runtime,
-    state: &mut Overlay<'_>,
-    (block, rule): (&Block, &FeeRule),
-    (transaction, id): (&Transaction, TransactionId),
-    reason: &mut Option<String>,
-) -> Result<Receipt, Skipped> {
-    let unsigned = &transaction.unsigned;
-    let latest = block.time.plus(MAX_VALID_MS).0;
-    if !(block.time.0..=latest).contains(&unsigned.valid_until_ms) {
-        return Err(Skipped::Expired);
+impl Execution<'_> {
+    /// Runs a module in a new context, and returns its events or its result code.
+    fn call(
+        &mut self,
+        state: &mut Overlay<'_>,
+        (module, authority): (u16, Authority<'_>),
+        (chain, sender, id): (ChainId, AccountId, TransactionId),
+        run: impl FnOnce(&mut Context<'_, '_>) -> Result<(), u16>,
+    ) -> Result<Vec<Event>, u16> {
+        let (protocol, parameters) = (self.rules.protocol, self.runtime.parameters());
+        let (block, origin) = ((chain, self.block.sequence, self.block.time), (sender, id));
+        let ran = Call { module, protocol, authority, parameters, block, origin }.run(state, run);
+        (self.work, self.reason) = (self.work.saturating_add(ran.work), ran.reason);
+        ran.result
     }
-    let mut sender = account(state, transaction, &unsigned.sender).ok_or(Skipped::NotAllowed)?;
-    let payer = unsigned.fee_payer.unwrap_or(unsigned.sender);
-    if payer != unsigned.sender {
-        account(state, transaction, &payer).ok_or(Skipped::NotAllowed)?;
-    }
-    match sender.nonce(unsigned.lane) {
-        Some(next) if unsigned.nonce < next => return Err(Skipped::Used),
-        Some(next) if unsigned.nonce > next => return Err(Skipped::Gap { next }),
-        Some(_) => {}
-        None => return Err(Skipped::NotAllowed),
-    }
-    sender.advance(unsigned.lane);
-    let free_act =
-        if runtime.is_duty(unsigned) { free_act(state, &unsigned.sender, block.time) } else { None };
-    let rule = if free_act.is_some() { &FeeRule::FREE } else { rule };
-    // The nonce and the free-transaction count are consumed whether or not the body succeeds.
-    let use_up = |state: &mut Overlay<'_>| {
-        state.write(keys::account(&unsigned.sender), &sender);
-        if let Some(count) = free_act {
-            state.write(keys::free_acts(&unsigned.sender), &count);
-        }
-    };
-    let bytes = length(transaction);
-    let pay = |state: &mut Overlay<'_>, fee: u64, reason: &mut Option<String>| {
-        let unpaid = |error: &MoneyError| *reason = Some(format!("cannot pay the fee: {error}"));
-        fee == 0
-            || money::take(state, (&payer, &fee_pot()), (rule.asset, fee), Some(&id))
-                .inspect_err(unpaid)
-                .is_ok()
-    };
-    // Check the minimum fee: the cost of consuming the nonce without running the body.
-    use_up(state);
-    let least = rule.fee(bytes, state.new_leaves());
-    if least > unsigned.max_fee || !pay(state, least, reason) {
-        state.discard();
-        return Err(Skipped::CannotPay { fee: least });
-    }
-    state.discard();
-    use_up(state);
-    let (sequence, time) = (block.sequence, block.time);
-    let (module, events, chain) = (unsigned.body.module, Vec::new(), ChainId(Digest(unsigned.chain)));
-    let mut context =
-        Context { state, events, module, reason: None, chain, sequence, time, sender: unsigned.sender, id };
-    let done = runtime.run(transaction, &mut context);
-    let events = std::mem::take(&mut context.events);
-    *reason = context.reason.take();
-    let fee = rule.fee(bytes, state.new_leaves());
-    let code = match done {
-        Ok(()) if fee <= unsigned.max_fee && pay(state, fee, reason) => {
+
+    /// Runs the scheduled actions that are due, up to [`DUE_AT_ONCE`] and half of the block's work. Returns their
+    /// receipts.
+    fn run_due(&mut self, state: &mut Overlay<'_>) -> Vec<Receipt> {
+        let (mut receipts, runtime) = (Vec::new(), self.runtime);
+        for index in 0..DUE_AT_ONCE as u32 {
+            let Some(due) = (self.work < BLOCK_WORK / 2).then(|| due::pop(state, self.block.time)).flatten()
+            else {
+                break;
+            };
             state.keep();
-            return Ok(Receipt { id, code: 0, fee, events });
+            let (module, by) = (due.body.module, due.by);
+            let result =
+                self.call(state, (module, Authority::Schedule), (due.chain(), due.sender, by), |context| {
+                    match decode(&due.body.payload) {
+                        Ok(hold) if module == 0 => {
+                            context.expire(hold).map_err(|_| Fault::UnknownHold as u16)
+                        }
+                        _ => runtime.run_due(&due.body, context),
+                    }
+                });
+            if result.is_ok() {
+                state.keep()
+            } else {
+                state.discard()
+            }
+            let (code, height) = (result.as_ref().err().copied().unwrap_or(0), self.block.sequence.0);
+            let mut events =
+                vec![LedgerEvent::Scheduled { by, module, at_ms: due.at.0, height, index }.event()];
+            events.extend(result.unwrap_or_default());
+            let id = Receipt::id_of_scheduled(&events).filter(|_| self.rules.protocol >= 2);
+            receipts.extend(id.map(|id| Receipt { id, code, fee: 0, events }));
         }
-        Ok(()) => FEE_TOO_LOW,
-        Err(code) => code,
-    };
-    // The body failed. Roll it back and charge the minimum fee, which was already found to be payable.
-    state.discard();
-    use_up(state);
-    pay(state, least, reason);
-    state.keep();
-    Ok(Receipt { id, code, fee: least, events: Vec::new() })
+        receipts
+    }
+
+    /// Charges a fee, and returns its event if there is one.
+    fn pay(
+        &mut self,
+        state: &mut Overlay<'_>,
+        (from, id): (AccountId, &TransactionId),
+        units: u64,
+    ) -> Result<Option<Event>, MoneyError> {
+        if units == 0 {
+            return Ok(None);
+        }
+        let (asset, pot) = (self.rules.fees.asset, fee_pot());
+        money::take(state, (&from, &pot), (asset, units), Some(id))
+            .inspect_err(|error| self.reason = Some(format!("cannot pay the fee: {error}")))?;
+        if self.rules.protocol < 2 {
+            return Ok(None);
+        }
+        money::give(state, (&pot, &from), (asset, units), Some(id))?;
+        Ok(Some(LedgerEvent::Fee { asset, from, units }.event()))
+    }
+
+    /// Executes one transaction.
+    fn run(
+        &mut self,
+        state: &mut Overlay<'_>,
+        transaction: &Transaction,
+        id: TransactionId,
+    ) -> Result<Receipt, Skipped> {
+        let (unsigned, runtime, now) = (&transaction.unsigned, self.runtime, self.block.time);
+        if !(now.0..=now.plus(MAX_VALID_MS).0).contains(&unsigned.valid_until_ms) {
+            return Err(Skipped::Expired);
+        }
+        let mut sender = signed_for(state, transaction, &unsigned.sender).ok_or(Skipped::NotAllowed)?;
+        let payer = unsigned.fee_payer.unwrap_or(unsigned.sender);
+        if payer != unsigned.sender {
+            signed_for(state, transaction, &payer).ok_or(Skipped::NotAllowed)?;
+        }
+        match sender.nonce(unsigned.lane) {
+            Some(next) if unsigned.nonce < next => return Err(Skipped::Used),
+            Some(next) if unsigned.nonce > next => return Err(Skipped::Gap { next }),
+            Some(_) => {}
+            None => return Err(Skipped::NotAllowed),
+        }
+        sender.advance(unsigned.lane);
+        let free_act = if runtime.is_duty(unsigned) { free_act(state, &unsigned.sender, now) } else { None };
+        // Free system transactions always fit, so that full blocks cannot keep the council out.
+        if self.work >= BLOCK_WORK && free_act.is_none() {
+            return Err(Skipped::BlockFull);
+        }
+        let (rules, rule) = (self.rules, if free_act.is_some() { FeeRule::FREE } else { self.rules.fees });
+        let is_barred =
+            |state: &Overlay<'_>, fee: u64| free_act.is_none() && lacks_permit(state, &rules, &payer, fee);
+        // The nonce and the free-transaction count are consumed whether or not the body succeeds.
+        let use_up = |state: &mut Overlay<'_>| {
+            state.write(keys::account(&unsigned.sender), &sender);
+            if let Some(count) = free_act {
+                state.write(keys::free_acts(&unsigned.sender), &count);
+            }
+        };
+        let bytes = length(transaction);
+        // Check the minimum fee: the cost of consuming the nonce without running the body.
+        use_up(state);
+        let added = state.new_leaves();
+        let (is_new, least) = (added > 0, rule.fee(bytes, added));
+        let can_pay = least <= unsigned.max_fee && self.pay(state, (payer, &id), least).is_ok();
+        state.discard();
+        if !can_pay {
+            return Err(Skipped::CannotPay { fee: least });
+        }
+        if is_barred(state, least) && (is_new || runtime.needs_permit(&unsigned.body)) {
+            return Err(Skipped::NotPermitted);
+        }
+        use_up(state);
+        let (module, origin) = (unsigned.body.module, (ChainId(Digest(unsigned.chain)), unsigned.sender, id));
+        let done = self.call(state, (module, Authority::Transaction(transaction)), origin, |context| {
+            runtime.run(transaction, context)
+        });
+        let new_leaves = state.new_leaves();
+        let fee = rule.fee(bytes, new_leaves);
+        let code = match done {
+            Ok(_) if new_leaves > 0 && is_barred(state, fee) => Fault::NotPermitted as u16,
+            Ok(_) if fee > unsigned.max_fee => FEE_TOO_LOW,
+            Ok(mut events) => match self.pay(state, (payer, &id), fee) {
+                Ok(paid) => {
+                    events.extend(paid);
+                    state.keep();
+                    return Ok(Receipt { id, code: 0, fee, events });
+                }
+                Err(_) => FEE_TOO_LOW,
+            },
+            Err(code) => code,
+        };
+        // The body failed. Roll it back and charge the minimum fee, which was already found to be payable.
+        state.discard();
+        use_up(state);
+        let events = self.pay(state, (payer, &id), least).into_iter().flatten().collect();
+        state.keep();
+        Ok(Receipt { id, code, fee: least, events })
+    }
 }
 
-/// Returns why the next block would skip a transaction because of its signers or its fee, or `None` if it
+/// Whether the chain is restricted, and a transaction with this payer and fee may not grow it.
+fn lacks_permit(state: &Overlay<'_>, rules: &Rules, payer: &AccountId, fee: u64) -> bool {
+    rules.is_restricted && fee == 0 && *payer != council() && state.get(&PERMITS, payer).is_none()
+}
+
+/// Returns why the next block would skip a transaction because of its signers, fee or permit, or `None` if it
 /// would not. The caller checks the nonce and the expiry, since only it knows the other pending transactions.
 ///
 /// # Errors
@@ -248,8 +299,9 @@ pub fn would_skip(
 ) -> Result<Option<Skipped>, StateError> {
     let (state, unsigned) = (Overlay::new(below), &transaction.unsigned);
     let payer = unsigned.fee_payer.unwrap_or(unsigned.sender);
-    let signed = [unsigned.sender, payer].iter().all(|id| account(&state, transaction, id).is_some());
-    let rule = Parameters::of(&state).fees;
+    let signed = [unsigned.sender, payer].iter().all(|id| signed_for(&state, transaction, id).is_some());
+    let rules = Rules::of(&state)?;
+    let rule = rules.fees;
     // An account's first transaction adds its leaf to the state, whatever the body does.
     let is_new = unsigned.nonce == 0 && state.read::<Account>(&keys::account(&unsigned.sender)).is_none();
     let fee = rule.fee(length(transaction), is_new.into());
@@ -259,6 +311,11 @@ pub fn would_skip(
         Some(Skipped::NotAllowed)
     } else if fee > 0 && !is_free() && (fee > unsigned.max_fee || fee > has()) {
         Some(Skipped::CannotPay { fee })
+    } else if lacks_permit(&state, &rules, &payer, fee)
+        && (is_new || runtime.needs_permit(&unsigned.body))
+        && !is_free()
+    {
+        Some(Skipped::NotPermitted)
     } else {
         None
     };
@@ -306,7 +363,8 @@ pub fn simulate(
 ) -> Result<Simulated, StateError> {
     let (mut state, mut transaction) = (Overlay::new(below), transaction.clone());
     let unsigned = &transaction.unsigned;
-    let nonce = account(&state, &transaction, &unsigned.sender).and_then(|known| known.nonce(unsigned.lane));
+    let nonce =
+        signed_for(&state, &transaction, &unsigned.sender).and_then(|known| known.nonce(unsigned.lane));
     transaction.unsigned = Unsigned {
         nonce: nonce.unwrap_or(0),
         valid_until_ms: time.0,
@@ -316,17 +374,17 @@ pub fn simulate(
     let (none, transactions) = (Digest([0; 32]), Vec::new());
     let epoch = Seats::of(&state).epoch;
     let block = Block { sequence, epoch, time, parent: none, proposal: none, transactions };
-    let rule = Parameters::of(&state).fees;
-    let id = transaction.unsigned.id();
-    let mut reason = None;
-    let outcome = run(runtime, &mut state, (&block, &rule), (&transaction, id), &mut reason);
-    state.finish().map(|_| Simulated { outcome, reason })
+    let mut execution =
+        Execution { runtime, block: &block, rules: Rules::of(&state)?, work: 0, reason: None };
+    let outcome = execution.run(&mut state, &transaction, transaction.unsigned.id());
+    state.finish().map(|_| Simulated { outcome, reason: execution.reason })
 }
 
-/// Activates the validators and parameters of `epoch`, unless the state is already in that epoch.
+/// Activates the validators, parameters and protocol version of `epoch`, unless the state is already in that epoch.
 pub(crate) fn enter_epoch(state: &mut Overlay<'_>, epoch: Epoch) {
     if Seats::begin_epoch(state, epoch) {
         Parameters::begin_epoch(state);
+        protocol::begin_epoch(state);
     }
 }
 
@@ -340,13 +398,4 @@ fn free_act(state: &Overlay<'_>, sender: &AccountId, now: Time) -> Option<(u64, 
     let before: Option<(u64, u32)> = state.read(&keys::free_acts(sender));
     let before = before.filter(|(day, _)| *day == today).map_or(0, |(_, count)| count);
     (before < FREE_ACTS).then(|| (today, before.saturating_add(1)))
-}
-
-/// Returns the account if the transaction's signers are authorized for it. An unused account is created if
-/// one of the signers is the key that its id is derived from.
-fn account(state: &Overlay<'_>, transaction: &Transaction, id: &AccountId) -> Option<Account> {
-    match state.read::<Account>(&keys::account(id)) {
-        Some(known) => (known.id() == id && known.allows(transaction.signers())).then_some(known),
-        None => transaction.signers().find(|key| AccountId::of(key) == *id).map(|key| Account::new(*key)),
-    }
 }

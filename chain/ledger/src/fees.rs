@@ -1,19 +1,25 @@
 //! Transaction fees.
 
 use bincode::{Decode, Encode};
+use schemars::JsonSchema;
+use serde::Serialize;
 
 use crate::ids::AssetId;
+use crate::json::Decimal;
 
 /// The fee schedule for transactions. Every component may be 0.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, JsonSchema)]
 pub struct FeeRule {
     /// The asset in which fees are paid.
     pub asset: AssetId,
     /// Flat fee per transaction, in units.
+    #[serde(with = "Decimal")]
     pub base: u64,
     /// Fee per byte of the encoded transaction, in units.
+    #[serde(with = "Decimal")]
     pub per_byte: u64,
     /// Fee per key that the transaction adds to the state, in units.
+    #[serde(with = "Decimal")]
     pub per_leaf: u64,
 }
 

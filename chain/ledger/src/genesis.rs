@@ -16,6 +16,7 @@ use crate::ids::{AccountId, AssetId};
 use crate::keys::{self, Key};
 use crate::money;
 use crate::parameters::{BadParameters, Parameters};
+use crate::protocol::{self, NEWEST_PROTOCOL, NEXT_PROTOCOL, NEXT_VALUES, PROTOCOL};
 use crate::seats::{REMEMBERED, Seats, is_address};
 use crate::state::{Overlay, State, StateError, Writes};
 
@@ -67,7 +68,8 @@ pub struct Predecessor {
 /// The definition of a chain's initial state.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Genesis {
-    /// Format version. It must be the lowest that fits: 1, or 2 with a predecessor, or 3 with an archive.
+    /// Format version. For protocol 1 it is the lowest that fits: 1, or 2 with a predecessor, or 3 with an archive.
+    /// For a later protocol it is the protocol version plus 2.
     pub version: u8,
     /// Initial chain parameters.
     pub parameters: Parameters,
@@ -123,7 +125,10 @@ bincode::impl_borrow_decode!(Genesis);
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum BadGenesis {
     /// The version is unknown, or does not match the fields that are set.
-    #[error("genesis version {0} is invalid; expected 1, 2 with a predecessor, or 3 with an archive")]
+    #[error(
+        "genesis version {0} is invalid, or needs a newer release; expected 4, or for protocol 1 the version 1, 2 \
+         with a predecessor, or 3 with an archive"
+    )]
     Version(u8),
     /// The validators are not a valid validator set.
     #[error(transparent)]
@@ -144,8 +149,14 @@ pub enum BadGenesis {
     #[error(transparent)]
     State(#[from] StateError),
     /// An asset lists an account twice, or its supply exceeds `u64::MAX`.
-    #[error("asset {0} lists an account twice, or its supply overflows")]
+    #[error("asset {0} lists an account twice or a reserved id, or its supply overflows")]
     Balances(AssetId),
+    /// The predecessor runs a newer protocol version than this genesis.
+    #[error("the predecessor runs protocol {0}, so its successor cannot start with an older one")]
+    Downgrade(u16),
+    /// A module rejects its section.
+    #[error("{0}")]
+    Section(String),
 }
 
 impl Genesis {
@@ -162,6 +173,16 @@ impl Genesis {
             (true, false) => 2,
             (false, false) => 1,
         }
+    }
+
+    /// Returns the format version of a genesis for a protocol version from 2 on.
+    pub fn version_for(protocol: u16) -> u8 {
+        u8::try_from(protocol).map_or(u8::MAX, |protocol| protocol.saturating_add(2))
+    }
+
+    /// Returns the protocol version that the chain starts with.
+    pub fn protocol(&self) -> u16 {
+        self.version.saturating_sub(2).max(1).into()
     }
 
     /// Returns the state before the first block, for a chain without a predecessor.
@@ -191,19 +212,36 @@ impl Genesis {
     /// last state of the predecessor.
     ///
     /// Accounts, balances and assets carry over. The validators, council and parameters are replaced, and the
-    /// block history restarts.
+    /// block history restarts. From protocol 2 on, the modules add their own state through [`crate::Launch`].
     ///
     /// # Errors
     ///
     /// Returns [`BadGenesis::State`] if `before` cannot be read, and another [`BadGenesis`] if the genesis is
     /// invalid.
     pub fn writes(&self, before: &dyn State) -> Result<Writes, BadGenesis> {
-        if self.version != Self::version_of(self.predecessor.is_some(), self.archive.is_some()) {
+        Ok(self.overlay(before)?.finish()?)
+    }
+
+    pub(crate) fn overlay<'a>(&self, before: &'a dyn State) -> Result<Overlay<'a>, BadGenesis> {
+        let is_known = match self.protocol() {
+            1 => self.version == Self::version_of(self.predecessor.is_some(), self.archive.is_some()),
+            protocol => protocol <= NEWEST_PROTOCOL,
+        };
+        if !is_known {
             return Err(BadGenesis::Version(self.version));
         }
         let validators: Vec<PublicKey> = self.validators.iter().map(|validator| validator.key).collect();
         ValidatorSet::new(Epoch(0), validators.clone())?;
         let mut state = Overlay::new(before);
+        let inherited = protocol::version(&state);
+        if inherited > self.protocol() {
+            return Err(BadGenesis::Downgrade(inherited));
+        }
+        if self.protocol() > 1 {
+            state.put(&PROTOCOL, &(), &self.protocol());
+        }
+        state.remove(NEXT_PROTOCOL.key(&()));
+        state.remove(NEXT_VALUES.key(&()));
         let last = Seats::of(&state).epoch.0;
         (last.saturating_sub(REMEMBERED)..=last)
             .for_each(|epoch| state.remove(keys::former_seats(Epoch(epoch))));
@@ -222,7 +260,7 @@ impl Genesis {
         self.parameters.check(&state)?;
         state.write(keys::parameters(), &self.parameters);
         state.keep();
-        Ok(state.finish()?)
+        Ok(state)
     }
 
     fn make_assets(&self, state: &mut Overlay<'_>) -> Result<(), BadGenesis> {
@@ -236,8 +274,10 @@ impl Genesis {
             }
             let mut supply = 0u64;
             for (account, units) in &first.balances {
-                let twice = money::holding(state, account, id).entries > 0;
-                supply = supply.checked_add(*units).filter(|_| !twice).ok_or(BadGenesis::Balances(id))?;
+                let is_reserved = self.protocol() > 1 && keys::is_reserved(account);
+                let is_invalid = is_reserved || money::holding(state, account, id).entries > 0;
+                supply =
+                    supply.checked_add(*units).filter(|_| !is_invalid).ok_or(BadGenesis::Balances(id))?;
                 let given = money::give(state, (account, account), (id, *units), None);
                 given.map_err(|_| BadGenesis::Balances(id))?;
             }

@@ -3,6 +3,8 @@
 use std::fmt;
 
 use bincode::{Decode, Encode};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
 use wmall_rbft::PublicKey;
 
 macro_rules! hash {
@@ -48,7 +50,21 @@ impl AccountId {
 }
 
 /// An asset's id. Assets are numbered in order of creation, starting at 0 in the genesis.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
+#[derive(
+    Debug,
+    Clone,
+    Copy,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Hash,
+    Encode,
+    Decode,
+    Serialize,
+    Deserialize,
+    JsonSchema,
+)]
 pub struct AssetId(pub u32);
 
 impl fmt::Display for AssetId {

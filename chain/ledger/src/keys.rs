@@ -1,6 +1,8 @@
 //! Layout of state keys. A key has 32 bytes: 16 identify an account or a table, and 16 an entry within it.
 //! All entries of an account are therefore adjacent, and one proof can cover them.
 
+use std::sync::LazyLock;
+
 use wmall_rbft::{Epoch, PublicKey};
 
 use crate::ids::{AccountId, AssetId};
@@ -15,7 +17,7 @@ enum Entry {
     Holding(AssetId),
 }
 
-fn join(table: &[u8; 32], entry: &[u8; 32]) -> Key {
+fn join(table: &[u8], entry: &[u8]) -> Key {
     let mut key = [0; 32];
     let halves = table.iter().take(16).chain(entry.iter().take(16));
     key.iter_mut().zip(halves).for_each(|(to, from)| *to = *from);
@@ -45,14 +47,54 @@ pub(crate) fn range_of(id: &AccountId) -> (Key, Key) {
     (join(&id.0, &[0; 32]), join(&id.0, &[255; 32]))
 }
 
-/// Returns the state key of an entry in a module's table.
-pub fn entry(module: u16, table: &str, entry: &[u8]) -> Key {
-    let name = blake3::derive_key("wmall 2026 table v1", &[&module.to_le_bytes(), table.as_bytes()].concat());
-    join(&name, &blake3::derive_key("wmall 2026 table entry v1", entry))
+/// Bytes 8 to 15 of every key of a [`Table`](crate::Table). No account may have them in its id.
+const TABLE_MARK: &[u8] = b"wm-table";
+/// The tables of protocol 1, whose keys have no mark.
+const UNMARKED_TABLES: [(u16, &str); 12] = [
+    (0, "addresses"),
+    (0, "asset-count"),
+    (0, "assets"),
+    (0, "due"),
+    (0, "due-queue"),
+    (0, "former-seats"),
+    (0, "free-acts"),
+    (0, "history"),
+    (0, "next-parameters"),
+    (0, "parameters"),
+    (0, "seats"),
+    (5, "equivocations"),
+];
+
+fn hash_table(module: u16, table: &str) -> [u8; 32] {
+    blake3::derive_key("wmall 2026 table v1", &[&module.to_le_bytes(), table.as_bytes()].concat())
 }
 
-/// Returns the key of an asset's definition.
-pub(crate) fn asset(id: AssetId) -> Key {
+pub(crate) fn hash_entry(entry: &[u8]) -> [u8; 32] {
+    blake3::derive_key("wmall 2026 table entry v1", entry)
+}
+
+/// Returns the state key of an entry in a table of protocol 1.
+pub fn entry(module: u16, table: &str, entry: &[u8]) -> Key {
+    join(&hash_table(module, table), &hash_entry(entry))
+}
+
+/// Returns the state key of an entry in a [`Table`](crate::Table).
+pub(crate) fn in_table(module: u16, table: &str, suffix: &[u8; 16]) -> Key {
+    let mut prefix = hash_table(module, table);
+    prefix.iter_mut().skip(8).zip(TABLE_MARK).for_each(|(to, from)| *to = *from);
+    join(&prefix, suffix)
+}
+
+/// Whether the keys of this account would lie in the range of a table.
+pub(crate) fn is_reserved(id: &AccountId) -> bool {
+    static UNMARKED: LazyLock<[[u8; 16]; UNMARKED_TABLES.len()]> = LazyLock::new(|| {
+        UNMARKED_TABLES.map(|(module, table)| AccountId(hash_table(module, table)).prefix())
+    });
+    id.prefix().ends_with(TABLE_MARK) || UNMARKED.contains(&id.prefix())
+}
+
+/// Returns the state key of an asset's definition.
+pub fn asset(id: AssetId) -> Key {
     entry(0, "assets", &id.0.to_le_bytes())
 }
 
@@ -119,5 +161,26 @@ mod tests {
             let key = holding(&id, AssetId(asset));
             assert!(first < key && key <= last && key[..16] == [7; 16]);
         }
+    }
+
+    #[test]
+    fn every_table_range_is_reserved() {
+        let (key, id) = ([1; 32], AccountId([1; 32]));
+        let of_ledger = [
+            address(&key),
+            asset_count(),
+            asset(AssetId(1)),
+            due(1),
+            due_queue(),
+            former_seats(Epoch(1)),
+            free_acts(&id),
+            history(),
+            next_parameters(),
+            parameters(),
+            seats(),
+            in_table(77, "new", &[0; 16]),
+        ];
+        assert!(of_ledger.into_iter().all(|key| is_reserved(&AccountId(key))));
+        assert!(!is_reserved(&id));
     }
 }

@@ -3,6 +3,7 @@
 
 use crate::account::Holding;
 use crate::asset::Asset;
+use crate::fault::Fault;
 use crate::ids::{AccountId, AssetId, TransactionId};
 use crate::keys;
 use crate::state::Overlay;
@@ -26,11 +27,19 @@ pub enum MoneyError {
     /// A balance or the supply would exceed `u64::MAX`.
     #[error("a balance or the supply of asset {0} would overflow")]
     Overflow(AssetId),
+    /// The ledger's rules forbid the step. Only from protocol 2 on.
+    #[error(transparent)]
+    Denied(#[from] Fault),
 }
 
 /// Returns the id of a module account: an account that a module owns and that is not derived from a key.
 pub fn pot(module: u16, name: &str) -> AccountId {
     AccountId(blake3::derive_key("wmall 2026 pot v1", &[&module.to_le_bytes(), name.as_bytes()].concat()))
+}
+
+/// Returns the account that collects fees.
+pub fn fee_pot() -> AccountId {
+    pot(0, "fees")
 }
 
 /// Returns an account's holding of an asset, with a zero balance if it never held any.

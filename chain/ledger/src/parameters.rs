@@ -2,6 +2,8 @@
 //! the next epoch.
 
 use bincode::{Decode, Encode};
+use schemars::JsonSchema;
+use serde::Serialize;
 use wmall_rbft::{Config, ConfigError, MAX_BATCH_BYTES};
 
 use crate::asset::Asset;
@@ -15,7 +17,7 @@ use crate::transaction::MAX_TRANSACTION;
 pub const MAX_BLOCK_BYTES: usize = 32 << 20;
 
 /// The consensus and fee parameters of a chain.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, JsonSchema)]
 pub struct Parameters {
     /// Number of blocks between checkpoints. Fixed at genesis, because epoch ends are computed from it.
     pub checkpoint_interval: u64,

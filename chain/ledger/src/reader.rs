@@ -1,6 +1,8 @@
 //! Typed, read-only access to the state as of one block, for RPC clients, wallets and the node itself.
 
-use bincode::Decode;
+use std::ops::RangeInclusive;
+
+use bincode::{Decode, Encode};
 use wmall_rbft::{Epoch, PublicKey, SetChange, Time};
 
 use crate::account::{Account, Holding};
@@ -11,8 +13,10 @@ use crate::history::Frontier;
 use crate::ids::{AccountId, AssetId};
 use crate::keys::{self, Key};
 use crate::parameters::Parameters;
+use crate::protocol::{self, ModuleParameter, NEXT_PROTOCOL, NEXT_VALUES};
 use crate::seats::Seats;
-use crate::state::{Overlay, State, StateError, Writes};
+use crate::state::{Overlay, State, StateError, WithWrites, Writes};
+use crate::table::{Position, Table, TableKey};
 
 /// A view of the state with the validators and parameters of a given epoch in effect.
 ///
@@ -39,7 +43,11 @@ impl<'a> InEpoch<'a> {
 
 impl State for InEpoch<'_> {
     fn get(&self, key: &Key) -> Result<Option<Vec<u8>>, StateError> {
-        self.changes.get(key).map_or_else(|| self.below.get(key), |value| Ok(value.clone()))
+        WithWrites(self.below, &self.changes).get(key)
+    }
+
+    fn entries(&self, keys: RangeInclusive<Key>, max: usize) -> Result<Vec<(Key, Vec<u8>)>, StateError> {
+        WithWrites(self.below, &self.changes).entries(keys, max)
     }
 }
 
@@ -48,10 +56,69 @@ impl State for InEpoch<'_> {
 pub struct Reader<'a>(pub &'a dyn State);
 
 impl Reader<'_> {
-    fn read<T: Decode<()>>(&self, key: &Key) -> Result<Option<T>, StateError> {
+    fn with<T>(&self, read: impl FnOnce(&Overlay<'_>) -> T) -> Result<T, StateError> {
         let state = Overlay::new(self.0);
-        let value = state.read(key);
+        let value = read(&state);
         state.finish().map(|_| value)
+    }
+
+    fn read<T: Decode<()>>(&self, key: &Key) -> Result<Option<T>, StateError> {
+        self.with(|state| state.read(key))
+    }
+
+    /// Returns an entry of a table.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`StateError`] if an entry is unreadable or corrupt.
+    pub fn get<K: TableKey, V: Encode + Decode<()>>(
+        &self,
+        table: &Table<K, V>,
+        key: &K,
+    ) -> Result<Option<V>, StateError> {
+        self.read(&table.key(key))
+    }
+
+    /// Returns the first `max` entries of an ordered table within `range`.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`StateError`] if an entry is unreadable or corrupt.
+    pub fn scan<V: Encode + Decode<()>>(
+        &self,
+        table: &Table<Position, V>,
+        range: RangeInclusive<u128>,
+        max: usize,
+    ) -> Result<Vec<(Position, V)>, StateError> {
+        self.with(|state| state.scan(table, range, max))
+    }
+
+    /// Returns the protocol version in force, and that of the next epoch if it differs.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`StateError`] if an entry is unreadable or corrupt.
+    pub fn protocol(&self) -> Result<(u16, Option<u16>), StateError> {
+        self.with(|state| (protocol::version(state), state.get(&NEXT_PROTOCOL, &())))
+    }
+
+    /// Returns the value of a module parameter, and its value in the next epoch if the council has set one.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`StateError`] if an entry is unreadable or corrupt.
+    pub fn module_parameter(&self, parameter: &ModuleParameter) -> Result<(u64, Option<u64>), StateError> {
+        let next = self.get(&NEXT_VALUES, &())?.and_then(|next| next.get(parameter.name).copied());
+        self.with(|state| (parameter.of(state), next))
+    }
+
+    /// Returns the number of assets. Their ids count up from 0.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`StateError`] if an entry is unreadable or corrupt.
+    pub fn asset_count(&self) -> Result<u32, StateError> {
+        Ok(self.read(&keys::asset_count())?.unwrap_or(0))
     }
 
     /// Returns an account, or `None` if it has never sent a transaction.
@@ -96,9 +163,7 @@ impl Reader<'_> {
     ///
     /// Returns [`StateError`] if the entry is unreadable or corrupt.
     pub fn seats(&self) -> Result<Seats, StateError> {
-        let state = Overlay::new(self.0);
-        let seats = Seats::of(&state);
-        state.finish().map(|_| seats)
+        self.with(Seats::of)
     }
 
     /// Returns the validators and parameters that apply to the next block if it is in `epoch`. The stored
@@ -119,9 +184,7 @@ impl Reader<'_> {
     ///
     /// Returns [`StateError`] if the entry is unreadable or corrupt.
     pub fn wake_at(&self) -> Result<Option<Time>, StateError> {
-        let state = Overlay::new(self.0);
-        let next = due::next(&state);
-        state.finish().map(|_| next)
+        self.with(due::next)
     }
 
     /// Returns the pending validator set change, in the form that consensus takes.

@@ -2,13 +2,16 @@
 
 use std::cell::{OnceCell, RefCell};
 use std::collections::{BTreeMap, HashMap};
+use std::ops::RangeInclusive;
 
 use bincode::{Decode, Encode};
 use wmall_rbft::Digest;
 
+use crate::account::Holding;
 use crate::codec::{Malformed, decode, encode};
 use crate::history::Frontier;
 use crate::keys::{self, Key};
+use crate::table::{Position, Table, TableKey};
 
 /// The state cannot be read, or holds a value that this crate did not write. A validator that continued
 /// executing would diverge from the chain.
@@ -24,16 +27,64 @@ pub trait State {
     ///
     /// Returns [`StateError`] if the storage is unreadable or corrupt.
     fn get(&self, key: &Key) -> Result<Option<Vec<u8>>, StateError>;
+
+    /// Returns the first `max` entries in a range of keys. Only chains of protocol 2 and later need this.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`StateError`] if the storage is unreadable or corrupt, or cannot list keys.
+    fn entries(&self, _keys: RangeInclusive<Key>, _max: usize) -> Result<Vec<(Key, Vec<u8>)>, StateError> {
+        Err(StateError("this state cannot list keys".into()))
+    }
 }
 
 impl State for BTreeMap<Key, Vec<u8>> {
     fn get(&self, key: &Key) -> Result<Option<Vec<u8>>, StateError> {
         Ok(Self::get(self, key).cloned())
     }
+
+    fn entries(&self, keys: RangeInclusive<Key>, max: usize) -> Result<Vec<(Key, Vec<u8>)>, StateError> {
+        Ok(within(self, &keys).take(max).map(|(key, value)| (*key, value.clone())).collect())
+    }
+}
+
+/// Like `BTreeMap::range`, which panics if the range ends before it starts.
+fn within<'a, V>(
+    map: &'a BTreeMap<Key, V>,
+    keys: &RangeInclusive<Key>,
+) -> impl Iterator<Item = (&'a Key, &'a V)> + use<'a, V> {
+    let last = *keys.end();
+    map.range(*keys.start()..).take_while(move |(key, _)| **key <= last)
 }
 
 /// Changed keys with their new values. `None` deletes a key.
 pub type Writes = BTreeMap<Key, Option<Vec<u8>>>;
+
+/// A state with writes applied on top of it.
+pub struct WithWrites<'a>(pub &'a dyn State, pub &'a Writes);
+
+impl State for WithWrites<'_> {
+    fn get(&self, key: &Key) -> Result<Option<Vec<u8>>, StateError> {
+        self.1.get(key).map_or_else(|| self.0.get(key), |value| Ok(value.clone()))
+    }
+
+    fn entries(&self, keys: RangeInclusive<Key>, max: usize) -> Result<Vec<(Key, Vec<u8>)>, StateError> {
+        // Writes after the first `max` new values cannot affect the result.
+        let (mut changed, mut values) = (Writes::new(), 0usize);
+        for (key, value) in within(self.1, &keys) {
+            if values == max {
+                break;
+            }
+            values = values.saturating_add(value.is_some().into());
+            changed.insert(*key, value.clone());
+        }
+        let deleted = changed.len().saturating_sub(values);
+        for (key, value) in self.0.entries(keys, max.saturating_add(deleted))? {
+            changed.entry(key).or_insert(Some(value));
+        }
+        Ok(changed.into_iter().filter_map(|(key, value)| Some((key, value?))).take(max).collect())
+    }
+}
 
 /// Returns the hash of a block's writes.
 pub(crate) fn hash_writes(writes: &Writes) -> Digest {
@@ -75,6 +126,48 @@ impl<'a> Overlay<'a> {
         };
         let unreadable = |error: Malformed| self.fail(StateError(error.to_string()));
         bytes.and_then(|bytes| decode(&bytes).map_err(unreadable).ok())
+    }
+
+    /// Reads an entry of a table.
+    pub(crate) fn get<K: TableKey, V: Encode + Decode<()>>(&self, table: &Table<K, V>, key: &K) -> Option<V> {
+        self.read(&table.key(key))
+    }
+
+    /// Writes an entry of a table.
+    pub(crate) fn put<K: TableKey, V: Encode + Decode<()>>(
+        &mut self,
+        table: &Table<K, V>,
+        key: &K,
+        value: &V,
+    ) {
+        self.write(table.key(key), value);
+    }
+
+    /// Returns the first `max` entries of an ordered table within `range`, including buffered changes.
+    pub(crate) fn scan<V: Encode + Decode<()>>(
+        &self,
+        table: &Table<Position, V>,
+        range: RangeInclusive<u128>,
+        max: usize,
+    ) -> Vec<(Position, V)> {
+        let block = WithWrites(self.below, &self.block);
+        let (state, last) = (WithWrites(&block, &self.transaction), table.key(&Position(*range.end())));
+        let (mut found, mut next) = (Vec::new(), Some(*range.start()));
+        while let Some(first) = next.take().filter(|_| found.len() < max) {
+            let wanted = max.saturating_sub(found.len());
+            let page = state.entries(table.key(&Position(first))..=last, wanted);
+            let page = page.map_err(|error| self.fail(error)).unwrap_or_default();
+            for (key, value) in &page {
+                let position = key.last_chunk().copied().map_or(0, u128::from_be_bytes);
+                next = position.checked_add(1).filter(|_| page.len() == wanted);
+                // Under protocol 1, a transfer could put a holding into the range of a future table.
+                if Holding::stored_at(key, value).is_none() {
+                    let value = decode(value).map_err(|error| self.fail(StateError(error.to_string())));
+                    found.extend(value.map(|value| (Position(position), value)));
+                }
+            }
+        }
+        found
     }
 
     /// Reads a value from the underlying state, ignoring buffered changes.
@@ -135,5 +228,47 @@ impl<'a> Overlay<'a> {
         let mut block = std::mem::take(&mut self.block);
         block.retain(|key, value| self.read_below(key) != *value);
         self.failed.into_inner().map_or(Ok(block), Err)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::collection::btree_map;
+    use proptest::prelude::*;
+
+    use super::*;
+    use crate::ids::{AccountId, AssetId};
+
+    const TABLE: Table<Position, u8> = Table::new(9, "numbers");
+
+    proptest! {
+        #[test]
+        fn a_scan_sees_all_layers_in_order(
+            stored in btree_map(0u128..40, any::<u8>(), 0..30),
+            layers in [btree_map(0u128..40, any::<Option<u8>>(), 0..30), btree_map(0u128..40, any::<Option<u8>>(), 0..30)],
+            (first, last, max) in (0u128..40, 0u128..40, 0usize..12),
+        ) {
+            let mut below: BTreeMap<_, _> = stored.iter().map(|(at, value)| (TABLE.key(&Position(*at)), vec![*value])).collect();
+            let intruder = keys::holding(&AccountId(TABLE.key(&Position(0))), AssetId(0));
+            below.insert(intruder, encode(&Holding::new(AssetId(0))));
+            let (mut state, mut model) = (Overlay::new(&below), stored);
+            for layer in layers {
+                state.keep();
+                for (at, value) in layer {
+                    match value {
+                        Some(value) => state.put(&TABLE, &Position(at), &value),
+                        None => state.remove(TABLE.key(&Position(at))),
+                    }
+                    model.remove(&at);
+                    model.extend(value.map(|value| (at, value)));
+                }
+            }
+            for range in [first..=last, first..=u128::MAX] {
+                let wanted = model.iter().filter(|(at, _)| range.contains(at)).take(max);
+                let wanted: Vec<_> = wanted.map(|(at, value)| (Position(*at), *value)).collect();
+                prop_assert_eq!(state.scan(&TABLE, range, max), wanted);
+            }
+            prop_assert!(state.finish().is_ok());
+        }
     }
 }

@@ -6,23 +6,16 @@ use std::collections::BTreeMap;
 use crate::account::Holding;
 use crate::asset::Asset;
 use crate::codec::decode;
-use crate::ids::{AccountId, AssetId};
-use crate::keys::{self, Key};
+use crate::ids::AssetId;
+use crate::keys;
 use crate::state::{State, StateError, Writes};
-
-/// Decodes `value` as a holding if `key` is a holding's key, whose second half is derived from the asset.
-fn holding(key: &Key, value: &[u8]) -> Option<Holding> {
-    let found: Holding = decode(value).ok()?;
-    let like = keys::holding(&AccountId([0; 32]), found.asset);
-    (like.get(16..) == key.get(16..)).then_some(found)
-}
 
 /// Returns the assets whose total balance changed by a different amount than their supply.
 pub(crate) fn unbalanced_assets(below: &dyn State, writes: &Writes) -> Result<Vec<AssetId>, StateError> {
     let mut changes = BTreeMap::<AssetId, i128>::new();
     for (key, value) in writes {
-        let now = value.as_ref().and_then(|value| holding(key, value));
-        let before = below.get(key)?.and_then(|value| holding(key, &value));
+        let now = value.as_ref().and_then(|value| Holding::stored_at(key, value));
+        let before = below.get(key)?.and_then(|value| Holding::stored_at(key, &value));
         for (held, sign) in [(now, 1i128), (before, -1)] {
             let Some(held) = held else { continue };
             let change = changes.entry(held.asset).or_default();

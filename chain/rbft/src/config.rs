@@ -140,7 +140,7 @@ impl Default for Config {
             max_timeout_ms: 60_000,
             resend_ms: 500,
             batches_per_seat: 128,
-            idle_ms: 200,
+            idle_ms: 10,
             pipeline: 2,
         }
     }

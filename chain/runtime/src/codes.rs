@@ -1,8 +1,8 @@
 //! Result codes in the receipts of failed transactions. A code never changes its meaning.
 
-use wmall_ledger::{FEE_TOO_LOW, MoneyError, SeatsError};
+use wmall_ledger::{FEE_TOO_LOW, Fault, MoneyError, SeatsError};
 
-/// Why a module rejected a transaction.
+/// Why a module rejected a transaction. These codes are shared by all modules.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u16)]
 pub enum Code {
@@ -36,7 +36,7 @@ pub enum Code {
     TooSoon = 29,
 }
 
-const MEANINGS: [(u16, &str); 15] = [
+pub(crate) const MEANINGS: [(u16, &str); 15] = [
     (FEE_TOO_LOW, "the fee exceeds the transaction's limit or the payer's balance"),
     (Code::UnknownModule as u16, "the chain has no such module"),
     (Code::Malformed as u16, "the payload is malformed"),
@@ -54,13 +54,35 @@ const MEANINGS: [(u16, &str); 15] = [
     (Code::TooSoon as u16, "a validator rejoined less than ten minutes ago"),
 ];
 
-/// Describes a receipt's nonzero code in words.
-pub fn explain(code: u16) -> String {
-    let known = MEANINGS.iter().find(|(known, _)| *known == code);
-    known.map_or_else(
-        || format!("a reason that this release does not know (code {code})"),
-        |(_, words)| (*words).into(),
-    )
+/// The result code of a failed action: a [`Code`], a [`Fault`] of the ledger, or one of the module's own.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Failure(pub(crate) u16);
+
+impl From<Code> for Failure {
+    fn from(code: Code) -> Self {
+        Self(code as u16)
+    }
+}
+
+impl From<Fault> for Failure {
+    fn from(fault: Fault) -> Self {
+        Self(fault as u16)
+    }
+}
+
+impl From<SeatsError> for Failure {
+    fn from(error: SeatsError) -> Self {
+        Code::from(error).into()
+    }
+}
+
+impl From<MoneyError> for Failure {
+    fn from(error: MoneyError) -> Self {
+        match error {
+            MoneyError::Denied(fault) => fault.into(),
+            error => Code::from(error).into(),
+        }
+    }
 }
 
 impl From<SeatsError> for Code {
@@ -79,6 +101,7 @@ impl From<MoneyError> for Code {
             MoneyError::UnknownAsset(_) => Self::UnknownAsset,
             MoneyError::TooLittle { .. } => Self::TooLittle,
             MoneyError::Overflow(_) => Self::Overflow,
+            MoneyError::Denied(_) => Self::OutOfBounds,
         }
     }
 }

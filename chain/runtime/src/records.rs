@@ -4,9 +4,13 @@
 use std::fmt;
 
 use bincode::{Decode, Encode};
-use wmall_ledger::{Body, Context, decode};
+use schemars::JsonSchema;
+use serde::Serialize;
+use wmall_ledger::json::Base64;
+use wmall_ledger::{Body, Context, Reader, StateError, TransactionId, decode, encode};
 
-use crate::{Code, Module, body};
+use crate::codes::{Code, Failure};
+use crate::module::{Module, NoQuery, NoSection, body};
 
 /// Maximum size of a record's data in bytes.
 pub const MAX_DATA: usize = 64 << 10;
@@ -14,11 +18,12 @@ pub const MAX_DATA: usize = 64 << 10;
 pub const MAX_TOPIC: usize = 64;
 
 /// Data to publish under a topic.
-#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, JsonSchema)]
 pub struct Record {
     /// The topic, 1 to [`MAX_TOPIC`] bytes long.
     pub topic: String,
     /// The data, at most [`MAX_DATA`] bytes.
+    #[serde(with = "Base64")]
     pub data: Vec<u8>,
 }
 
@@ -40,23 +45,48 @@ impl fmt::Display for Record {
     }
 }
 
+/// The data of a record's event. The record's own data is already in the block.
+#[derive(Encode, Decode, Serialize, JsonSchema)]
+pub(crate) struct Recorded {
+    transaction: TransactionId,
+}
+
 pub(crate) struct Records;
 
 impl Module for Records {
     const NUMBER: u16 = 2;
-    type Act = Record;
+    const NAME: &'static str = "records";
+    const SINCE: u16 = 1;
+    const HAS_TOPICS: bool = true;
 
-    fn run(Record { topic, data }: Record, context: &mut Context<'_, '_>) -> Result<(), Code> {
+    type Act = Record;
+    type Event = Recorded;
+    type Query = NoQuery;
+    type Response = ();
+    type Section = NoSection;
+
+    fn query(query: NoQuery, _: Reader<'_>) -> Result<(), StateError> {
+        match query {}
+    }
+
+    fn describe(record: &Record) -> String {
+        record.to_string()
+    }
+
+    fn needs_permit(_: &Record) -> bool {
+        true
+    }
+
+    fn run(Record { topic, data }: Record, context: &mut Context<'_, '_>) -> Result<(), Failure> {
         if !(1..=MAX_TOPIC).contains(&topic.len()) {
             let reason = format!("the topic has {} bytes, but must have 1 to {MAX_TOPIC}", topic.len());
-            return Err(context.reject(Code::OutOfBounds, reason));
+            return Err(context.reject(Code::OutOfBounds, reason).into());
         }
         if data.len() > MAX_DATA {
             let reason = format!("the record has {} bytes, but the limit is {MAX_DATA}", data.len());
-            return Err(context.reject(Code::OutOfBounds, reason));
+            return Err(context.reject(Code::OutOfBounds, reason).into());
         }
-        // The data is already in the block, so the event carries only the transaction id.
-        context.emit(topic, context.id.0.to_vec());
+        context.emit(topic, encode(&Recorded { transaction: context.id }));
         Ok(())
     }
 }

@@ -1,21 +1,33 @@
-//! Account statements: rebuilds every change of an account's balance of one asset from transactions served by
-//! an untrusted node.
+//! Account statements: rebuilds every change of an account's balance of one asset from receipts served by an
+//! untrusted node.
 //!
 //! The state has a hash chain over all changes of a balance ([`Holding::head`]). A statement that yields the
-//! same hash is therefore complete and correct, whichever node served the transactions.
+//! same hash is therefore complete and correct, whichever node served the receipts.
 //!
-//! Module accounts are not supported, since fees reach them without a transaction. Two cases cannot be
-//! derived from transactions, and make a statement fail: a scheduled transfer was deferred because more than
-//! [`wmall_ledger::DUE_AT_ONCE`] actions were due in one block, or the council has since changed the fee
-//! asset.
+//! From protocol 2 on, the changes are the ledger's events. The changes in blocks of protocol 1 are derived from
+//! their transactions. That fails for module accounts, for a scheduled transfer that was deferred because more than
+//! [`wmall_ledger::DUE_AT_ONCE`] actions were due in one block, and after a change of the fee asset.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use wmall_ledger::{AccountId, AssetId, Holding, Transaction, TransactionId, decode, pot};
+use wmall_ledger::{
+    AccountId, AssetId, Holding, LedgerEvent, Receipt, Transaction, TransactionId, decode, fee_pot,
+};
 use wmall_rbft::Time;
 
-use crate::Module;
 use crate::assets::{Act, Assets, scheduled};
+use crate::module::Module;
+
+/// A receipt from an account's history.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Served {
+    /// Time of its block.
+    pub time: Time,
+    /// Its transaction, or `None` for a scheduled action.
+    pub transaction: Option<Transaction>,
+    /// The receipt.
+    pub receipt: Receipt,
+}
 
 /// One credit or debit of an account.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -71,7 +83,7 @@ impl Statement {
         Self { account, fees, holding: first, changes, waiting, scheduled: 0 }
     }
 
-    /// Adds a transaction, given its block time and the code and fee from its receipt. Every transaction that
+    /// Adds a transaction of protocol 1, given its block time and the code and fee from its receipt. Every transaction that
     /// involves the account must be added, in execution order.
     pub fn add(
         &mut self,
@@ -87,7 +99,50 @@ impl Statement {
         }
         let payer = unsigned.fee_payer.unwrap_or(unsigned.sender);
         if fee > 0 && self.is_own(&payer) && self.fees == self.holding.asset {
-            self.change((by, time), pot(0, "fees"), |has| has.checked_sub(fee))?;
+            self.change((by, time), fee_pot(), |has| has.checked_sub(fee))?;
+        }
+        Ok(())
+    }
+
+    /// Adds the account's whole history under any protocol: the receipts of its transactions in chain order, and
+    /// those of its scheduled actions in chain order.
+    pub fn add_all(&mut self, mut history: Vec<Served>) -> Result<(), BadStatement> {
+        // A block runs its scheduled actions first.
+        history.sort_by_key(|served| (served.time, served.transaction.is_some()));
+        let with_receipt: BTreeSet<_> =
+            history.iter().filter_map(|served| served.receipt.scheduled_by()).collect();
+        for Served { time, transaction, receipt } in history {
+            match transaction.filter(|_| receipt.ledger_events().next().is_none()) {
+                Some(transaction) => {
+                    self.add(time, &transaction, (receipt.code, receipt.fee))?;
+                    // A transfer that was scheduled under protocol 1 has a receipt if it ran after the upgrade.
+                    if with_receipt.contains(&receipt.id) {
+                        self.waiting.retain(|_, (by, _)| *by != receipt.id);
+                    }
+                }
+                None => {
+                    self.credit_due_transfers(time)?;
+                    let by = receipt.scheduled_by().unwrap_or(receipt.id);
+                    receipt.ledger_events().try_for_each(|event| self.add_event((by, time), event))?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn add_event(&mut self, at: (TransactionId, Time), event: LedgerEvent) -> Result<(), BadStatement> {
+        let (asset, from, to, units) = match event {
+            LedgerEvent::Transfer { asset, from, to, units } => (asset, Some(from), Some(to), units),
+            LedgerEvent::Issue { asset, to, units } => (asset, None, Some(to), units),
+            LedgerEvent::Burn { asset, from, units } => (asset, Some(from), None, units),
+            LedgerEvent::Fee { asset, from, units } => (asset, Some(from), Some(fee_pot()), units),
+            _ => return Ok(()),
+        };
+        if let Some(from) = from.filter(|from| asset == self.holding.asset && self.is_own(from)) {
+            self.change(at, to.unwrap_or(from), |has| has.checked_sub(units))?;
+        }
+        if let Some(to) = to.filter(|to| asset == self.holding.asset && self.is_own(to)) {
+            self.change(at, from.unwrap_or(to), |has| has.checked_add(units))?;
         }
         Ok(())
     }

@@ -1,5 +1,5 @@
 //! Tests of the ledger with its modules: the result of each kind of failure, and random histories compared
-//! with a naive model. After every block, the proven balances must add up to the supply.
+//! with a naive model. After every block, the balances must add up to the supply.
 
 use std::collections::BTreeMap;
 
@@ -15,11 +15,13 @@ use wmall_rbft::{ChainId, Digest, Epoch, Sequence, Time, Zip215};
 use crate::assets::Act;
 use crate::keys::SetKeys;
 use crate::records::{MAX_DATA, Record};
-use crate::{Code, Modules};
+use crate::{Code, Modules, Sections};
 
+mod confinement;
 mod council;
 mod golden;
 mod light;
+mod protocol_2;
 mod statement;
 mod vectors;
 
@@ -92,7 +94,13 @@ impl Chain {
     }
 
     fn of(genesis: &Genesis) -> Self {
-        let (id, state) = (genesis.id(), genesis.state().unwrap());
+        Self::launched(genesis, &Sections::new())
+    }
+
+    fn launched(genesis: &Genesis, sections: &Sections) -> Self {
+        let writes = crate::launch(genesis, sections, &BTreeMap::new()).unwrap();
+        let (id, state) =
+            (genesis.id(), writes.into_iter().map(|(key, value)| (key, value.unwrap())).collect());
         Self { id, state, sequence: 0, epoch: Epoch(0), now: NOW, parent: id.0, blocks: vec![id.0] }
     }
 
@@ -105,6 +113,10 @@ impl Chain {
     }
 
     fn run(&mut self, transactions: Vec<Transaction>) -> Executed {
+        self.run_with(&Modules, transactions)
+    }
+
+    fn run_with(&mut self, runtime: &dyn wmall_ledger::Runtime, transactions: Vec<Transaction>) -> Executed {
         self.sequence += 1;
         let block = Block {
             sequence: Sequence(self.sequence),
@@ -114,7 +126,7 @@ impl Chain {
             proposal: Digest([9; 32]),
             transactions,
         };
-        let done = execute(&Modules, &self.state, &block).unwrap();
+        let done = execute(runtime, &self.state, &block).unwrap();
         for (key, value) in done.writes.clone() {
             match value {
                 Some(value) => self.state.insert(key, value),
@@ -136,14 +148,14 @@ impl Chain {
     }
 
     fn balance(&self, of: &AccountId) -> u64 {
-        let pairs: Vec<_> = self.state.clone().into_iter().collect();
-        let (_, holdings) = prove(&pairs, of).verify(&state_root(&self.state), of).unwrap();
-        AccountProof::balance(&holdings, POINTS)
+        wmall_ledger::Reader(&self.state).holding(of, POINTS).unwrap().map_or(0, |held| held.balance)
     }
 
     /// Asserts that the supply equals the sum of all balances.
     fn check(&self) {
-        let everybody = (0..12).map(account).chain([pot(0, "fees"), pot(1, "scheduled")]);
+        let everybody =
+            (0..12).map(account).chain([pot(0, "fees"), pot(1, "scheduled"), wmall_ledger::held()]);
+        crate::check_invariants(&self.state).unwrap();
         let sum: u64 = everybody.map(|id| self.balance(&id)).sum();
         let supply = self.state.values().find_map(|bytes| {
             let asset: wmall_ledger::Asset = wmall_ledger::decode(bytes).ok()?;
@@ -437,7 +449,9 @@ proptest! {
             prop_assert_eq!(root_by_pages(&mut pages, &done.writes), state_root(&chain.state));
         }
         for (who, units) in model {
-            prop_assert_eq!(chain.balance(&account(who)), units);
+            let (pairs, id) = (Vec::from_iter(chain.state.clone()), account(who));
+            let (_, holdings) = prove(&pairs, &id).verify(&state_root(&chain.state), &id).unwrap();
+            prop_assert_eq!(AccountProof::balance(&holdings, POINTS), units);
         }
     }
 }

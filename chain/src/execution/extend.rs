@@ -135,7 +135,9 @@ impl Extender {
             return Err(RunError::Folders(why));
         }
         let (mut lanes, mut skipped, mut receipts) = (Vec::new(), Vec::new(), Vec::new());
-        for ((origin, transaction), outcome) in origins.into_iter().zip(block.transactions).zip(outcomes) {
+        let mut outcomes = outcomes.into_iter();
+        for ((origin, transaction), outcome) in origins.into_iter().zip(block.transactions).zip(&mut outcomes)
+        {
             let unsigned = &transaction.unsigned;
             match outcome {
                 Outcome::Done(receipt) => {
@@ -144,8 +146,8 @@ impl Extender {
                 }
                 Outcome::Skipped(id, why) => {
                     let passed = SkippedTransaction { origin, transaction, id, why };
-                    // A nonce gap is not the origin's fault: the missing transaction may be in another
-                    // validator's batch.
+                    // A nonce gap is not the origin's fault, because the missing transaction may be in another
+                    // validator's batch. Neither is a full block.
                     if !passed.is_early() {
                         self.recent.record_skipped(origin);
                     }
@@ -153,6 +155,12 @@ impl Extender {
                 }
             }
         }
+        // The remaining outcomes are those of scheduled actions.
+        receipts.extend(
+            outcomes.filter_map(
+                |outcome| if let Outcome::Done(receipt) = outcome { Some(receipt) } else { None },
+            ),
+        );
         let stored = StoredBlock { proposed_ms: proposal.time_ms, header, batches, receipts };
         let appending = self.ledger.blocks.begin(&stored)?;
         let StoredBlock { header, receipts, .. } = stored;

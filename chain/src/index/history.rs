@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use wmall_chain_api::{Bytes, EntryView, HistoryView, PlaceView, Subject};
+use wmall_chain_api::{Bytes, DecodedView, EntryView, HistoryView, PlaceView, Subject};
 use wmall_ledger::{StateError, encode};
 use wmall_rbft::Sequence;
 use wmall_traces::Frame;
@@ -66,14 +66,17 @@ impl Index {
             let all = transactions(&block)?;
             for place in places {
                 let at = place.index as usize;
-                let (transaction, receipt) = all.get(at).zip(block.receipts.get(at)).ok_or_else(missing)?;
+                let (transaction, receipt) = (all.get(at), block.receipts.get(at).ok_or_else(missing)?);
                 entries.push(EntryView {
                     place: *place,
                     time_ms: block.header.time.0,
                     id: receipt.id.into(),
                     code: receipt.code,
                     fee: receipt.fee,
-                    transaction: Bytes(encode(transaction)),
+                    fee_text: Some(receipt.fee.to_string()),
+                    transaction: Bytes(transaction.map(encode).unwrap_or_default()),
+                    receipt: Some(Bytes(encode(receipt))),
+                    decoded: Some(DecodedView::new(transaction, receipt)),
                 });
             }
         }

@@ -6,4 +6,4 @@ mod store;
 
 pub(crate) use self::history::update_index;
 pub(crate) use self::refill::refill_index;
-pub(crate) use self::store::{Index, ReceiptPosition};
+pub(crate) use self::store::{Index, ReceiptPosition, transactions};

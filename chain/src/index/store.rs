@@ -29,11 +29,12 @@ pub(crate) struct ReceiptPosition {
     pub(crate) fee: u64,
 }
 
-/// Index keys: the prefixes for entries by transaction id, by account and by topic, and the key of the
+/// Index keys: the prefixes for entries by transaction id, by account, by topic and of scheduled actions by account, and the key of the
 /// indexed block range.
 const TRANSACTIONS: u8 = b't';
 const ACCOUNTS: u8 = b'A';
 const TOPICS: u8 = b'r';
+const SCHEDULED: u8 = b's';
 const BLOCKS: &[u8] = b"B";
 /// The account prefix and range key of format 2, which indexed accounts by their whole id. A release that
 /// finds no range under its own key rebuilds the index.
@@ -68,6 +69,7 @@ fn subject_key(subject: &Subject) -> Vec<u8> {
     match subject {
         // The state identifies an account by this prefix, and the index must agree with the state.
         Subject::Account(id) => [&[ACCOUNTS][..], &AccountId(id.0).prefix()].concat(),
+        Subject::Scheduled(id) => [&[SCHEDULED][..], &AccountId(id.0).prefix()].concat(),
         Subject::Topic(topic) => [&[TOPICS][..], blake3::hash(topic.as_bytes()).as_bytes()].concat(),
     }
 }
@@ -85,14 +87,17 @@ fn place_of(key: &[u8]) -> Option<PlaceView> {
     Some(PlaceView { height: u64::from_be_bytes(*height), index: u32::from_be_bytes(*index) })
 }
 
-/// Returns the transactions of a block that have a receipt, in block order.
+/// Returns the transactions of a block that have a receipt, in block order. The receipts of scheduled
+/// actions follow theirs.
 pub(crate) fn transactions(block: &StoredBlock) -> Result<Vec<Transaction>, StateError> {
     let mut all = Vec::new();
     for batch in &block.batches {
         all.extend(read_batch(&batch.payload).map_err(|e| failed(&e))?);
     }
     // Skipped transactions have no receipt. Most blocks skip none, and then no ids need to be computed.
-    if all.len() > block.receipts.len() {
+    let scheduled =
+        block.receipts.iter().rev().take_while(|receipt| receipt.scheduled_by().is_some()).count();
+    if all.len() > block.receipts.len() - scheduled {
         let mut receipts = block.receipts.iter().peekable();
         all.retain(|transaction| receipts.next_if(|r| r.id == transaction.unsigned.id()).is_some());
     }
@@ -105,13 +110,17 @@ type Entry = (Vec<u8>, Vec<u8>);
 /// Returns the index entries for a block.
 fn entries(block: &StoredBlock) -> Result<Vec<Entry>, StateError> {
     let (height, mut all) = (block.header.sequence.0, Vec::new());
-    let pairs = transactions(block)?;
-    for (index, (transaction, receipt)) in (0..).zip(pairs.iter().zip(&block.receipts)) {
+    let mut transactions = transactions(block)?.into_iter();
+    for (index, receipt) in (0..).zip(&block.receipts) {
         let place = ReceiptPosition { height, index, code: receipt.code, fee: receipt.fee };
         all.push((transaction_key(&receipt.id), encode(&place)));
-        let accounts = wmall_chain_runtime::accounts(&transaction.unsigned).into_iter();
-        let accounts = accounts.map(|account| Subject::Account(account.into()));
-        let topics = receipt.events.iter().map(|event| Subject::Topic(event.topic.clone()));
+        let named =
+            transactions.next().map(|transaction| wmall_chain_runtime::accounts(&transaction.unsigned));
+        let subject = if named.is_some() { Subject::Account } else { Subject::Scheduled };
+        let mut accounts = named.unwrap_or_default();
+        accounts.extend(receipt.ledger_events().flat_map(|event| event.accounts()));
+        let accounts = accounts.into_iter().map(|account| subject(account.into()));
+        let topics = wmall_chain_runtime::topics(receipt).cloned().map(Subject::Topic);
         let at = PlaceView { height, index };
         all.extend(accounts.chain(topics).map(|subject| (place_key(&subject, at), Vec::new())));
     }

@@ -120,15 +120,20 @@ impl Mempool {
             Err(why) => return refused(shown, RefusalCode::Unavailable, why),
         };
         let checked = self.ledger.state().with_next_rules(|state| {
+            if let Err(why) =
+                wmall_chain_runtime::check(&transaction.unsigned.body, Reader(state).protocol()?.0)
+            {
+                return Ok(Err((RefusalCode::Invalid, why)));
+            }
             Ok(match would_skip(&Modules, state, &transaction, now)? {
-                Some(why) => Err(why),
+                Some(why @ Skipped::CannotPay { .. }) => Err((RefusalCode::CannotPay, why.to_string())),
+                Some(why) => Err((RefusalCode::NotAllowed, why.to_string())),
                 None => Ok(claims(state, fees, &transaction)?),
             })
         });
         let claims = match checked {
             Ok(Ok(claims)) => claims,
-            Ok(Err(why @ Skipped::CannotPay { .. })) => return refused(shown, RefusalCode::CannotPay, why),
-            Ok(Err(why)) => return refused(shown, RefusalCode::NotAllowed, why),
+            Ok(Err((code, why))) => return refused(shown, code, why),
             Err(why) => return refused(shown, RefusalCode::Unavailable, why),
         };
         if !claims.is_empty() && end < next_block + MIN_VALID_MS {
@@ -186,7 +191,10 @@ impl Mempool {
             height: place.map(|place| place.height),
             code: place.map(|place| place.code),
             fee: place.map(|place| place.fee),
+            fee_text: place.map(|place| place.fee.to_string()),
             proof: None,
+            transaction: None,
+            decoded: None,
         };
         Some((view, place))
     }

@@ -20,9 +20,9 @@ pub(crate) struct SkippedTransaction {
 }
 
 impl SkippedTransaction {
-    /// Whether the transaction was skipped only for a missing earlier nonce, so that it can execute later.
+    /// Whether the transaction was skipped for a missing earlier nonce or a full block, so that it can execute later.
     pub(crate) fn is_early(&self) -> bool {
-        matches!(self.why, Skipped::Gap { .. })
+        matches!(self.why, Skipped::Gap { .. } | Skipped::BlockFull)
     }
 }
 
@@ -43,7 +43,7 @@ impl Mempool {
     }
 
     /// Removes the transactions whose nonces a block has used, and requeues those of the validator `own` that
-    /// the block skipped for a missing nonce. `lanes` has the next nonce of each lane that advanced.
+    /// can still execute. `lanes` has the next nonce of each lane that advanced.
     pub(crate) fn apply_block(
         &self,
         own: &PublicKey,

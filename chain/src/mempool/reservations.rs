@@ -45,8 +45,8 @@ pub(crate) fn claims(
         Ok::<_, StateError>(Claim { account, units, balance })
     };
     let bytes = encode(transaction).len();
-    // A transaction adds at most one state trie leaf per account that it names, plus two.
-    let leaves = wmall_chain_runtime::accounts(unsigned).len() as u64 + 2;
+    // A transaction adds at most one state trie leaf per account that it names, plus six for a hold.
+    let leaves = wmall_chain_runtime::accounts(unsigned).len() as u64 + 6;
     let fee =
         claim(unsigned.fee_payer.unwrap_or(unsigned.sender), rule.fee(bytes, leaves).min(unsigned.max_fee))?;
     if fee.balance < rule.fee(bytes, 0) {

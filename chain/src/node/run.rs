@@ -74,7 +74,7 @@ pub(crate) async fn run_on(
 
     let metrics = Metrics::of_process(ROLE)?;
     let name = config.raw.name.clone();
-    let api = rpc::Api::new(&config.raw, key.public(), parts.rpc(peers.clone(), reader.clone()));
+    let api = rpc::Api::new(&config.raw, &key, parts.rpc(peers.clone(), reader.clone()));
     if let Some(rpc) = &config.raw.rpc {
         rpc::serve(rpc, api.clone(), &metrics, shutdown.clone()).await?;
     }

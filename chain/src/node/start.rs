@@ -4,7 +4,8 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use wmall_chain_api::KeyFile;
+use wmall_chain_api::{GenesisFiles, KeyFile};
+use wmall_chain_runtime::Sections;
 use wmall_journal::{Disk, RealDisk};
 use wmall_ledger::{Genesis, LightClient, Reader};
 use wmall_rbft::{ChainId, Durable, Epoch, Nonce, Record, Sequence, ValidatorSet};
@@ -94,7 +95,17 @@ pub(crate) fn open(
     let batches = Arc::new(BatchLog::open(disk("batches")?, &chain)?);
     let inherited = Inherited::find(genesis, &config.raw.genesis);
     let inherited = inherited.map_err(|e| RunError::Folders(e.to_string()))?;
-    let state = open_state(directory, (genesis, inherited.as_ref()), (votes.durable(), &snapshots), &blocks)?;
+    let sections = if genesis.protocol() > 1 {
+        GenesisFiles::new(&config.raw.genesis).sections()?
+    } else {
+        Sections::new()
+    };
+    let state = open_state(
+        directory,
+        ((genesis, &sections), inherited.as_ref()),
+        (votes.durable(), &snapshots),
+        &blocks,
+    )?;
     adopt(&mut votes, &state)?;
     let head = state.head();
     // After a crash during a restore, the state may be at a snapshot that the block log does not reach yet.
@@ -170,7 +181,7 @@ fn open_votes(
 /// first block in the block log, and is then rebuilt too.
 fn open_state(
     directory: &Path,
-    (genesis, inherited): (&Genesis, Option<&Inherited>),
+    (genesis, inherited): ((&Genesis, &Sections), Option<&Inherited>),
     (durable, snapshots): (&Durable, &Snapshots),
     blocks: &BlockLog,
 ) -> Result<LedgerState, RunError> {

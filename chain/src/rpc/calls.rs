@@ -4,18 +4,22 @@ use std::sync::Weak;
 use std::time::Duration;
 
 use jsonrpsee::core::{RpcResult, SubscriptionResult, async_trait};
+use jsonrpsee::types::ErrorObjectOwned;
 use jsonrpsee::{Extensions, PendingSubscriptionSink};
+use serde_json::{Value, json};
 use wmall_chain_api::{
-    AccountView, ApiCode, BlockView, Bytes, ChainApiServer, EstimateView, Hex, HistoryView, LookupView,
-    ParametersView, PlaceView, ProofView, ReportView, SeatView, SimulationView, Stage, StatusView, Subject,
-    Submitted, TransactionView, ValidatorsView,
+    AccountView, ApiCode, BlockView, Bytes, ChainApiServer, DecodedView, EstimateView, Hex, HistoryView,
+    LookupView, ModuleParameterView, ParametersView, PlaceView, ProofView, ReportView, SeatView,
+    SimulationView, Stage, StatusView, Subject, Submitted, TransactionState, TransactionView, ValidatorsView,
 };
-use wmall_ledger::{AccountId, AssetId, Reader, TransactionId, account_key, encode, holding_key};
+use wmall_chain_runtime::{Modules, QueryError};
+use wmall_ledger::{AccountId, AssetId, Reader, Runtime, TransactionId, account_key, encode, holding_key};
 use wmall_proto::status::ProcessReport;
 use wmall_rbft::Epoch;
 
 use super::access::Operator;
 use super::{Api, MAX_PER_CALL, MAX_PROVEN_HOLDINGS, PAGE_ENTRIES, error, unreadable};
+use crate::index::ReceiptPosition;
 use crate::mempool::Source;
 use crate::storage::state::LedgerState;
 
@@ -29,6 +33,35 @@ fn check_operator(asked: &Extensions) -> RpcResult<()> {
         )
     };
     asked.get::<Operator>().map(drop).ok_or_else(denied)
+}
+
+impl Api {
+    /// Returns a transaction's stage with its proof if it is final, and the position of its receipt.
+    async fn stage_of(&self, id: Hex) -> RpcResult<(TransactionView, Option<ReceiptPosition>)> {
+        let missing = || {
+            let why = format!(
+                "transaction {id} is unknown to this validator; look up older transactions by their block"
+            );
+            error(ApiCode::NotFound, why)
+        };
+        self.check_state().map_err(unreadable)?;
+        let (mut view, place) = self.node.mempool.find(&TransactionId(id.0)).ok_or_else(missing)?;
+        if let Some(place) = place.filter(|_| view.stage == Stage::Final) {
+            view.proof = Some(self.prove(place).await.map_err(unreadable)?);
+        }
+        Ok((view, place))
+    }
+
+    /// Whether a receipt's block can be read yet. The mempool learns of a block a moment earlier.
+    fn is_readable(&self, place: &ReceiptPosition) -> bool {
+        place.height <= self.node.ledger.heights().executed
+    }
+
+    /// Returns an error whose `data` has the state of a transaction.
+    async fn error_about(&self, id: Hex, code: ApiCode, why: String) -> ErrorObjectOwned {
+        let data = self.lookup(id).await.ok().map(|found| json!({ "state": found.state }));
+        ErrorObjectOwned::owned(code as i32, why, data)
+    }
 }
 
 #[async_trait]
@@ -70,34 +103,41 @@ impl ChainApiServer for Api {
             }
         };
         match tokio::time::timeout(limit, reached).await {
-            Ok(Some(_)) => self.transaction(Hex(id.0)).await,
+            Ok(Some(_)) => Ok(self.stage_of(Hex(id.0)).await?.0),
             Ok(None) => Err(error(ApiCode::Unavailable, "the validator is shutting down")),
             Err(_) => {
                 let now =
                     self.node.mempool.find(&id).map_or("unknown to this validator".into(), |(view, _)| {
                         format!("{:?}", view.stage).to_lowercase()
                     });
-                Err(error(
-                    ApiCode::Timeout,
-                    format!("the wait timed out; transaction {} is {now}", Hex(id.0)),
-                ))
+                let why = format!("the wait timed out; transaction {id} is {now}");
+                Err(self.error_about(id.into(), ApiCode::Timeout, why).await)
             }
         }
     }
 
     async fn transaction(&self, id: Hex) -> RpcResult<TransactionView> {
-        let missing = || {
-            let why = format!(
-                "transaction {id} is unknown to this validator; look up older transactions by their block"
-            );
-            error(ApiCode::NotFound, why)
+        let (view, place) = self.stage_of(id).await?;
+        let Some(place) = place.filter(|place| self.is_readable(place)) else { return Ok(view) };
+        let (transaction, decoded) = self.decode(place).await?;
+        Ok(TransactionView { transaction, decoded: Some(decoded), ..view })
+    }
+
+    async fn receipt(&self, id: Hex) -> RpcResult<DecodedView> {
+        // A transaction only moves on from pending, so this order cannot miss one.
+        let state = self.lookup(id).await?.state;
+        let (code, why) = match self.node.mempool.find(&TransactionId(id.0)) {
+            Some((_, Some(place))) if self.is_readable(&place) => return Ok(self.decode(place).await?.1),
+            found if found.is_some() || state == TransactionState::Pending => {
+                (ApiCode::Pending, "is pending")
+            }
+            _ => (ApiCode::NotFound, "is unknown to this validator, was dropped or has expired"),
         };
-        self.check_state().map_err(unreadable)?;
-        let (mut view, place) = self.node.mempool.find(&TransactionId(id.0)).ok_or_else(missing)?;
-        if let Some(place) = place.filter(|_| view.stage == Stage::Final) {
-            view.proof = Some(self.prove(place).await.map_err(unreadable)?);
-        }
-        Ok(view)
+        Err(ErrorObjectOwned::owned(
+            code as i32,
+            format!("transaction {id} {why}"),
+            Some(json!({ "state": state })),
+        ))
     }
 
     async fn lookup(&self, id: Hex) -> RpcResult<LookupView> {
@@ -109,14 +149,14 @@ impl ChainApiServer for Api {
     async fn order_proof(&self, id: Hex) -> RpcResult<Bytes> {
         let prove = move |this: Self| this.prove_order(&TransactionId(id.0)).map_err(unreadable);
         let found = self.run_blocking(prove).await?;
-        let missing = || {
+        let Some(proof) = found else {
             let why = format!(
                 "this validator has no order proof for transaction {id}; one exists only while the \
                  transaction is ordered but not yet final"
             );
-            error(ApiCode::NotFound, why)
+            return Err(self.error_about(id, ApiCode::NotFound, why).await);
         };
-        found.ok_or_else(missing)
+        Ok(proof)
     }
 
     async fn estimate(&self, transaction: Bytes) -> RpcResult<EstimateView> {
@@ -184,9 +224,45 @@ impl ChainApiServer for Api {
     async fn entry_proof(&self, id: Hex, asset: Option<u32>) -> RpcResult<ProofView> {
         let id = AccountId(id.0);
         let key = asset.map_or_else(|| account_key(&id), |asset| holding_key(&id, AssetId(asset)));
-        let prove =
-            move |state: &LedgerState| state.prove_key(&key).map(|proof| encode(&proof)).map_err(unreadable);
+        self.state_proof(Hex(key)).await
+    }
+
+    async fn state_proof(&self, key: Hex) -> RpcResult<ProofView> {
+        let prove = move |state: &LedgerState| {
+            state.prove_key(&key.0).map(|proof| encode(&proof)).map_err(unreadable)
+        };
         self.run_blocking(move |this| this.proof_by(prove)).await
+    }
+
+    async fn query(&self, module: String, query: Value) -> RpcResult<Value> {
+        self.check_state().map_err(unreadable)?;
+        self.run_blocking(move |this| {
+            wmall_chain_runtime::query(&module, query, &*this.node.ledger.state()).map_err(|why| match why {
+                QueryError::Invalid(_) => error(ApiCode::OutOfBounds, why.to_string()),
+                QueryError::State(why) => unreadable(why),
+            })
+        })
+        .await
+    }
+
+    async fn module_parameters(&self) -> RpcResult<Vec<ModuleParameterView>> {
+        self.check_state().map_err(unreadable)?;
+        let all = self.node.ledger.state().with_next_rules(|state| {
+            let (protocol, _) = Reader(state).protocol()?;
+            let in_force = Modules.parameters().iter().filter(|parameter| parameter.since <= protocol);
+            in_force
+                .map(|parameter| {
+                    let (value, next) = Reader(state).module_parameter(parameter)?;
+                    Ok(ModuleParameterView {
+                        name: parameter.name.into(),
+                        about: parameter.about.into(),
+                        value,
+                        next,
+                    })
+                })
+                .collect()
+        });
+        all.map_err(unreadable)
     }
 
     async fn checkpoint(&self, ends: Option<u64>) -> RpcResult<Bytes> {
@@ -251,7 +327,7 @@ impl ChainApiServer for Api {
         })
     }
 
-    async fn discover(&self) -> RpcResult<serde_json::Value> {
+    async fn discover(&self) -> RpcResult<Value> {
         Ok(wmall_chain_api::openrpc())
     }
 

@@ -1,16 +1,19 @@
-//! The JSON-RPC server for the API that `wmall_chain_api` defines. `serve.rs` accepts connections, and
-//! `calls.rs` implements the methods.
+//! The JSON-RPC server for the API that `wmall_chain_api` defines. `serve.rs` accepts connections,
+//! `dispatch.rs` handles their JSON-RPC messages, and `calls.rs` implements the methods.
 //!
 //! Only the stages `ordered` and `final` acknowledge a transaction, and each comes with a proof.
 
 mod access;
 mod calls;
 mod counted;
+mod dispatch;
+mod origin;
 mod pace;
 mod serve;
 mod status;
 mod subscriptions;
 mod unread;
+mod websocket;
 
 use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::time::Instant;
@@ -19,12 +22,15 @@ use jsonrpsee::core::RpcResult;
 use jsonrpsee::types::ErrorObjectOwned;
 use wmall_archive::{FinalBlock, StoredBatch, StoredBlock};
 use wmall_chain_api::{
-    AccountView, ApiCode, BlockView, Bytes, EstimateView, HoldingView, ProofView, SimulationView,
+    AccountView, ApiCode, BlockView, Bytes, DecodedView, EstimateView, HoldingView, KeyFile, ProofView,
+    SimulationView,
 };
+use wmall_chain_runtime::council::Support;
 use wmall_chain_runtime::{Modules, explain};
 use wmall_ledger::{
-    AccountId, AssetId, FEE_TOO_LOW, FinalReceipt, MAX_LANES, OrderedTransaction, Reader, Simulated, Skipped,
-    StateError, Transaction, TransactionId, encode, prove_inclusion, simulate,
+    ASSET_TERMS, AccountId, AssetId, FEE_TOO_LOW, FinalReceipt, MAX_LANES, NEWEST_PROTOCOL,
+    OrderedTransaction, Reader, Simulated, Skipped, StateError, Transaction, TransactionId, encode,
+    prove_inclusion, simulate,
 };
 use wmall_rbft::{Checker, PublicKey, Sequence, Signature};
 use wmall_runtime::ops::Telemetry;
@@ -33,7 +39,7 @@ use crate::archive::ArchiveStatus;
 use crate::clock::Clock;
 use crate::config::RawConfig;
 use crate::execution::RecentBlocks;
-use crate::index::{Index, ReceiptPosition};
+use crate::index::{Index, ReceiptPosition, transactions};
 use crate::mempool::Mempool;
 use crate::network::Peers;
 use crate::status::ConsensusStatus;
@@ -77,6 +83,8 @@ pub(crate) struct RpcHandles {
 pub(crate) struct Api {
     name: String,
     key: PublicKey,
+    /// This validator's announcement of its newest protocol version.
+    support: Support,
     node: Arc<RpcHandles>,
     /// Since when transactions have been waiting without a new block.
     stalled_since: Arc<Mutex<Option<Instant>>>,
@@ -111,10 +119,20 @@ fn unreadable(why: StateError) -> ErrorObjectOwned {
 }
 
 impl Api {
-    pub(crate) fn new(config: &RawConfig, key: PublicKey, handles: RpcHandles) -> Self {
+    pub(crate) fn new(config: &RawConfig, key: &KeyFile, handles: RpcHandles) -> Self {
+        let support = Support::sign(&handles.ledger.chain, NEWEST_PROTOCOL, (key.public(), &key.signer()));
         let (name, subscribers) = (config.name.to_string(), Share::new_for_client());
         let (node, stalled_since) = (Arc::new(handles), Arc::default());
-        Self { name, key, node, stalled_since, subscribers, telemetry: Arc::default(), unread: None }
+        Self {
+            name,
+            key: key.public(),
+            support,
+            node,
+            stalled_since,
+            subscribers,
+            telemetry: Arc::default(),
+            unread: None,
+        }
     }
 
     /// Attaches the process's telemetry, which enables `chain_report` for operators.
@@ -168,6 +186,25 @@ impl Api {
         Ok(Bytes(encode(&proof)))
     }
 
+    /// Returns an executed transaction, if the receipt at `place` has one, and both as JSON.
+    async fn decode(&self, place: ReceiptPosition) -> RpcResult<(Option<Bytes>, DecodedView)> {
+        let missing =
+            move || StateError(format!("block {} is not available on this validator", place.height));
+        let block = self
+            .node
+            .reader
+            .read_block(Sequence(place.height))
+            .await
+            .and_then(|block| block.ok_or_else(missing));
+        let decode = move || {
+            let (block, at) = (block?, place.index as usize);
+            let transaction = transactions(&block)?.into_iter().nth(at);
+            let decoded = DecodedView::new(transaction.as_ref(), block.receipts.get(at).ok_or_else(missing)?);
+            Ok((transaction.map(|transaction| Bytes(encode(&transaction))), decoded))
+        };
+        self.run_blocking(move |_| decode().map_err(unreadable)).await
+    }
+
     /// Proves that a transaction is in a committed block.
     ///
     /// Returns `None` once a stable checkpoint covers the block, since that gives a stronger proof, and if
@@ -208,12 +245,19 @@ impl Api {
         self.check_state().map_err(unreadable)?;
         let state = self.node.ledger.state();
         let place = (state.head().sequence.next(), state.head().time.plus(1));
-        state.with_next_rules(|state| simulate(&Modules, state, &transaction, place)).map_err(unreadable)
+        let run = |state: &dyn wmall_ledger::State| {
+            let mut simulated = simulate(&Modules, state, &transaction, place)?;
+            let unknown =
+                wmall_chain_runtime::check(&transaction.unsigned.body, Reader(state).protocol()?.0).err();
+            simulated.reason = unknown.or(simulated.reason);
+            Ok(simulated)
+        };
+        state.with_next_rules(run).map_err(unreadable)
     }
 
     fn estimate_of(&self, transaction: &[u8]) -> RpcResult<EstimateView> {
         let receipt = self.run_simulation(transaction)?.outcome.map_err(rejected)?;
-        Ok(EstimateView { fee: receipt.fee, code: receipt.code })
+        Ok(EstimateView { fee: receipt.fee, fee_text: Some(receipt.fee.to_string()), code: receipt.code })
     }
 
     fn simulation_of(&self, transaction: &[u8]) -> RpcResult<SimulationView> {
@@ -221,9 +265,15 @@ impl Api {
         let (fee, code) = match outcome {
             Ok(receipt) => (receipt.fee, receipt.code),
             Err(Skipped::CannotPay { fee }) => (fee, FEE_TOO_LOW),
+            Err(Skipped::NotPermitted) => (0, wmall_ledger::Fault::NotPermitted as u16),
             Err(why) => return Err(rejected(why)),
         };
-        Ok(SimulationView { fee, code, reason: (code != 0).then(|| reason.unwrap_or_else(|| explain(code))) })
+        Ok(SimulationView {
+            fee,
+            fee_text: Some(fee.to_string()),
+            code,
+            reason: (code != 0).then(|| reason.unwrap_or_else(|| explain(code))),
+        })
     }
 
     /// Fails if the chain has forked or this validator has diverged from the quorum, since its responses
@@ -282,7 +332,16 @@ impl Api {
             let asset = Reader(&*state).asset(holding.asset)?;
             let (name, decimals) = asset.map(|asset| (asset.name, asset.decimals)).unwrap_or_default();
             let (balance, entries) = (holding.balance, holding.entries);
-            shown.push(HoldingView { asset: holding.asset.0, name, balance, decimals, entries });
+            let symbol = Reader(&*state).get(&ASSET_TERMS, &holding.asset)?.map(|terms| terms.symbol);
+            shown.push(HoldingView {
+                asset: holding.asset.0,
+                name,
+                symbol,
+                balance,
+                balance_text: Some(balance.to_string()),
+                decimals,
+                entries,
+            });
         }
         shown.sort_by_key(|holding| holding.asset);
         Ok(AccountView {

@@ -4,15 +4,13 @@
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use jsonrpsee::core::middleware::{Batch, Notification, RpcServiceT};
 use jsonrpsee::server::MethodResponse;
-use jsonrpsee::types::Request;
-use tokio::sync::Semaphore;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::Instant;
-use wmall_chain_api::ApiCode;
+use wmall_transport::Reservation;
 
 use super::counted::CountedCalls;
-use super::unread::{OVER_BUDGET, Unread};
+use super::unread::{Client, OVER_BUDGET, Unread};
 use crate::workers::Share;
 
 /// Rate limit of one connection: the sustained rate in calls per second, and the burst size in calls.
@@ -23,7 +21,8 @@ const BURST: u32 = 2_000;
 const CONNECTION_BUDGET_KIB: usize = 32 << 10;
 const GLOBAL_BUDGET_KIB: usize = 256 << 10;
 /// Methods whose responses can be far larger than their requests. Few of them run concurrently.
-const LARGE: [&str; 8] = [
+const LARGE: [&str; 9] = [
+    "chain_query",
     "chain_history",
     "chain_blocks",
     "chain_blockProof",
@@ -51,10 +50,9 @@ impl RequestBudget {
 }
 
 /// The rate limiter and the budgets of one connection.
-#[derive(Clone)]
 pub(super) struct Pace {
     /// When all calls so far would have been admitted at the sustained rate.
-    busy_until: Arc<Mutex<Instant>>,
+    busy_until: Mutex<Instant>,
     own: Arc<Semaphore>,
     all: RequestBudget,
     share: Share,
@@ -63,23 +61,12 @@ pub(super) struct Pace {
     submitting: Arc<Semaphore>,
 }
 
-/// RPC middleware that applies a connection's limits to a service.
-#[derive(Clone)]
-pub(super) struct Paced<S> {
-    service: S,
-    pace: Pace,
-}
-
 impl Pace {
     pub(super) fn new(all: &RequestBudget, calls: Arc<CountedCalls>, unread: Arc<Unread>) -> Self {
-        let (busy_until, share) = (Arc::new(Mutex::new(Instant::now())), Share::new_for_client());
+        let (busy_until, share) = (Mutex::new(Instant::now()), Share::new_for_client());
         let [own, submitting] =
             [CONNECTION_BUDGET_KIB, SUBMITTING].map(|permits| Arc::new(Semaphore::new(permits)));
         Self { busy_until, own, all: all.clone(), share, calls, unread, submitting }
-    }
-
-    pub(super) fn of<S>(&self, service: S) -> Paced<S> {
-        Paced { service, pace: self.clone() }
     }
 
     /// Charges a call that arrived at `now` to the rate limit, and returns the time at which it may start.
@@ -88,64 +75,40 @@ impl Pace {
         *busy_until = (*busy_until).max(now) + Duration::from_secs(1) / RATE;
         *busy_until - Duration::from_secs(1) * BURST / RATE
     }
-}
 
-impl<S> RpcServiceT for Paced<S>
-where
-    S: RpcServiceT<MethodResponse = MethodResponse> + Clone + Send + Sync + 'static,
-{
-    type MethodResponse = MethodResponse;
-    type NotificationResponse = S::NotificationResponse;
-    type BatchResponse = S::BatchResponse;
+    /// Takes the memory for a message of `bytes` bytes while its calls are in progress, if there is enough.
+    pub(super) fn admit(&self, bytes: usize) -> Option<[OwnedSemaphorePermit; 2]> {
+        let take =
+            |budget: &Arc<Semaphore>| budget.clone().try_acquire_many_owned((bytes >> 10) as u32 + 1).ok();
+        Some([take(&self.own)?, take(&self.all.0)?])
+    }
 
-    fn call<'a>(&self, request: Request<'a>) -> impl Future<Output = MethodResponse> + Send + 'a {
-        let (begin, service) = (self.pace.book(Instant::now()), self.service.clone());
-        let kib = request.params.as_ref().map_or(0, |params| params.get().len() >> 10) as u32 + 1;
-        let own = self.pace.own.clone().try_acquire_many_owned(kib);
-        let all = self.pace.all.0.clone().try_acquire_many_owned(kib);
-        let (pace, method, came) =
-            (self.pace.clone(), request.method_name().to_string(), std::time::Instant::now());
-        async move {
-            let (Pace { calls, share, unread, submitting, .. }, id) = (&pace, request.id.clone());
-            let reject = |why: &str| {
-                calls.record(&method, false, came);
-                let response = MethodResponse::error(id.clone(), super::error(ApiCode::Unavailable, why));
-                unread.charge(response.as_json().get().len());
-                response
-            };
-            let (Ok(_own), Ok(_all)) = (own, all) else {
-                return reject("too many calls are in progress; retry when some have completed");
-            };
-            tokio::time::sleep_until(begin).await;
-            let (is_large, is_submit) = (LARGE.contains(&method.as_str()), method == SUBMIT);
+    /// Runs one call within the limits. Returns its response with the memory that it takes, or why it is rejected.
+    pub(super) async fn run(
+        &self,
+        method: &str,
+        call: impl Future<Output = MethodResponse>,
+    ) -> Result<(MethodResponse, Option<Reservation<Client>>), &'static str> {
+        let (Self { calls, share, unread, submitting, .. }, came) = (self, std::time::Instant::now());
+        let limited = async {
+            let begin = self.book(Instant::now());
+            if begin > Instant::now() {
+                tokio::time::sleep_until(begin).await;
+            }
+            let (is_large, is_submit) = (LARGE.contains(&method), method == SUBMIT);
             let _building = if is_large { Some(unread.turn_to_build().await) } else { None };
             let _submitting = if is_submit { submitting.acquire().await.ok() } else { None };
-            if (is_large || is_submit) && unread.reserve(SHORT).is_none() {
-                return reject(OVER_BUDGET);
+            if is_large || is_submit {
+                unread.reserve(SHORT).ok_or(OVER_BUDGET)?;
             }
-            let response = share.cover(service.call(request)).await;
+            let response = share.cover(call).await;
             let length = response.as_json().get().len();
-            if response.is_subscription() {
-                // The subscription has already sent this response.
-            } else if is_submit || length <= SHORT {
-                unread.charge(length);
-            } else if !unread.try_charge(length) {
-                return reject(OVER_BUDGET);
-            }
-            calls.record(&method, response.is_success(), came);
-            response
-        }
-    }
-
-    fn batch<'a>(&self, batch: Batch<'a>) -> impl Future<Output = Self::BatchResponse> + Send + 'a {
-        self.service.batch(batch)
-    }
-
-    fn notification<'a>(
-        &self,
-        notification: Notification<'a>,
-    ) -> impl Future<Output = Self::NotificationResponse> + Send + 'a {
-        self.service.notification(notification)
+            let may_reject = !is_submit && length > SHORT;
+            Ok((response, may_reject.then(|| unread.reserve(length).ok_or(OVER_BUDGET)).transpose()?))
+        };
+        let outcome = limited.await;
+        calls.record(method, outcome.as_ref().is_ok_and(|(response, _)| response.is_success()), came);
+        outcome
     }
 }
 

@@ -1,53 +1,48 @@
 //! The RPC listener. It serves plaintext to local clients, or TLS with tokens if remote access is configured.
 //!
-//! Limits: [`CONNECTIONS`] connections, [`BODY`] bytes per request, [`HANDSHAKE`] for TLS, 30 s for the first
-//! request (set by `jsonrpsee`), [`HTTP`] for a connection that is not a WebSocket, and those in `pace.rs`
-//! and `unread.rs`. Requests from web browsers are rejected, because any page open on this machine could
-//! otherwise make calls.
+//! Limits: [`CONNECTIONS`] connections, [`HANDSHAKE`] for TLS, 30 s for the first request (set by `jsonrpsee`),
+//! [`HTTP`] for a connection that is not a WebSocket, and those in `dispatch.rs`, `pace.rs` and `unread.rs`.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use hyper::StatusCode;
+use hyper::body::Incoming;
+use hyper::header::{self, HeaderValue};
+use hyper::{Method, StatusCode};
+use jsonrpsee::Extensions;
 use jsonrpsee::core::BoxError;
-use jsonrpsee::core::middleware::RpcServiceBuilder;
-use jsonrpsee::server::{
-    BatchRequestConfig, HttpBody, HttpRequest, HttpResponse, Methods, PingConfig, ServerBuilder,
-    ServerConfig, StopHandle, serve_with_graceful_shutdown, stop_channel,
-};
+use jsonrpsee::core::http_helpers::{HttpError, read_body};
+use jsonrpsee::server::http::{content_type_is_json, response};
+use jsonrpsee::server::{HttpBody, HttpRequest, HttpResponse, Methods, serve_with_graceful_shutdown};
+use soketto::handshake::http::{Server, is_upgrade_request};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
-use tower::Service;
+
 use wmall_chain_api::ChainApiServer;
 use wmall_runtime::Shutdown;
 use wmall_runtime::metrics::Metrics;
 
-use super::Api;
 use super::access::{Access, Operator};
 use super::counted::CountedCalls;
+use super::dispatch::{Dispatcher, MAX_REQUEST};
+use super::origin::Origin;
 use super::pace::{Pace, RequestBudget};
-use super::unread::{Budget, Metered};
+use super::unread::{Budget, Metered, Unread};
+use super::{Api, websocket};
 use crate::config::RpcConfig;
 use crate::error::RunError;
 use crate::mempool::Source;
 
 pub(crate) const CONNECTIONS: usize = 256;
-/// Maximum size of a request body in bytes: enough for 100 transactions of the maximum size, in base64.
-const BODY: u32 = 10 << 20;
-const MAX_RESPONSE_BODY: u32 = 64 << 20;
-const SUBSCRIPTIONS: u32 = 16;
 const HANDSHAKE: Duration = Duration::from_secs(5);
-/// Maximum lifetime of a plain HTTP connection, which has no idle timeout. It is longer than any call.
+/// Lifetime of a plain HTTP connection. Responses in its second half ask the client to close it, so a busy client
+/// never meets a closed connection. A call in progress at the end gets the same time again.
 const HTTP: Duration = Duration::from_secs(120);
 /// How long a rejected client has to read the error before its connection is closed.
 const REFUSED: Duration = Duration::from_secs(1);
 /// Delay after a failed accept. The process may have run out of file descriptors.
 const PAUSE: Duration = Duration::from_millis(100);
-
-/// One of the [`CONNECTIONS`] slots, held until the connection and any WebSocket upgraded from it have
-/// closed.
-type ConnectionPermit = Arc<OwnedSemaphorePermit>;
 
 /// The shared state that each connection needs.
 #[derive(Clone)]
@@ -55,7 +50,8 @@ struct Endpoint {
     access: Option<Arc<Access>>,
     api: Api,
     budget: Arc<Budget>,
-    stop: StopHandle,
+    shutdown: Shutdown,
+    allowed_origins: Arc<[String]>,
     room: RequestBudget,
     calls: Arc<CountedCalls>,
 }
@@ -71,20 +67,14 @@ pub(crate) async fn serve(
     let access = config.access.as_ref().map(Access::load).transpose().map_err(RunError::Access)?;
     let bound = TcpListener::bind(address).await;
     let listener = bound.map_err(|source| RunError::Endpoint { address, source })?;
-    let (stop, handle) = stop_channel();
+
     let methods: Methods = api.clone().into_rpc().into();
     let calls = Arc::new(CountedCalls::new(metrics, &methods)?);
     let budget = Arc::new(Budget::new());
+    let (access, allowed_origins) = (access.map(Arc::new), config.allowed_origins.clone().into());
     let endpoint =
-        Endpoint { access: access.map(Arc::new), api, budget, stop, room: RequestBudget::new(), calls };
-    tokio::spawn(async move {
-        tokio::select! {
-            () = accept(&listener, &endpoint) => {}
-            () = shutdown.requested() => {}
-        }
-        // This fails only if the server has already stopped.
-        let _ = handle.stop();
-    });
+        Endpoint { access, api, budget, shutdown, allowed_origins, room: RequestBudget::new(), calls };
+    tokio::spawn(async move { endpoint.shutdown.or(accept(&listener, &endpoint)).await });
     Ok(())
 }
 
@@ -103,13 +93,13 @@ async fn accept(listener: &TcpListener, endpoint: &Endpoint) {
         };
         let endpoint = endpoint.clone();
         tokio::spawn(async move {
-            endpoint.welcome(stream, Arc::new(place)).await;
+            endpoint.welcome(stream, place).await;
         });
     }
 }
 
 impl Endpoint {
-    async fn welcome(self, stream: TcpStream, place: ConnectionPermit) {
+    async fn welcome(self, stream: TcpStream, place: OwnedSemaphorePermit) {
         // A failure only makes short responses slower.
         let _ = stream.set_nodelay(true);
         let Some(access) = self.access.clone() else { return self.answer(stream, place).await };
@@ -127,67 +117,156 @@ impl Endpoint {
     async fn answer(
         self,
         stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
-        place: ConnectionPermit,
+        place: OwnedSemaphorePermit,
     ) {
-        let config = ServerConfig::builder()
-            .max_connections(CONNECTIONS as u32)
-            .max_request_body_size(BODY)
-            .max_response_body_size(MAX_RESPONSE_BODY)
-            .max_subscriptions_per_connection(SUBSCRIPTIONS)
-            // Batch requests are unnecessary, because one call can submit 100 transactions.
-            .set_batch_request_config(BatchRequestConfig::Disabled)
-            .enable_ws_ping(PingConfig::new())
-            .build();
         let unread = self.budget.connection();
         let stream = Metered { stream, unread: unread.clone() };
-        let methods: Methods = Api { unread: Some(unread.clone()), ..self.api }.into_rpc().into();
-        let pace = Pace::new(&self.room, self.calls, unread.clone());
-        let calls = RpcServiceBuilder::new().layer_fn(move |service| pace.of(service));
-        let calls = ServerBuilder::with_config(config).set_rpc_middleware(calls).to_service_builder();
-        let Self { access, stop, .. } = self;
-        let refusal = Arc::new(Notify::new());
-        let refuse = refusal.clone();
-        let stopped = stop.clone().shutdown();
-        let service = tower::service_fn(move |mut request: HttpRequest<hyper::body::Incoming>| {
-            let mut service = calls.clone().build(methods.clone(), stop.clone());
-            let (access, place, refuse, unread) =
-                (access.clone(), place.clone(), refuse.clone(), unread.clone());
-            async move {
-                if request.headers().contains_key("origin") {
-                    refuse.notify_one();
-                    return Ok(refused(StatusCode::FORBIDDEN, "requests from web browsers are not allowed"));
-                }
-                let shown = request.headers().get("authorization").map(|value| value.as_bytes());
-                let source = match &access {
-                    Some(access) => access.admit(shown).await,
-                    // Without tokens, all clients are local and can get the same information by other means.
-                    None => Some((Source::default(), Some(Operator))),
-                };
-                let Some((source, operator)) = source else {
-                    refuse.notify_one();
-                    let why = "a valid token is required: send the header `authorization: Bearer TOKEN`";
-                    return Ok::<_, BoxError>(refused(StatusCode::UNAUTHORIZED, why));
-                };
-                if let Some(token) = &source.0 {
-                    unread.set_token(token.clone());
-                }
-                request.extensions_mut().insert(source);
-                operator.map(|operator| request.extensions_mut().insert(operator));
-                // A WebSocket outlives the HTTP connection that it was upgraded from, so it must keep the
-                // permit.
-                request.extensions_mut().insert(place);
-                service.call(request).await
-            }
+        let methods: Methods = Api { unread: Some(unread.clone()), ..self.api.clone() }.into_rpc().into();
+        let pace = Pace::new(&self.room, self.calls.clone(), unread.clone());
+        let (dispatcher, shutdown) =
+            (Arc::new(Dispatcher::new(methods, pace, unread.clone())), self.shutdown.clone());
+        let connection = Arc::new(Connection {
+            endpoint: self,
+            dispatcher,
+            unread,
+            opened: Instant::now(),
+            refusal: Notify::new(),
+            _place: place,
         });
+        let own = connection.clone();
+        let service = tower::service_fn(move |request| own.clone().respond(request));
+        let expired = async move { drop(tokio::time::timeout(HTTP, shutdown.requested()).await) };
         // Errors can be ignored: they close the connection, which the client notices.
-        let mut serving = tokio::spawn(serve_with_graceful_shutdown(stream, service, stopped));
+        let mut serving = tokio::spawn(serve_with_graceful_shutdown(stream, service, expired));
         tokio::select! {
             _ = &mut serving => {}
-            () = tokio::time::sleep(HTTP) => {}
-            () = async { refusal.notified().await; tokio::time::sleep(REFUSED).await } => {}
+            () = tokio::time::sleep(2 * HTTP) => {}
+            () = async { connection.refusal.notified().await; tokio::time::sleep(REFUSED).await } => {}
         }
         serving.abort();
     }
+}
+
+/// One connection, or the WebSocket that it has become.
+struct Connection {
+    endpoint: Endpoint,
+    dispatcher: Arc<Dispatcher>,
+    unread: Arc<Unread>,
+    opened: Instant,
+    /// Notified when the client has been rejected.
+    refusal: Notify,
+    /// One of the [`CONNECTIONS`] slots.
+    _place: OwnedSemaphorePermit,
+}
+
+impl Connection {
+    async fn respond(self: Arc<Self>, request: HttpRequest<Incoming>) -> Result<HttpResponse, BoxError> {
+        let text =
+            |name| request.headers().get(name).map(|value: &HeaderValue| value.to_str().unwrap_or_default());
+        let Endpoint { allowed_origins, access, .. } = &self.endpoint;
+        let origin = Origin::of(
+            text(header::ORIGIN),
+            text(header::HOST).unwrap_or_default(),
+            allowed_origins,
+            access.is_some(),
+        );
+        let page = request.headers().get(header::ORIGIN).filter(|_| origin == Origin::Allowed).cloned();
+        let mut response = if page.is_some() && request.method() == Method::OPTIONS {
+            no_content()
+        } else {
+            match self.caller(origin, text(header::AUTHORIZATION)).await {
+                Ok(caller) if is_upgrade_request(&request) => return Ok(self.upgrade(request, caller)),
+                Ok(caller) => self.post(request, &caller).await,
+                Err((status, why)) => {
+                    self.refusal.notify_one();
+                    refused(status, why)
+                }
+            }
+        };
+        let headers = response.headers_mut();
+        if let Some(page) = page {
+            headers.insert(header::ACCESS_CONTROL_ALLOW_ORIGIN, page);
+            headers.insert(
+                header::ACCESS_CONTROL_ALLOW_HEADERS,
+                HeaderValue::from_static("authorization, content-type"),
+            );
+        }
+        if self.opened.elapsed() > HTTP / 2 {
+            headers.insert(header::CONNECTION, HeaderValue::from_static("close"));
+        }
+        Ok(response)
+    }
+
+    /// Authenticates a request, and returns what the methods need to know of its caller.
+    async fn caller(
+        &self,
+        origin: Origin,
+        authorization: Option<&str>,
+    ) -> Result<Extensions, (StatusCode, &'static str)> {
+        if origin == Origin::Foreign {
+            return Err((
+                StatusCode::FORBIDDEN,
+                "requests from web pages are allowed only for `rpc.allowed_origins`",
+            ));
+        }
+        let admitted = match &self.endpoint.access {
+            Some(access) => access.admit(authorization.map(str::as_bytes)).await,
+            // Without tokens, all programs are local and can get the same information by other means.
+            None => Some((Source::default(), (origin == Origin::Program).then_some(Operator))),
+        };
+        let why = "a valid token is required: send the header `authorization: Bearer TOKEN`";
+        let ((source, operator), mut caller) =
+            (admitted.ok_or((StatusCode::UNAUTHORIZED, why))?, Extensions::new());
+        if let Some(token) = &source.0 {
+            self.unread.set_token(token.clone());
+        }
+        caller.insert(source);
+        operator.map(|operator| caller.insert(operator));
+        Ok(caller)
+    }
+
+    async fn post(&self, request: HttpRequest<Incoming>, caller: &Extensions) -> HttpResponse {
+        if request.method() != Method::POST {
+            return response::method_not_allowed();
+        }
+        if !content_type_is_json(&request) {
+            return response::unsupported_content_type();
+        }
+        let (head, body) = request.into_parts();
+        let text = match read_body(&head.headers, body, MAX_REQUEST as u32).await {
+            Ok((message, _)) => self.dispatcher.handle(&message, caller, None).await,
+            Err(HttpError::TooLarge) => return response::too_large(MAX_REQUEST as u32),
+            Err(_) => return response::malformed(),
+        };
+        text.map_or_else(no_content, response::ok_response)
+    }
+
+    fn upgrade(self: Arc<Self>, request: HttpRequest<Incoming>, caller: Extensions) -> HttpResponse {
+        let mut handshake = Server::new();
+        let accepted = match handshake.receive_request(&request) {
+            Ok(accepted) => accepted.map(|()| HttpBody::empty()),
+            Err(why) => {
+                return refused(StatusCode::BAD_REQUEST, &format!("invalid WebSocket handshake: {why}"));
+            }
+        };
+        // The task keeps the connection's slot.
+        tokio::spawn(async move {
+            if let Ok(upgraded) = hyper::upgrade::on(request).await {
+                self.endpoint
+                    .shutdown
+                    .or(websocket::serve(handshake, upgraded, self.dispatcher.clone(), caller))
+                    .await;
+            }
+            drop(self);
+        });
+        accepted
+    }
+}
+
+fn no_content() -> HttpResponse {
+    let mut response = HttpResponse::new(HttpBody::empty());
+    *response.status_mut() = StatusCode::NO_CONTENT;
+    response
 }
 
 fn refused(status: StatusCode, why: &str) -> HttpResponse {

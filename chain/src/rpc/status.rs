@@ -3,8 +3,10 @@
 use std::sync::{MutexGuard, PoisonError};
 use std::time::Instant;
 
-use wmall_chain_api::{DiskView, Hex, ProgressView, RejoinView, ReleaseView, StatusView};
-use wmall_ledger::Reader;
+use wmall_chain_api::{
+    Bytes, DiskView, Hex, ProgressView, ProtocolView, RejoinView, ReleaseView, StatusView,
+};
+use wmall_ledger::{Reader, encode};
 use wmall_proto::Release;
 
 use super::Api;
@@ -18,6 +20,7 @@ impl Api {
         let connected = self.node.peers.connected().len() as u64 + u64::from(consensus.seat.is_some());
         let stalled_ms = self.stalled_since().map_or(0, |since| since.elapsed().as_millis() as u64);
         let block_time_ms = self.node.ledger.state().head().time.0;
+        let protocol = self.node.ledger.state().with_next_rules(|state| Reader(state).protocol()).ok();
         let pool = self.node.mempool.len() as u64;
         let Release { version, oldest_level, newest_level } = Release::own();
         StatusView {
@@ -56,6 +59,12 @@ impl Api {
             height_from_archive: self.node.sync.height_from_archive(),
             followers: self.node.peers.connected_followers().into_iter().map(Hex).collect(),
             followers_open: self.node.peers.followers.is_open(),
+            protocol: protocol.map(|(current, next)| ProtocolView {
+                current,
+                next,
+                newest: self.support.newest,
+                support: Bytes(encode(&self.support)),
+            }),
         }
     }
 

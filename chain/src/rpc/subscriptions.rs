@@ -74,8 +74,8 @@ impl Api {
                 let page = index.clone().history(&self.node.reader, (of.clone(), next), MAX_PER_CALL);
                 let page = self.subscribers.cover(page).await?;
                 drop(building);
-                // The page stays in memory until its last entry is sent.
-                let bytes = page.entries.iter().map(|entry| entry.transaction.0.len()).sum();
+                // The page stays in memory until its last entry is sent. It has each transaction twice.
+                let bytes = page.entries.iter().map(|entry| 2 * entry.transaction.0.len()).sum();
                 let reserve = |unread: &Unread| unread.reserve(bytes).ok_or_else(|| too_slow(next.height));
                 let _held = self.unread.as_deref().filter(|_| bytes > 0).map(reserve).transpose()?;
                 for entry in &page.entries {

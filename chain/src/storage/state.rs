@@ -5,13 +5,16 @@
 //! rebuilt from the blocks.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::ops::RangeInclusive;
 
 use bincode::{Decode, Encode};
 use wmall_archive::Leaf;
+use wmall_chain_runtime::{Sections, launch};
 use wmall_kv::{Changes, Freeze, Store, StoreError};
 use wmall_ledger::{
     AccountId, AccountProof, AssetId, CertifiedCheckpoint, Checkpoint, Genesis, Header, Holding, InEpoch,
-    Key, KeyProof, PageId, PagedState, Pages, State, StateError, Writes, decode, encode, page_leaves, update,
+    Key, KeyProof, PageId, PagedState, Pages, State, StateError, WithWrites, Writes, decode, encode,
+    page_leaves, update,
 };
 use wmall_rbft::{Certificate, Digest, Epoch, Sequence, Time};
 
@@ -122,10 +125,11 @@ impl Pages for LedgerState {
 
 impl State for LedgerState {
     fn get(&self, key: &Key) -> Result<Option<Vec<u8>>, StateError> {
-        match self.recent.get(key) {
-            Some(value) => Ok(value.clone()),
-            None => PagedState(self).get(key),
-        }
+        WithWrites(&PagedState(self), &self.recent).get(key)
+    }
+
+    fn entries(&self, keys: RangeInclusive<Key>, max: usize) -> Result<Vec<Leaf>, StateError> {
+        WithWrites(&PagedState(self), &self.recent).entries(keys, max)
     }
 }
 
@@ -134,7 +138,7 @@ impl LedgerState {
     /// chain's state, and then applying the genesis.
     pub(crate) fn open(
         store: Box<dyn Freeze>,
-        genesis: &Genesis,
+        (genesis, sections): (&Genesis, &Sections),
         inherit: impl FnOnce(&NewState) -> Result<(), StateError>,
     ) -> Result<Self, RunError> {
         let read = |key: &[u8]| store.get(key);
@@ -147,7 +151,8 @@ impl LedgerState {
         let new = NewState(store.beside()?);
         inherit(&new)?;
         let before = StablePages(&*new.0);
-        let writes = genesis.writes(&PagedState(&before)).map_err(wmall_chain_api::GenesisError::from)?;
+        let writes =
+            launch(genesis, sections, &PagedState(&before)).map_err(wmall_chain_api::GenesisError::from)?;
         let pages = update(&before, &writes)?.pages;
         let chain = genesis.id().0;
         let head = Head { sequence: Sequence(0), hash: chain, time: genesis.time, epoch: Epoch(0) };

@@ -34,7 +34,7 @@ impl EmptyValidator {
         let key = KeyFile::load(&config.raw.key)?;
         let parts = open(&config, &real_disks(&config.raw.data_dir), &key, genesis)?.parts;
         let peers = Peers::bind(address, key.clone(), parts.network(), queues().0, Arc::default())?;
-        let api = Api::new(&config.raw, key.public(), parts.rpc(peers, parts.reader(None)));
+        let api = Api::new(&config.raw, &key, parts.rpc(peers, parts.reader(None)));
         Ok(Self { api, ledger: parts.ledger.clone(), rule: genesis.archive })
     }
 

@@ -36,7 +36,7 @@ impl SnapshotTrial {
         let blocks = BlockLog::open(directory, disk, &genesis.id(), || None::<Empty<Digest>>)?;
         let store = Box::new(Buffered::new(LsmStore::create_anew(&directory.join("state"))?));
         let mut leaves = leaves.peekable();
-        let mut state = LedgerState::open(store, &genesis, |new| {
+        let mut state = LedgerState::open(store, (&genesis, &Default::default()), |new| {
             while leaves.peek().is_some() {
                 new.add(leaves.by_ref().take(LEAVES_PER_WRITE).collect())?;
             }
@@ -78,7 +78,7 @@ impl SnapshotTrial {
     /// is verified.
     pub fn restore(&self, directory: &Path) -> Outcome<()> {
         let store = Box::new(Buffered::new(LsmStore::create_anew(directory)?));
-        let mut state = LedgerState::open(store, &self.genesis, |_| Ok(()))?;
+        let mut state = LedgerState::open(store, (&self.genesis, &Default::default()), |_| Ok(()))?;
         let snapshot = self.snapshots.newest().ok_or("no snapshot has been taken")?;
         self.snapshots.load(&snapshot, &mut state)?;
         state.flush();

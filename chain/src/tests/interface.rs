@@ -114,7 +114,7 @@ async fn a_slow_reader_is_cut_off_with_the_height_to_resume_at() {
     )
     .unwrap();
     let methods =
-        Api::new(&chain.configs[0].raw, chain.user.public(), parts.rpc(peers, parts.reader(None))).into_rpc();
+        Api::new(&chain.configs[0].raw, &chain.user, parts.rpc(peers, parts.reader(None))).into_rpc();
     let call = r#"{"jsonrpc": "2.0", "id": 1, "method": "chain_subscribeBlocks", "params": [3]}"#;
     let (_, mut messages) = methods.raw_json_request(call, 2).await.unwrap();
     wait_until("it is cut off", || messages.len() == 2 && readers() == 0).await;

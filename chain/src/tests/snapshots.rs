@@ -61,12 +61,7 @@ async fn a_successor_goes_on_with_the_last_state() {
     let predecessor =
         PredecessorEntry { chain: Hex(predecessor.chain), checkpoint: Hex(predecessor.checkpoint) };
     let files = GenesisFiles::new(&directory);
-    let file = ChainFile {
-        version: ChainFile::version_of(ArchiveEntry::None, Some(predecessor)),
-        predecessor: Some(predecessor),
-        assets: Vec::new(),
-        ..first_chain(&chain.user)
-    };
+    let file = ChainFile { predecessor: Some(predecessor), assets: Vec::new(), ..first_chain(&chain.user) };
     files.create(&file).unwrap();
     for config in &mut chain.configs {
         std::fs::remove_dir_all(&config.raw.data_dir).unwrap();
@@ -139,7 +134,12 @@ async fn a_state_comes_back_from_its_snapshot_and_proves_old_blocks() {
     let next = fetching.next().expect("its files do not count as fetched");
     std::fs::copy(snapshots.path(&next.file), next.path).unwrap();
     assert!(fetching.written().await.is_err());
-    let mut state = LedgerState::open(Box::new(MemoryStore::default()), &chain.genesis, |_| Ok(())).unwrap();
+    let mut state = LedgerState::open(
+        Box::new(MemoryStore::default()),
+        (&chain.genesis, &Default::default()),
+        |_| Ok(()),
+    )
+    .unwrap();
     theirs.load(&snapshot, &mut state).unwrap();
     assert_eq!((state.head(), state.is_certified()), (parts.ledger.state().head(), true));
     let user = chain.user.account();

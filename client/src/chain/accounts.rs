@@ -1,5 +1,7 @@
 //! Proven reads of the current state of accounts.
 
+use std::collections::BTreeMap;
+
 use jsonrpsee::core::client::Error as CallError;
 use jsonrpsee_ws_client::WsClient;
 use wmall_chain_api::{ApiCode, ChainApiClient, Hex, ProofView};
@@ -160,7 +162,7 @@ impl ChainClient {
     ///
     /// If all responding validators report height 0, F + 1 confirmations are not required, because the result
     /// is still proven: it is the genesis state, and is returned with height 0.
-    async fn has_no_checkpoint(&self, failure: &ChainError) -> bool {
+    pub(super) async fn has_no_checkpoint(&self, failure: &ChainError) -> bool {
         if self.epochs().current() > 0 {
             return false;
         }
@@ -182,7 +184,9 @@ impl ChainClient {
                  first checkpoint";
             return Err(ChainError::NotFound(why.into()));
         }
-        let state = self.genesis.state().map_err(|e| ChainError::Genesis(e.into()))?;
+        let writes = wmall_chain_runtime::launch(&self.genesis, &self.sections, &BTreeMap::new());
+        let writes = writes.map_err(|e| ChainError::Genesis(e.into()))?.into_iter();
+        let state: BTreeMap<_, _> = writes.filter_map(|(key, value)| Some((key, value?))).collect();
         let root = state_root(&state);
         let state: Vec<_> = state.into_iter().collect();
         Ok((prove(&state), ProvenState { root, height: 0, time: self.genesis.time }))

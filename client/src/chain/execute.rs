@@ -109,11 +109,26 @@ impl ChainClient {
     /// # Ok(()) }
     /// ```
     pub async fn execute(&self, key: &KeyFile, body: Body, until: Stage) -> Result<Executed, SendError> {
+        self.execute_sponsored(key, None, body, until).await
+    }
+
+    /// Like [`Self::execute`]. A `sponsor` signs too, pays the fee, and lends its permit on a restricted chain.
+    ///
+    /// # Errors
+    ///
+    /// As [`Self::execute`].
+    pub async fn execute_sponsored(
+        &self,
+        key: &KeyFile,
+        sponsor: Option<&KeyFile>,
+        body: Body,
+        until: Stage,
+    ) -> Result<Executed, SendError> {
         let deadline = Instant::now() + self.timeout;
         loop {
             // The last lane is reserved for the validators' system transactions.
             let lane = random::bytes::<1>()[0] % (MAX_LANES as u8 - 1);
-            let prepared = self.prepare(key, &body, lane).await;
+            let prepared = self.prepare((key, sponsor), &body, lane).await;
             let attempt = prepared.map_err(|error| SendError { error, in_doubt: None })?;
             let unsigned = &attempt.transaction.unsigned;
             let (id, expiry) = (unsigned.id(), unsigned.valid_until_ms);

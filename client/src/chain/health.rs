@@ -221,6 +221,20 @@ pub const CHAIN_CHECKS: &[ChainPromise] = &[
             })
         },
     },
+    ChainPromise {
+        code: "VALIDATOR_OUTDATED",
+        severity: Severity::Error,
+        promise: "Every node supports the chain's protocol version",
+        advice: "install the release that the other validators run, and restart the node",
+        broken: |answers| {
+            let versions = heard(answers).filter_map(|s| s.protocol.as_ref());
+            let needed = versions.map(|protocol| protocol.next.unwrap_or(protocol.current)).max()?;
+            explained(answers, |s| {
+                let newest = s.protocol.as_ref().map_or(1, |protocol| protocol.newest);
+                (newest < needed).then(|| format!("supports protocol {newest}, but the chain needs {needed}"))
+            })
+        },
+    },
 ];
 
 /// Returns the codes of all health findings: the storage cluster's, the ledger's, and the gateways'.

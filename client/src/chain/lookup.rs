@@ -6,8 +6,9 @@ use futures_util::stream::{FuturesUnordered, StreamExt};
 use jsonrpsee::core::client::Error as CallError;
 use jsonrpsee::types::error::METHOD_NOT_FOUND_CODE;
 use jsonrpsee_ws_client::WsClient;
+use wmall_archive::FinalBlock;
 use wmall_chain_api::{ChainApiClient, Hex, LookupView, Stage, TransactionState};
-use wmall_ledger::{FinalReceipt, TransactionId};
+use wmall_ledger::{FinalReceipt, Receipt, Transaction, TransactionId, prove_inclusion, read_batch};
 use wmall_proto::Address;
 
 use super::ChainClient;
@@ -30,6 +31,8 @@ pub struct TransactionStatus {
     pub height: Option<u64>,
     /// The receipt of a final transaction.
     pub receipt: Option<FinalReceipt>,
+    /// A final transaction itself. Validators of older releases do not return it.
+    pub transaction: Option<Transaction>,
     /// Validators that did not respond. They may hold a transaction that the others do not know.
     pub unreachable: Vec<Address>,
 }
@@ -108,20 +111,56 @@ impl ChainClient {
 
     async fn status_at(&self, client: &WsClient, id: Hex) -> Result<TransactionStatus, ChainError> {
         let LookupView { mut state, reason, valid_until_ms } = lookup(client, id).await?;
-        let (mut height, mut receipt) = (None, None);
+        let (mut height, mut receipt, mut transaction) = (None, None, None);
         if state == TransactionState::Ordered
             && let Ok(proof) = client.order_proof(id).await
         {
             height = Some(self.check_ordered(client, &TransactionId(id.0), &proof).await?);
         } else if matches!(state, TransactionState::Ordered | TransactionState::Final) {
             state = TransactionState::Pending;
-            if let Some(proof) = client.transaction(id).await.map_err(failed)?.proof {
+            let view = client.transaction(id).await.map_err(failed)?;
+            if let Some(proof) = view.proof {
+                let read = view.transaction.map(|bytes| Transaction::read(&bytes.0)).transpose()?;
+                transaction = read.filter(|(_, found)| found.0 == id.0).map(|(transaction, _)| transaction);
                 let proven = self.check(client, id, &proof).await?;
                 (state, height, receipt) =
                     (TransactionState::Final, Some(proven.header.sequence.0), Some(proven));
             }
         }
-        Ok(TransactionStatus { state, reason, valid_until_ms, height, receipt, unreachable: Vec::new() })
+        Ok(TransactionStatus {
+            state,
+            reason,
+            valid_until_ms,
+            height,
+            receipt,
+            transaction,
+            unreachable: Vec::new(),
+        })
+    }
+
+    /// Returns the proven receipt with this id in the final block at `height`, and its transaction unless it is a
+    /// scheduled action's. This needs no index, so it also works for old blocks.
+    ///
+    /// # Errors
+    ///
+    /// [`ChainError::NotFound`] if the block is not final or has no such receipt.
+    pub async fn receipt_in_block(
+        &self,
+        id: Hex,
+        height: u64,
+    ) -> Result<(FinalReceipt, Option<Transaction>), ChainError> {
+        let (FinalBlock { mut block, path: in_history, checkpoint }, _) = self.export(height).await?;
+        let missing = || ChainError::NotFound(format!("block {height} has no transaction {id}"));
+        let index = block.receipts.iter().position(|receipt| receipt.id.0 == id.0).ok_or_else(missing)?;
+        let hashes: Vec<_> = block.receipts.iter().map(Receipt::hash).collect();
+        let in_block = prove_inclusion(&hashes, index).ok_or_else(missing)?;
+        let all = block.batches.iter().flat_map(|batch| read_batch(&batch.payload).unwrap_or_default());
+        let transaction = all.into_iter().find(|transaction| transaction.unsigned.id().0 == id.0);
+        let (receipt, header) = (block.receipts.swap_remove(index), block.header);
+        Ok((
+            FinalReceipt { receipt, index: index as u32, in_block, header, in_history, checkpoint },
+            transaction,
+        ))
     }
 
     /// Returns the proven receipt of a final transaction, or `None` while the transaction is pending or

@@ -24,6 +24,7 @@ mod send;
 mod signing;
 mod simulate;
 mod statement;
+mod tables;
 #[cfg(test)]
 mod tests;
 mod witnesses;
@@ -39,6 +40,7 @@ use wmall_chain_api::{
     BlockView, Bytes, ChainApiClient, EntryView, GenesisFiles, Hex, HistoryView, ParametersView, PlaceView,
     ReportView, StatusView, Subject, ValidatorsView,
 };
+use wmall_chain_runtime::Sections;
 use wmall_ledger::{CertifiedCheckpoint, FinalReceipt, Genesis, LightClient, decode};
 use wmall_proto::Address;
 use wmall_rbft::Zip215;
@@ -113,6 +115,7 @@ impl Following {
 pub struct ChainClient {
     validators: Vec<Address>,
     genesis: Genesis,
+    sections: Sections,
     timeout: Duration,
     dialer: Dialer,
     epochs: Mutex<Epochs>,
@@ -142,9 +145,18 @@ impl ChainClient {
     /// # Ok(()) }
     /// ```
     pub fn new(config: &ChainConfig, timeout: Duration) -> Result<Self, ChainError> {
-        let genesis = GenesisFiles::new(&config.genesis).load()?;
+        let files = GenesisFiles::new(&config.genesis);
+        let (genesis, sections) =
+            (files.load()?, files.sections().map_err(wmall_chain_api::GenesisError::from)?);
         let dialer = Dialer::new(config, genesis.id().0.into(), timeout)?;
-        Ok(Self { validators: config.validators.clone(), genesis, timeout, dialer, epochs: Mutex::default() })
+        Ok(Self {
+            validators: config.validators.clone(),
+            genesis,
+            sections,
+            timeout,
+            dialer,
+            epochs: Mutex::default(),
+        })
     }
 
     /// Returns the chain's genesis.

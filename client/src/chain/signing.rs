@@ -55,25 +55,34 @@ impl ChainClient {
     /// [`ChainError::Refused`] if the fee estimate fails, for example because the account cannot pay the fee
     /// or the key may not sign for it.
     pub async fn sign(&self, key: &KeyFile, body: Body) -> Result<Transaction, ChainError> {
-        Ok(self.prepare(key, &body, 0).await?.transaction)
+        Ok(self.prepare((key, None), &body, 0).await?.transaction)
     }
 
-    pub(super) async fn prepare(&self, key: &KeyFile, body: &Body, lane: u8) -> Result<Prepared, ChainError> {
+    pub(super) async fn prepare(
+        &self,
+        (key, sponsor): (&KeyFile, Option<&KeyFile>),
+        body: &Body,
+        lane: u8,
+    ) -> Result<Prepared, ChainError> {
         let request = |client: WsClient| async move {
             let anchor = client.checkpoint(None).await.ok().and_then(|bytes| decode(&bytes.0).ok());
             let until = unique_time(chain_time(&client).await? + VALID_MS);
             let unsigned = Unsigned::new(&self.genesis.id(), key.account(), 0, until, body.clone());
             let nonces = client.account(key.account().into(), None).await.map_err(failed)?.nonces;
             let nonce = nonces.get(usize::from(lane)).copied().unwrap_or(0);
-            let unsigned = Unsigned { lane, nonce, ..unsigned };
-            // A placeholder signature is enough for an estimate, and no validator can execute the draft.
-            let signatures = vec![Signed { key: key.public(), signature: [0; 64] }];
-            let draft = Transaction { unsigned: unsigned.clone(), signatures };
-            let fee = client.estimate(Bytes(encode(&draft))).await.map_err(failed)?.fee;
-            Ok(Prepared {
-                transaction: key.sign(Unsigned { max_fee: fee.saturating_mul(2), ..unsigned }),
-                anchor,
-            })
+            let sponsor = sponsor.filter(|sponsor| sponsor.public() != key.public());
+            let signers = || [key].into_iter().chain(sponsor);
+            let (fee_payer, signatures) = (sponsor.map(KeyFile::account), signers().count() as u8);
+            let unsigned = Unsigned { lane, nonce, fee_payer, signatures, ..unsigned };
+            // Placeholder signatures are enough for an estimate, and no validator can execute the draft.
+            let mut signatures: Vec<_> =
+                signers().map(|key| Signed { key: key.public(), signature: [0; 64] }).collect();
+            signatures.sort_by_key(|signed| signed.key);
+            let mut transaction = Transaction { unsigned, signatures };
+            let fee = client.estimate(Bytes(encode(&transaction))).await.map_err(failed)?.fee;
+            transaction.unsigned.max_fee = fee.saturating_mul(2);
+            signers().for_each(|key| key.add_to(&mut transaction));
+            Ok(Prepared { transaction, anchor })
         };
         self.inquire(self.connect(self.home(&key.account())).await?, request).await
     }

@@ -18,8 +18,8 @@ async fn simulate_at(client: &WsClient, transaction: &Bytes) -> Result<Simulatio
         Err(CallError::Call(error)) if error.code() == METHOD_NOT_FOUND_CODE => {}
         response => return response.map_err(failed),
     }
-    let EstimateView { fee, code } = client.estimate(transaction.clone()).await.map_err(failed)?;
-    Ok(SimulationView { fee, code, reason: (code != 0).then(|| explain(code)) })
+    let EstimateView { fee, fee_text, code } = client.estimate(transaction.clone()).await.map_err(failed)?;
+    Ok(SimulationView { fee, fee_text, code, reason: (code != 0).then(|| explain(code)) })
 }
 
 impl ChainClient {

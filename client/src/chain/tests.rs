@@ -43,6 +43,15 @@ fn findings_follow_from_what_validators_say() {
     let of_21 = [15, 14, 13].map(|connected| changed(connected, |s| s.validators = 21));
     assert_eq!(of_21, ["", "CHAIN_AT_RISK", "CHAIN_STOPPED"], "their quorum is 14");
     assert_eq!(changed(4, |s| s.clock_ahead_ms = -3000), "VALIDATOR_CLOCK_SKEW");
+    let outdated = |s: &mut StatusView| {
+        s.protocol = Some(wmall_chain_api::ProtocolView {
+            current: 2,
+            next: Some(3),
+            newest: 2,
+            support: Bytes(vec![]),
+        });
+    };
+    assert_eq!(changed(4, outdated), "VALIDATOR_OUTDATED");
 }
 
 #[test]

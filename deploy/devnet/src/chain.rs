@@ -11,7 +11,7 @@ use wmall_chain_api::{
     KeyFile, StatusView,
 };
 use wmall_client::{ChainClient, ChainConfig, ChainError, Client, ClientConfig};
-use wmall_ledger::Parameters;
+use wmall_ledger::{Genesis, Parameters};
 use wmall_proto::identity::User;
 use wmall_proto::{MetadataAddress, NodeName};
 use wmall_runtime::ops::OpsConfig;
@@ -73,6 +73,10 @@ pub(crate) fn write_chain(
     };
     let council = CouncilEntry::by_majority(vec![Hex(key.public())]);
     let chain = ChainFile {
+        version: match settings.protocol {
+            1 => ChainFile::version_of(archive, None),
+            protocol => Genesis::version_for(protocol),
+        },
         parameters: (&Parameters { archive_bound, ..Parameters::default() }).into(),
         assets: vec![points],
         ..ChainFile::new(wmall_runtime::clock::now_ms(), council, archive)
@@ -87,7 +91,12 @@ pub(crate) fn write_chain(
         let config = RawConfig {
             genesis: "../../genesis".into(),
             archive: (segment_blocks > 0).then(|| "store.toml".into()),
-            rpc: Some(RpcConfig { listen: rpc, access: None, index_blocks: settings.index_blocks }),
+            rpc: Some(RpcConfig {
+                listen: rpc,
+                access: None,
+                index_blocks: settings.index_blocks,
+                allowed_origins: Vec::new(),
+            }),
             ops: node.ops.map(OpsConfig::at),
             ..RawConfig::new(node.name.clone(), node.address.to_bind())
         };

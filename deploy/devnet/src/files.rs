@@ -245,7 +245,12 @@ mod tests {
         let client = wmall_client::ClientConfig { chain: chain(), ..client };
         let own = ([127, 0, 0, 1], 1).into();
         let validator = wmall_chain::RawConfig {
-            rpc: Some(wmall_chain::RpcConfig { listen: own, access: None, index_blocks: 1 }),
+            rpc: Some(wmall_chain::RpcConfig {
+                listen: own,
+                access: None,
+                index_blocks: 1,
+                allowed_origins: Vec::new(),
+            }),
             archive: Some("x".into()),
             ops: ops(),
             ..wmall_chain::RawConfig::new("v".parse().unwrap(), own)

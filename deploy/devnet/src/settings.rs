@@ -32,6 +32,8 @@ pub struct Settings {
     pub archive_bound: u64,
     /// Number of recent blocks whose transactions each validator indexes by account and topic.
     pub index_blocks: u64,
+    /// Protocol version that the chain starts with.
+    pub protocol: u16,
 }
 
 impl Default for Settings {
@@ -48,6 +50,7 @@ impl Default for Settings {
             snapshot_blocks: 50_000,
             archive_bound: Parameters::default().archive_bound,
             index_blocks: 1_000_000,
+            protocol: wmall_ledger::NEWEST_PROTOCOL,
         }
     }
 }

@@ -33,6 +33,10 @@ impl State for PagedState<'_> {
             }
         }
     }
+
+    fn entries(&self, keys: RangeInclusive<Key>, max: usize) -> Result<Vec<(Key, Vec<u8>)>, StateError> {
+        self.range(keys, max)
+    }
 }
 
 impl PagedState<'_> {

@@ -1,6 +1,7 @@
 //! A golden chain of 200 blocks that every later version must replay to the same checkpoints.
 //! `golden/chain.bin` has its transactions, and `golden/checkpoints.txt` the checkpoint digests. A second,
-//! short chain covers the remaining actions: `golden/acts.bin` and `acts.txt`.
+//! short chain covers the remaining actions: `golden/acts.bin` and `acts.txt`. A third is upgraded to protocol 2:
+//! `golden/protocol-2.bin` and `protocol-2.txt`.
 
 use std::path::Path;
 
@@ -55,6 +56,9 @@ fn the_golden_chains_come_to_the_same_checkpoints() {
     assert_eq!((chain.sequence, chain.epoch), (200, Epoch(2)));
     let acts = replay(include_bytes!("../../golden/acts.bin"), include_str!("../../golden/acts.txt"));
     assert_eq!((acts.sequence, acts.epoch), (40, Epoch(0)));
+    let second =
+        replay(include_bytes!("../../golden/protocol-2.bin"), include_str!("../../golden/protocol-2.txt"));
+    assert_eq!(wmall_ledger::Reader(&second.state).protocol(), Ok((2, None)));
 }
 
 /// Regenerates the golden chain. A version that needs this can no longer follow any existing chain.
@@ -169,4 +173,69 @@ fn make_the_golden_chain_of_acts() {
     }
     assert!(chain.balance(&account(2)) > 1000, "units have come");
     save(["acts.bin", "acts.txt"], &Golden { genesis, blocks }, &checkpoints);
+}
+
+/// Regenerates the chain that is upgraded to protocol 2, and then uses each of its actions.
+#[test]
+#[ignore = "writes the files that the test above reads"]
+fn make_the_golden_chain_of_protocol_2() {
+    use crate::issuers::Act as Issuer;
+    let genesis = genesis(FeeRule { asset: POINTS, base: 1, per_byte: 0, per_leaf: 1 });
+    let mut chain = Chain::of(&genesis);
+    let (mut blocks, mut checkpoints) = (Vec::new(), Vec::new());
+    for sequence in 1..=120u64 {
+        let act = |who: u8| {
+            let [to, units, kind, ..] = *blake3::hash(&[sequence as u8, who]).as_bytes();
+            let body = match (sequence % 4, who) {
+                (0, 1) => crate::payments::Act::Hold {
+                    asset: POINTS,
+                    to: account(2),
+                    units: 9,
+                    duration_ms: 3,
+                    note: Default::default(),
+                }
+                .body(),
+                _ => {
+                    super::protocol_2::any_act((to % 3, (units % 40).into(), kind % 13), chain.now + sequence)
+                }
+            };
+            chain.next((account(who), 0), &[who], body)
+        };
+        let mut transactions: Vec<_> = (0..2).map(act).collect();
+        let (tea, open) = (
+            AssetId(1),
+            crate::query("payments", serde_json::json!({ "holds": { "from": 0 } }), &chain.state).unwrap(),
+        );
+        if let Some(hold) = open[0]["id"].as_str().map(|id| id.parse().unwrap()).filter(|_| sequence % 3 > 0)
+        {
+            let settle =
+                [crate::payments::Act::Capture { hold, units: 4 }, crate::payments::Act::Void { hold }];
+            transactions.push(chain.next((account(2), 0), &[2], settle[sequence as usize % 3 - 1].body()));
+        }
+        let terms = wmall_ledger::AssetTerms { symbol: "TEA".into(), cap: Some(50), freezable: true };
+        let of_issuer = match sequence {
+            40 | 60 => Some(Issuer::Create { name: "tea".into(), decimals: 1, terms }.body()),
+            61 | 62 => Some(Act::Issue { asset: tea, to: account(5), units: 30 }.body()),
+            63 => Some(Issuer::Freeze { asset: tea, account: account(5), frozen: true }.body()),
+            64 => Some(Act::Burn { asset: tea, units: 1 }.body()),
+            65 => Some(Issuer::SetIssuer { asset: tea, issuer: account(6) }.body()),
+            66 => Some(Act::Create { name: "plain".into(), decimals: 0 }.body()),
+            67 => Some(Issuer::SetSymbol { asset: AssetId(2), symbol: "PLAIN".into() }.body()),
+            _ => None,
+        };
+        transactions.extend(of_issuer.map(|body| chain.next((account(5), 0), &[5], body)));
+        let decision = match sequence {
+            4 => Some(chain.upgrade(2, &[20, 21, 22])),
+            5 => Some(chain.upgrade(2, &[20, 21, 22, 23])),
+            55 => Some(Decision::ModuleParameters(vec![("ledger.restricted".into(), 1)])),
+            56 => Some(Decision::Permit { account: account(7), permitted: true }),
+            57 => Some(Decision::SpendFees { asset: POINTS, to: account(7), units: 20 }),
+            58 => Some(Decision::Membership { keys: rising(20..24), joining: vec![] }),
+            _ => None,
+        };
+        transactions.extend(decision.map(|act| chain.decision(&act)));
+        blocks.push(transactions.clone());
+        checkpoints.extend(step(&mut chain, transactions).1);
+    }
+    save(["protocol-2.bin", "protocol-2.txt"], &Golden { genesis, blocks }, &checkpoints);
 }

@@ -113,6 +113,23 @@ const EXAMPLES: &[&str] = &[
     "wmall chain verify --height 1000 --from proofs --tx $TX",
     "wmall chain seats",
     "wmall chain transfer --key alice.key $ACCOUNT 100",
+    "wmall chain transfer --key alice.key $ACCOUNT --asset TEA --amount 2.50 --reference order-17",
+    "wmall chain reference alice.key order-17",
+    "wmall chain hold place --key alice.key $ACCOUNT --asset TEA --amount 10 --ttl 2h",
+    "wmall chain hold capture --key shop.key 1",
+    "wmall chain hold capture --key shop.key 1 --amount 7.50",
+    "wmall chain hold void --key shop.key 1",
+    "wmall chain hold show 1",
+    "wmall chain hold ls alice.key",
+    "wmall chain council upgrade --out decision.bin",
+    "wmall chain council permit $ACCOUNT --out decision.bin",
+    "wmall chain council spend $ACCOUNT --amount 100 --out decision.bin",
+    "wmall asset create --key shop.key TEA --decimals 2 --cap 1000000",
+    "wmall asset issue --key shop.key TEA $ACCOUNT --amount 25",
+    "wmall asset burn --key shop.key TEA --amount 2.50",
+    "wmall asset set --key shop.key TEA --issuer $ACCOUNT",
+    "wmall asset ls",
+    "wmall asset show TEA",
     "wmall chain record --key alice.key --topic invoices invoice.json",
     "wmall chain ingest --key alice.key --check blk00000.dat",
     "wmall chain submit transaction.bin --until ordered",
@@ -234,7 +251,9 @@ mod tests {
         }
         // The key may come from the environment too, through `export WMALL_KEY=…`.
         let signs =
-            ["transfer", "record", "ingest"].iter().any(|word| command.contains(&format!("chain {word} ")));
+            ["transfer", "record", "ingest", "place", "create", "issue", "burn", "set"].iter().any(|word| {
+                ["chain", "hold", "asset"].iter().any(|group| command.contains(&format!("{group} {word} ")))
+            });
         if signs && !command.contains("--key") {
             words.extend(["--key".into(), "k".into()]);
         }

@@ -30,7 +30,7 @@ const GROUPS: &[Group] = &[
     },
     Group {
         title: "For users of the chain and validator operators",
-        commands: &["chain", "validator"],
+        commands: &["chain", "asset", "validator"],
         example: "wmall chain transfer --key alice.key $ACCOUNT 100",
     },
     Group {

@@ -8,6 +8,7 @@ use std::path::PathBuf;
 use clap::error::ErrorKind;
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand, ValueEnum};
 
+use crate::cmd::chain::asset::AssetCommand;
 use crate::cmd::chain::commands::ChainCommand;
 use crate::cmd::cluster::audit::AuditArgs;
 use crate::cmd::cluster::capacity::CapacityCommand;
@@ -261,6 +262,9 @@ pub(crate) enum Command {
     /// Work with accounts, transactions, blocks and governance.
     #[command(subcommand)]
     Chain(ChainCommand),
+    /// Create, issue and list the assets of the chain.
+    #[command(subcommand)]
+    Asset(AssetCommand),
     /// Initialise, check and run a validator.
     #[command(subcommand)]
     Validator(ValidatorCommand),

@@ -87,6 +87,7 @@ async fn dispatch(context: &Context, command: Command) -> Result<(), Failure> {
         Command::Key(command) => cluster::keys::key(context, command).await,
         Command::Share(args) => cluster::keys::share(&args),
         Command::Chain(command) => commands::run(context, command).await,
+        Command::Asset(command) => chain::asset::run(context, &context.chain()?, command).await,
         Command::Validator(command) => validator::validator(context, command).await,
         Command::Devnet(command) => devnet::run(context, command).await,
         Command::Completions { shell } => manual::completions(shell),

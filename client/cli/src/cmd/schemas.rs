@@ -3,7 +3,7 @@
 use schemars::generate::SchemaSettings;
 use schemars::{JsonSchema, SchemaGenerator};
 use serde_json::{Map, Value, json};
-use wmall_chain_api::{BlockView, ParametersView, ValidatorsView};
+use wmall_chain_api::{BlockView, ValidatorsView};
 use wmall_client::{Audited, IngestedFile, PutSummary, VerifyReport};
 use wmall_devnet::NodeView;
 use wmall_metadata_node::{Rebuilt, Recovered, SnapshotSummary, Standing};
@@ -22,7 +22,9 @@ use wmall_proto::status::{ClusterStatus, DrainView, MemberStatus, NodeStatus, St
 use wmall_runtime::config::Setting;
 use wmall_runtime::logging::LogLine;
 
-use super::chain::{commands, council, export, genesis, history, key, status, transaction};
+use super::chain::{
+    asset, commands, council, export, genesis, history, hold, key, receipt, status, transaction,
+};
 use super::cluster::{capacity, identity, topology, upgrade};
 use super::nodes::doctor;
 use super::objects::{inspect, tree};
@@ -151,9 +153,22 @@ fn of_operators(all: &mut Outputs) {
 }
 
 fn of_chain(all: &mut Outputs) {
-    let sent = ["chain transfer", "chain record", "chain submit", "chain tx"];
+    let sent = [
+        "chain transfer",
+        "chain record",
+        "chain submit",
+        "chain tx",
+        "chain reference",
+        "chain hold place",
+        "chain hold capture",
+        "chain hold void",
+        "asset create",
+        "asset issue",
+        "asset burn",
+        "asset set",
+    ];
     all.add::<status::ChainStatus>(&["chain status"]);
-    all.add::<transaction::Done>(&sent);
+    all.add::<receipt::Done>(&sent);
     all.add::<transaction::Ordered>(&sent);
     all.add::<transaction::Unexecuted>(&["chain tx"]);
     all.add::<commands::Holdings>(&["chain account"]);
@@ -166,9 +181,20 @@ fn of_chain(all: &mut Outputs) {
     all.add::<export::VerifiedBlock>(&["chain verify"]);
     all.add::<Audited>(&["chain audit"]);
     all.add::<key::Shown>(&["chain key new", "chain key show", "chain key export", "chain key import"]);
-    all.add::<ParametersView>(&["chain council parameters"]);
-    let decisions =
-        ["chain council show", "chain council sign", "chain council seats", "chain council parameters"];
+    all.add::<Vec<asset::Shown>>(&["asset ls"]);
+    all.add::<asset::Shown>(&["asset show"]);
+    all.add::<wmall_chain_runtime::payments::OpenHold>(&["chain hold show"]);
+    all.add::<Vec<hold::Listed>>(&["chain hold ls"]);
+    all.add::<council::AllParameters>(&["chain council parameters"]);
+    let decisions = [
+        "chain council show",
+        "chain council sign",
+        "chain council seats",
+        "chain council parameters",
+        "chain council upgrade",
+        "chain council permit",
+        "chain council spend",
+    ];
     all.add::<council::Decision>(&decisions);
 }
 

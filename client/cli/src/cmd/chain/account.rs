@@ -3,10 +3,13 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use wmall_chain_api::{Hex, KeyFile, parse_public_key};
-use wmall_ledger::AccountId;
+use wmall_chain_api::{ChainApiClient, Hex, KeyFile, parse_public_key};
+use wmall_client::ChainClient;
+use wmall_ledger::{AccountId, BadAddress, fee_pot, held, pot};
 
 use crate::exit::Failure;
+
+const ASSETS_MODULE: u16 = 1;
 
 /// The option that selects the signing key.
 #[derive(Debug, Args)]
@@ -16,7 +19,7 @@ pub(crate) struct SignArgs {
     pub(crate) key: PathBuf,
 }
 
-/// An account, given by its id or by the path of its key file.
+/// An account, given by its address, its id or the path of its key file.
 #[derive(Debug, Clone)]
 pub(crate) enum AccountOf {
     Name(Hex),
@@ -36,7 +39,68 @@ pub(crate) fn id_of(account: AccountOf) -> Result<AccountId, Failure> {
 }
 
 pub(crate) fn parse_account(text: &str) -> Result<AccountOf, String> {
-    Ok(text.parse().map_or_else(|_| AccountOf::Key(text.into()), AccountOf::Name))
+    match text.parse::<AccountId>() {
+        Ok(id) => Ok(AccountOf::Name(id.into())),
+        Err(why) if matches!(why, BadAddress::Malformed(_)) || Path::new(text).exists() => {
+            Ok(AccountOf::Key(text.into()))
+        }
+        Err(why) => Err(why.to_string()),
+    }
+}
+
+/// Returns the name of an account in which the ledger keeps units for others. No key can spend from it.
+fn escrow_name(id: AccountId) -> Option<&'static str> {
+    let all = [(held(), "(holds)"), (pot(ASSETS_MODULE, "scheduled"), "(scheduled transfers)")];
+    all.into_iter().find_map(|(account, name)| (account == id).then_some(name))
+}
+
+/// Returns the address of an account, or its name if it belongs to the ledger.
+pub(crate) fn address(id: impl Into<Hex>) -> String {
+    let id = AccountId(id.into().0);
+    escrow_name(id).or((id == fee_pot()).then_some("(fees)")).map_or_else(|| id.address(), Into::into)
+}
+
+/// An account that is to receive funds or rights.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Recipient {
+    id: AccountId,
+    /// Whether it was given as an address, which cannot be a public key.
+    is_address: bool,
+}
+
+impl std::str::FromStr for Recipient {
+    type Err = BadAddress;
+
+    fn from_str(text: &str) -> Result<Self, BadAddress> {
+        let id: AccountId = text.parse()?;
+        Ok(Self { id, is_address: text.trim().eq_ignore_ascii_case(&id.address()) })
+    }
+}
+
+impl Recipient {
+    /// Returns the account. Rejects an escrow account of the ledger, and hexadecimal digits that are a public key
+    /// which the chain knows.
+    pub(crate) async fn checked(self, chain: &ChainClient) -> Result<AccountId, Failure> {
+        if let Some(name) = escrow_name(self.id) {
+            let why =
+                format!("this is the ledger's own account {name}, from which nothing sent can be recovered");
+            return Err(Failure::usage(why).hint("nothing was sent; use the payee's address"));
+        }
+        let (owner, genesis) = (AccountId::of(&self.id.0), chain.genesis());
+        let is_used = async || {
+            let found = chain.any().await.ok()?.account(owner.into(), None).await.ok()?;
+            Some(!found.holdings.is_empty() || found.nonces.iter().any(|nonce| *nonce > 0))
+        };
+        let mut founders =
+            genesis.validators.iter().map(|validator| &validator.key).chain(&genesis.council.keys);
+        let is_founder = founders.any(|key| *key == self.id.0);
+        if !self.is_address && (is_founder || is_used().await == Some(true)) {
+            return Err(
+                Failure::usage(BadAddress::KeyAsAccount(owner)).hint("nothing was sent; use the address")
+            );
+        }
+        Ok(self.id)
+    }
 }
 
 pub(crate) fn parse_key(text: &str) -> Result<Hex, String> {

@@ -2,29 +2,31 @@
 
 use std::io::Read;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use clap::Subcommand;
 use schemars::JsonSchema;
 use serde::Serialize;
 use wmall_chain_api::{Hex, KeyFile, Token};
-use wmall_chain_runtime::assets::Act;
+
 use wmall_chain_runtime::records::{MAX_DATA, Record};
 use wmall_client::{ChainClient, IngestedFile};
-use wmall_ledger::{AccountId, AssetId, Transaction, decode};
+use wmall_ledger::{AssetId, Transaction, decode, show_key};
 
 use super::account::{AccountOf, SignArgs, id_of, load, parse_account};
+use super::amount::{AssetOf, Labels};
 use super::council::{self, CouncilCommand};
 use super::export::{self, Trust};
 use super::genesis::{GenesisCommand, genesis};
 use super::history::{self, HistoryArgs};
+use super::hold::{self, HoldCommand};
 use super::init::{self, ChainInitArgs};
 use super::key::{self, KeyCommand};
+use super::payment::{self, TransferArgs};
 use super::status;
-use super::transaction::{self, SendArgs};
+use super::transaction::{self, ExecuteArgs, SendArgs};
 use crate::cmd::context::Context;
 use crate::cmd::files::read;
-use crate::cmd::parse::parse_duration;
+
 use crate::exit::Failure;
 use crate::output::{line, table};
 use crate::progress::Shown;
@@ -90,34 +92,27 @@ pub(crate) enum ChainCommand {
     /// Transfer an asset to another account.
     ///
     /// By default, returns once the transfer is final and its proof has been verified.
-    Transfer {
-        #[command(flatten)]
-        sign: SignArgs,
-        /// Id of the receiving account.
-        to: Hex,
-        /// Amount to transfer, in the asset's smallest unit.
-        units: u64,
-        /// Id of the asset to transfer.
-        #[arg(long, default_value_t = 0)]
-        asset: u32,
-        /// Schedule the transfer: debit the sender now, and credit the recipient after this delay, such as
-        /// 14days.
-        #[arg(long, value_name = "TIME", value_parser = parse_duration)]
-        after: Option<Duration>,
-        #[command(flatten)]
-        send: SendArgs,
+    Transfer(TransferArgs),
+    /// Reserve an amount for a payee, who can then capture or void it.
+    #[command(subcommand)]
+    Hold(HoldCommand),
+    /// Show the payment that used a reference, verified by a proof.
+    Reference {
+        /// Address, id or key file of the account that sent the payment.
+        #[arg(value_parser = parse_account)]
+        sender: AccountOf,
+        /// The text that was given as --reference.
+        reference: String,
     },
     /// Store a file of up to 64 KiB on the chain, as a record under a topic.
     Record {
-        #[command(flatten)]
-        sign: SignArgs,
         /// Topic to store the record under, 1 to 64 bytes long.
         #[arg(long)]
         topic: String,
         /// File that contains the record's data.
         file: PathBuf,
         #[command(flatten)]
-        send: SendArgs,
+        execute: ExecuteArgs,
     },
     /// Store files of any size on the chain, split into records.
     ///
@@ -145,7 +140,7 @@ pub(crate) enum ChainCommand {
     },
     /// Show an account's balances, verified by a proof.
     Account {
-        /// Account id, or the path of the account's key file.
+        /// Address, id or key file of the account.
         #[arg(value_parser = parse_account)]
         account: AccountOf,
     },
@@ -155,17 +150,22 @@ pub(crate) enum ChainCommand {
     ///
     /// The list is proven to be complete. Requires a validator that keeps a transaction index.
     Statement {
-        /// Account id, or the path of the account's key file.
+        /// Address, id or key file of the account.
         #[arg(value_parser = parse_account)]
         account: AccountOf,
-        /// Id of the asset whose balance changes are listed.
-        #[arg(long, default_value_t = 0)]
-        asset: u32,
+        /// Symbol or id of the asset whose balance changes are listed.
+        #[arg(long, default_value = "0")]
+        asset: AssetOf,
     },
     /// Show whether a transaction is pending, ordered, final, dropped, expired or unknown.
+    ///
+    /// A final transaction is shown with its sender, action, events and result.
     Tx {
         /// Id of the transaction.
         id: Hex,
+        /// Save the data of a record to this new file, or write only the data to stdout if it is `-`.
+        #[arg(short = 'O', long, value_name = "FILE")]
+        out: Option<PathBuf>,
     },
     /// Show a block and the ids of its transactions.
     Block {
@@ -175,7 +175,7 @@ pub(crate) enum ChainCommand {
     /// Create, show, export and import account keys.
     #[command(subcommand)]
     Key(KeyCommand),
-    /// Draft and sign council decisions that change the validators or parameters.
+    /// Draft and sign council decisions that change the validators, parameters or protocol.
     ///
     /// A decision is a file that council members pass around until it has enough signatures.
     /// `wmall chain submit` then sends it to the chain.
@@ -218,7 +218,7 @@ pub(crate) enum ChainCommand {
 }
 
 impl Context {
-    fn chain(&self) -> Result<ChainClient, Failure> {
+    pub(crate) fn chain(&self) -> Result<ChainClient, Failure> {
         let config = self.client_config()?;
         let chain = config.chain.as_ref().ok_or_else(|| {
             Failure::usage("the client configuration has no chain")
@@ -257,20 +257,19 @@ pub(crate) async fn run(context: &Context, command: ChainCommand) -> Result<(), 
         ChainCommand::Export { height, dir } => export::export(&chain, height, &dir).await,
         ChainCommand::Status => status::status(context, &chain).await,
         ChainCommand::Seats => seats(context, &chain).await,
-        ChainCommand::Transfer { sign, to, units, asset, after, send: args } => {
-            let (asset, to) = (AssetId(asset), AccountId(to.0));
-            let act = match after {
-                Some(after) => {
-                    let at_ms = wmall_runtime::clock::now_ms() + after.as_millis() as u64;
-                    Act::Schedule { asset, to, units, at_ms }
-                }
-                None => Act::Transfer { asset, outputs: vec![(to, units)] },
-            };
-            transaction::execute(context, &chain, (&load(&sign.key)?, act.body()), &args).await
+        ChainCommand::Transfer(args) => payment::transfer(context, &chain, args).await,
+        ChainCommand::Hold(command) => hold::run(context, &chain, command).await,
+        ChainCommand::Reference { sender, reference } => {
+            payment::look_up(context, &chain, id_of(sender)?, &reference).await
         }
-        ChainCommand::Record { sign, topic, file, send: args } => {
-            let body = Record { topic, data: read_record(&file)? }.body();
-            transaction::execute(context, &chain, (&load(&sign.key)?, body), &args).await
+        ChainCommand::Record { topic, file, execute } => {
+            transaction::execute(
+                context,
+                &chain,
+                Record { topic, data: read_record(&file)? }.body(),
+                &execute,
+            )
+            .await
         }
         ChainCommand::Ingest { sign, check, files } => {
             ingest(context, &chain, &load(&sign.key)?, check, &files).await
@@ -280,15 +279,16 @@ pub(crate) async fn run(context: &Context, command: ChainCommand) -> Result<(), 
                 .map_err(|e| Failure::usage(format!("{} is not a transaction: {}", file.display(), e.0)))?;
             council::check_signed(&transaction)?;
             council::check_membership(&chain, &transaction.unsigned.body, force).await?;
+            council::check_upgrade(&chain, &transaction.unsigned.body).await?;
             council::announce_parameters(&chain, &transaction.unsigned.body).await?;
             transaction::submit(context, &chain, &transaction, &args).await
         }
         ChainCommand::Account { account } => account_of(context, &chain, account).await,
         ChainCommand::History(args) => history::history(context, &chain, args).await,
         ChainCommand::Statement { account, asset } => {
-            history::statement(context, &chain, (id_of(account)?, AssetId(asset))).await
+            history::statement(context, &chain, (id_of(account)?, asset.id(&chain).await?)).await
         }
-        ChainCommand::Tx { id } => transaction::show(context, &chain, id).await,
+        ChainCommand::Tx { id, out } => transaction::show(context, &chain, id, out.as_deref()).await,
         ChainCommand::Block { height } => {
             let block = chain.block(height).await?;
             context.format.print(&block, |block| {
@@ -368,7 +368,7 @@ async fn seats(context: &Context, chain: &ChainClient) -> Result<(), Failure> {
             let address = seat.address.clone().unwrap_or_else(|| "-".into());
             vec![
                 seat.seat.to_string(),
-                seat.key.to_string(),
+                show_key(&seat.key.0),
                 address,
                 if seat.connected { "yes" } else { "no" }.into(),
             ]
@@ -381,6 +381,7 @@ async fn seats(context: &Context, chain: &ChainClient) -> Result<(), Failure> {
 #[derive(Serialize, JsonSchema)]
 pub(crate) struct Holdings {
     id: Hex,
+    address: String,
     height: u64,
     holdings: Vec<Balance>,
 }
@@ -389,18 +390,42 @@ pub(crate) struct Holdings {
 struct Balance {
     asset: u32,
     balance: u64,
+    /// `balance` as a decimal string.
+    balance_text: String,
     entries: u64,
+    /// Null, like `decimals`, if it is not known.
+    symbol: Option<String>,
+    decimals: Option<u8>,
 }
 
 async fn account_of(context: &Context, chain: &ChainClient, account: AccountOf) -> Result<(), Failure> {
     let id = id_of(account)?;
     let (holdings, height) = chain.holdings(&id).await?;
-    let balance =
-        |h: &wmall_ledger::Holding| Balance { asset: h.asset.0, balance: h.balance, entries: h.entries };
-    let proven = Holdings { id: id.into(), height, holdings: holdings.iter().map(balance).collect() };
+    let labels = Labels::of(chain, holdings.iter().map(|holding| holding.asset)).await;
+    let balance = |&wmall_ledger::Holding { asset, balance, entries, .. }: &_| Balance {
+        asset: asset.0,
+        balance,
+        balance_text: balance.to_string(),
+        entries,
+        symbol: labels.get(asset).and_then(|info| Some(info.terms.as_ref()?.symbol.clone())),
+        decimals: labels.get(asset).map(|info| info.asset.decimals),
+    };
+    let proven = Holdings {
+        id: id.into(),
+        address: id.address(),
+        height,
+        holdings: holdings.iter().map(balance).collect(),
+    };
     context.format.print(&proven, |proven| {
-        let row = |b: &Balance| vec![b.asset.to_string(), b.balance.to_string(), b.entries.to_string()];
-        let head = format!("{}, as of block {}\n\n", proven.id, proven.height);
-        head + &table(&["asset", "units", "changes"], proven.holdings.iter().map(row))
+        let row = |b: &Balance| {
+            vec![
+                b.asset.to_string(),
+                b.balance.to_string(),
+                b.entries.to_string(),
+                labels.show(AssetId(b.asset), b.balance),
+            ]
+        };
+        let head = format!("{}, as of block {}\n\n", proven.address, proven.height);
+        head + &table(&["asset", "units", "changes", "balance"], proven.holdings.iter().map(row))
     })
 }

@@ -8,6 +8,7 @@ use serde::Serialize;
 use wmall_chain_api::{
     ArchiveEntry, ArchiveRuleEntry, AssetEntry, ChainFile, CouncilEntry, GenesisFiles, Hex, PredecessorEntry,
 };
+use wmall_chain_runtime::Sections;
 use wmall_ledger::Predecessor;
 use wmall_proto::BucketName;
 
@@ -30,7 +31,7 @@ pub(crate) enum GenesisCommand {
         /// Number of signatures that a council decision needs. [default: more than half of the council]
         #[arg(long)]
         threshold: Option<u8>,
-        /// Asset to create in the genesis: its name, its number of decimal places and the id of the issuing
+        /// Asset to create in the genesis: its name, its number of decimal places and the address of the issuing
         /// account. Repeatable.
         #[arg(long = "asset", value_name = "NAME:DECIMALS:ISSUER")]
         assets: Vec<String>,
@@ -103,12 +104,13 @@ pub(crate) fn genesis(context: &Context, command: GenesisCommand) -> Result<(), 
             let archive =
                 if archive { ArchiveEntry::Store(ArchiveRuleEntry::default()) } else { ArchiveEntry::None };
             let chain = ChainFile {
-                version: ChainFile::version_of(archive, predecessor),
                 predecessor,
                 assets,
                 ..ChainFile::new(wmall_runtime::clock::now_ms(), council, archive)
             };
-            GenesisFiles::new(&dir).create(&chain).map_err(|e| failed(&e))?;
+            // A successor keeps the module parameters of its predecessor.
+            let sections = if predecessor.is_some() { Sections::new() } else { restricted() };
+            GenesisFiles::new(&dir).create_with(&chain, &sections).map_err(|e| failed(&e))?;
             line(&format!(
                 "{}/chain.toml: created; each member now adds its validator with `chain genesis add`",
                 dir.display()
@@ -144,11 +146,16 @@ pub(crate) fn genesis(context: &Context, command: GenesisCommand) -> Result<(), 
     }
 }
 
+/// Returns the sections of a new chain, on which a key without funds or a permit cannot grow the state.
+pub(super) fn restricted() -> Sections {
+    Sections::from([("ledger".into(), [("restricted".into(), 1.into())].into_iter().collect())])
+}
+
 fn asset(text: &str) -> Result<AssetEntry, Failure> {
     let malformed = || Failure::usage(format!("{text:?} is not NAME:DECIMALS:ISSUER"));
     let mut parts = text.rsplitn(3, ':');
-    let issuer = parts.next().and_then(|issuer| issuer.parse().ok()).ok_or_else(malformed)?;
+    let issuer = parts.next().unwrap_or_default();
     let decimals = parts.next().and_then(|decimals| decimals.parse().ok()).ok_or_else(malformed)?;
     let name = parts.next().ok_or_else(malformed)?.to_string();
-    Ok(AssetEntry { name, decimals, issuer, balances: Vec::new() })
+    Ok(AssetEntry { name, decimals, issuer: issuer.parse().map_err(Failure::usage)?, balances: Vec::new() })
 }

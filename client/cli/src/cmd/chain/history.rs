@@ -5,11 +5,14 @@ use schemars::JsonSchema;
 use serde::Serialize;
 use wmall_chain_api::{Bytes, EntryView, Hex, PlaceView, Subject};
 use wmall_chain_runtime::Change;
+use wmall_chain_runtime::payments::Referenced;
 use wmall_chain_runtime::records::Record;
 use wmall_client::ChainClient;
-use wmall_ledger::{AccountId, AssetId, Transaction, decode};
+use wmall_ledger::{AccountId, AssetId, Receipt, Transaction, decode};
 
-use super::account::{AccountOf, id_of, parse_account};
+use super::account::{AccountOf, address, id_of, parse_account};
+use super::amount::Labels;
+use super::receipt::{no_payment, summary};
 use crate::cmd::context::Context;
 use crate::exit::Failure;
 use crate::format::Format;
@@ -19,7 +22,7 @@ use crate::output::{line, table, time};
 #[derive(Debug, Args)]
 #[group(required = true, multiple = false)]
 pub(crate) struct SubjectArgs {
-    /// Account id, or the path of the account's key file.
+    /// Address, id or key file of the account.
     #[arg(value_parser = parse_account)]
     pub(crate) account: Option<AccountOf>,
     /// List the records under this topic instead of an account's transactions.
@@ -56,6 +59,11 @@ pub(crate) struct Entry {
     code: u16,
     sender: Hex,
     act: String,
+    #[serde(skip)]
+    summary: String,
+    /// Present if this transaction only repeated the reference of the one with this id, and moved no amount.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    repeats: Option<Hex>,
     /// Data of the record, if the transaction stores one.
     #[serde(skip_serializing_if = "Option::is_none")]
     data: Option<Bytes>,
@@ -65,6 +73,8 @@ impl Entry {
     fn new(entry: &EntryView) -> Result<Self, Failure> {
         let read = decode(&entry.transaction.0);
         let transaction: Transaction = read.map_err(|e| Failure::local("cannot decode a transaction", &e))?;
+        let receipt = entry.receipt.as_ref().map(|receipt| decode::<Receipt>(&receipt.0)).transpose();
+        let receipt = receipt.map_err(|e| Failure::local("cannot decode a receipt", &e))?;
         Ok(Self {
             height: entry.place.height,
             time_ms: entry.time_ms,
@@ -72,17 +82,20 @@ impl Entry {
             code: entry.code,
             sender: transaction.unsigned.sender.into(),
             act: wmall_chain_runtime::describe(&transaction.unsigned.body),
+            summary: summary(&transaction.unsigned),
+            repeats: receipt.as_ref().and_then(Referenced::repeated_by).map(|first| first.transaction.into()),
             data: Record::of(&transaction.unsigned.body).map(|record| Bytes(record.data)),
         })
     }
 
-    fn row(&self) -> Vec<String> {
-        let done = if self.code == 0 {
-            self.act.clone()
-        } else {
-            format!("{}: failed, {}", self.act, wmall_chain_runtime::explain(self.code))
+    fn row(&self, labels: &Labels) -> Vec<String> {
+        let summary = labels.apply(&self.summary);
+        let done = match (self.code, self.repeats) {
+            (0, None) => summary,
+            (0, Some(first)) => format!("{summary}: {}", no_payment(first)),
+            (code, _) => format!("{summary}: failed, {}", wmall_chain_runtime::explain(code)),
         };
-        vec![self.height.to_string(), time(self.time_ms), self.id.to_string(), self.sender.to_string(), done]
+        vec![self.height.to_string(), time(self.time_ms), self.id.to_string(), address(self.sender), done]
     }
 }
 
@@ -108,8 +121,10 @@ pub(crate) async fn history(
             all.push(Entry::new(entry)?);
         }
     }
+    let shown = all.iter().filter(|_| matches!(context.format, Format::Table));
+    let labels = Labels::of_texts(chain, Vec::from_iter(shown.map(|entry| &entry.summary))).await;
     context.format.print(&all, |all| {
-        table(&["block", "time", "transaction", "sender", "act"], all.iter().map(Entry::row))
+        table(&["block", "time", "transaction", "sender", "act"], all.iter().map(|entry| entry.row(&labels)))
     })?;
     if more {
         eprintln!("there may be more transactions; continue with --first {}, or raise --limit", next.height);
@@ -128,7 +143,7 @@ async fn follow(
     while let Some(entry) = following.next().await {
         let entry = Entry::new(&entry?)?;
         match context.format {
-            Format::Table => line(&entry.row().join("  "))?,
+            Format::Table => line(&entry.row(&Labels::of_texts(chain, [&entry.summary]).await).join("  "))?,
             format => format.print(&entry, |_| String::new())?,
         }
     }
@@ -153,18 +168,30 @@ struct BalanceChange {
     other: Hex,
     units: i128,
     balance: u64,
+    /// `units` and `balance` as decimal strings.
+    units_text: String,
+    balance_text: String,
 }
 
 impl BalanceChange {
     fn new(change: &Change) -> Self {
         let units = i128::from(change.balance) - i128::from(change.before);
         let Change { time, by, other, balance, .. } = *change;
-        Self { time_ms: time.0, id: by.into(), other: other.into(), units, balance }
+        Self {
+            time_ms: time.0,
+            id: by.into(),
+            other: other.into(),
+            units,
+            balance,
+            units_text: units.to_string(),
+            balance_text: balance.to_string(),
+        }
     }
 
-    fn row(&self) -> Vec<String> {
-        let Self { time_ms, id, other, units, balance } = self;
-        vec![time(*time_ms), id.to_string(), other.to_string(), format!("{units:+}"), balance.to_string()]
+    fn row(&self, show: impl Fn(u64) -> String) -> Vec<String> {
+        let Self { time_ms, id, other, units, balance, .. } = *self;
+        let change = format!("{}{}", if units < 0 { '-' } else { '+' }, show(units.unsigned_abs() as u64));
+        vec![time(time_ms), id.to_string(), address(other), change, show(balance)]
     }
 }
 
@@ -176,9 +203,14 @@ pub(crate) async fn statement(
     let (changes, height) = chain.statement(&account, asset).await?;
     let changes = changes.iter().map(BalanceChange::new).collect();
     let statement = Statement { account: account.into(), asset: asset.0, height, changes };
+    let labels = Labels::of(chain, [asset]).await;
     context.format.print(&statement, |statement| {
-        let head = format!("complete as of block {}\n\n", statement.height);
-        let heads = ["time", "transaction", "from or to", "units", "balance"];
-        head + &table(&heads, statement.changes.iter().map(BalanceChange::row))
+        let (name, height) = (labels.name(asset), statement.height);
+        let head = format!("{name}, complete as of block {height}; --asset selects another asset\n\n");
+        let heads = ["time", "transaction", "from or to", "change", "balance"];
+        head + &table(
+            &heads,
+            statement.changes.iter().map(|change| change.row(|units| labels.show(asset, units))),
+        )
     })
 }

@@ -135,7 +135,7 @@ fn found(dir: &Path, validators: &[MetadataAddress], council: Vec<Hex>) -> Resul
     let archive = ArchiveEntry::Store(ArchiveRuleEntry::default());
     let council = CouncilEntry::by_majority(council_keys(dir, council)?);
     let chain = ChainFile::new(wmall_runtime::clock::now_ms(), council, archive);
-    files.create(&chain).map_err(failed)?;
+    files.create_with(&chain, &super::genesis::restricted()).map_err(failed)?;
     validators.iter().try_for_each(|validator| write(dir, &files, validator))?;
     files.load().map_err(failed)?;
     std::fs::rename(staged, whole).map_err(failed)
@@ -163,7 +163,12 @@ fn write(dir: &Path, genesis: &GenesisFiles, validator: &MetadataAddress) -> Res
     create_directory(&folder)?;
     let config = RawConfig {
         archive: Some("client.toml".into()),
-        rpc: Some(RpcConfig { listen: rpc_address(address), access: None, index_blocks: 0 }),
+        rpc: Some(RpcConfig {
+            listen: rpc_address(address),
+            access: None,
+            index_blocks: 0,
+            allowed_origins: Vec::new(),
+        }),
         ..RawConfig::new(name.clone(), address.to_bind())
     };
     Ok(write_validator(&folder.join("validator.toml"), &config, (genesis, address))?)

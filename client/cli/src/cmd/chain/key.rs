@@ -18,7 +18,7 @@ pub(crate) enum KeyCommand {
         /// Key file to create.
         file: PathBuf,
     },
-    /// Print the public key and the account id of a key file.
+    /// Print the public key and the account's address of a key file.
     Show {
         /// Key file to read.
         file: PathBuf,
@@ -58,6 +58,10 @@ pub(crate) struct PassphraseArgs {
 pub(crate) struct Shown {
     key: Hex,
     account: Hex,
+    /// The checksummed form of `key`.
+    public_key: String,
+    /// The checksummed form of `account`.
+    address: String,
 }
 
 pub(crate) fn key(context: &Context, command: KeyCommand) -> Result<(), Failure> {
@@ -86,8 +90,13 @@ pub(crate) fn key(context: &Context, command: KeyCommand) -> Result<(), Failure>
             key
         }
     };
-    let shown = Shown { key: Hex(key.public()), account: key.account().into() };
-    context.format.print(&shown, |shown| format!("key      {}\naccount  {}", shown.key, shown.account))
+    let shown = Shown {
+        key: Hex(key.public()),
+        account: key.account().into(),
+        public_key: wmall_ledger::show_key(&key.public()),
+        address: key.account().address(),
+    };
+    context.format.print(&shown, |shown| format!("key      {}\naccount  {}", shown.public_key, shown.address))
 }
 
 fn sealed(error: SealError) -> Failure {

@@ -1,12 +1,17 @@
 //! `wmall chain`: accounts, transactions, blocks and governance.
 
 pub(crate) mod account;
+pub(crate) mod amount;
+pub(crate) mod asset;
 pub(crate) mod commands;
 pub(crate) mod council;
 pub(crate) mod export;
 pub(crate) mod genesis;
 pub(crate) mod history;
+pub(crate) mod hold;
 pub(crate) mod init;
 pub(crate) mod key;
+pub(crate) mod payment;
+pub(crate) mod receipt;
 pub(crate) mod status;
 pub(crate) mod transaction;

@@ -17,6 +17,8 @@ pub(crate) struct ChainStatus {
     persisted_height: u64,
     view: u64,
     epoch: u64,
+    /// The protocol version in force.
+    protocol: u64,
     /// Why the chain produces no blocks; null while it runs.
     halted: Option<String>,
     /// Health findings, each as `CODE: description`.
@@ -69,6 +71,7 @@ pub(crate) async fn status(context: &Context, chain: &ChainClient) -> Result<(),
         persisted_height: with_gap.map(|s| s.persisted_height).min().unwrap_or(most(|s| s.persisted_height)),
         view: most(|s| s.view),
         epoch: most(|s| s.epoch),
+        protocol: most(|s| s.protocol.as_ref().map_or(1, |protocol| protocol.current.into())),
         validators: all
             .into_iter()
             .map(|(address, status)| {
@@ -96,8 +99,13 @@ pub(crate) async fn status(context: &Context, chain: &ChainClient) -> Result<(),
             None => vec![v.address.clone(), "-".into(), "does not respond".into()],
         };
         let head = format!(
-            "block {}, final up to {}, archived up to {}; epoch {}, view {}\n\n",
-            status.height, status.final_height, status.persisted_height, status.epoch, status.view
+            "block {}, final up to {}, archived up to {}; epoch {}, view {}, protocol {}\n\n",
+            status.height,
+            status.final_height,
+            status.persisted_height,
+            status.epoch,
+            status.view,
+            status.protocol
         );
         let columns = &["validator", "seat", "state", "height", "final", "first block", "connected"];
         let problems = status.problems.iter().fold(String::new(), |all, problem| all + "\n" + problem);

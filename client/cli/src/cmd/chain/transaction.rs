@@ -1,22 +1,30 @@
 //! Sends transactions and reports their outcome.
 
+use std::io::Write;
+use std::path::{Path, PathBuf};
+
 use clap::{Args, ValueEnum};
 use schemars::JsonSchema;
 use serde::Serialize;
 use wmall_chain_api::{Hex, KeyFile, Stage, TransactionState};
+use wmall_chain_runtime::payments::Referenced;
+use wmall_chain_runtime::records::Record;
 use wmall_client::{Acknowledged, ChainClient, ChainError};
-use wmall_ledger::{Body, FinalReceipt, Transaction, Unsigned};
+use wmall_ledger::{Body, Transaction, Unsigned};
 use wmall_rbft::PublicKey;
 
+use super::account::{SignArgs, load};
+use super::receipt;
 use crate::cmd::context::Context;
+use crate::cmd::files::{read, replace};
 use crate::exit::Failure;
 use crate::output::time;
 
 /// Options shared by the commands that send a transaction.
 #[derive(Debug, Args)]
 pub(crate) struct SendArgs {
-    /// Stage to wait for. `ordered`: the transaction is in a committed block, which takes a fraction of a
-    /// second, but its result is not known yet. `final`: its result is proven.
+    /// Stage to wait for. `ordered`: the transaction is in a committed block, but its result is not known
+    /// yet. `final`: its result is proven.
     #[arg(long, value_enum, default_value = "final")]
     pub(crate) until: Until,
     /// Send the transaction without simulating it first. If it fails, its fee is still paid.
@@ -38,15 +46,16 @@ pub(crate) struct Ordered {
     state: TransactionState,
 }
 
-#[derive(Serialize, JsonSchema)]
-pub(crate) struct Done {
-    id: Hex,
-    height: u64,
-    code: u16,
-    fee: u64,
-    state: TransactionState,
-    /// Explanation of the result code, if it is not zero.
-    reason: Option<String>,
+/// Options of the commands that sign and send a transaction.
+#[derive(Debug, Args)]
+pub(crate) struct ExecuteArgs {
+    #[command(flatten)]
+    pub(crate) sign: SignArgs,
+    /// Key file of an account that pays the fee, and lends its permit on a restricted chain.
+    #[arg(long, value_name = "FILE")]
+    sponsor: Option<PathBuf>,
+    #[command(flatten)]
+    send: SendArgs,
 }
 
 /// A transaction that is not in any block.
@@ -88,15 +97,19 @@ async fn is_known(chain: &ChainClient, id: Hex) -> bool {
 pub(crate) async fn execute(
     context: &Context,
     chain: &ChainClient,
-    (key, body): (&KeyFile, Body),
-    args: &SendArgs,
+    body: Body,
+    args: &ExecuteArgs,
 ) -> Result<(), Failure> {
-    if !args.skip_simulation {
-        let unsigned = Unsigned::new(&chain.genesis().id(), key.account(), 0, 0, body.clone());
-        simulate(chain, &unsigned, &[key.public()]).await?;
+    let (key, sponsor) = (load(&args.sign.key)?, args.sponsor.as_deref().map(load).transpose()?);
+    let sponsor = sponsor.filter(|sponsor| sponsor.public() != key.public());
+    let unsigned = Unsigned::new(&chain.genesis().id(), key.account(), 0, 0, body.clone());
+    let unsigned = Unsigned { fee_payer: sponsor.as_ref().map(KeyFile::account), ..unsigned };
+    if !args.send.skip_simulation {
+        let signers: Vec<_> = [&key].into_iter().chain(&sponsor).map(KeyFile::public).collect();
+        simulate(chain, &unsigned, &signers).await?;
     }
-    let executed = chain.execute(key, body, stage(args)).await?;
-    acknowledged(context, executed.id, &executed.acknowledged)
+    let executed = chain.execute_sponsored(&key, sponsor.as_ref(), body, stage(&args.send)).await?;
+    acknowledged(context, chain, (executed.id, &unsigned), &executed.acknowledged, &args.send).await
 }
 
 /// Sends a transaction that is already signed.
@@ -126,38 +139,81 @@ pub(crate) async fn submit(
             failure
         }
     })?;
-    acknowledged(context, id, &sent)
+    acknowledged(context, chain, (id, &transaction.unsigned), &sent, args).await
 }
 
-fn acknowledged(context: &Context, id: Hex, acknowledged: &Acknowledged) -> Result<(), Failure> {
-    match *acknowledged {
-        Acknowledged::Final(ref receipt) => done(context, receipt),
-        Acknowledged::Ordered(height) => {
-            let ordered = Ordered { id, height, stage: Stage::Ordered, state: TransactionState::Ordered };
-            context.format.print(&ordered, |o| format!("{} is ordered in block {}", o.id, o.height))
+async fn acknowledged(
+    context: &Context,
+    chain: &ChainClient,
+    (id, unsigned): (Hex, &Unsigned),
+    acknowledged: &Acknowledged,
+    args: &SendArgs,
+) -> Result<(), Failure> {
+    match acknowledged {
+        Acknowledged::Ordered(height) => print_ordered(context, id, *height),
+        // The output has the requested form, even if the transaction has become final meanwhile.
+        Acknowledged::Final(proof) if args.until == Until::Ordered && proof.receipt.code == 0 => {
+            print_ordered(context, id, proof.header.sequence.0)
         }
+        Acknowledged::Final(proof) => match Referenced::repeated_by(&proof.receipt) {
+            Some(first) => repeated(context, chain, &first).await,
+            None => receipt::print(context, chain, (proof, Some(unsigned)), false).await,
+        },
     }
 }
 
-/// Prints a final receipt. Returns an error if the transaction failed, in which case only its fee was paid.
-fn done(context: &Context, proof: &FinalReceipt) -> Result<(), Failure> {
-    let receipt = &proof.receipt;
-    let (id, height) = (receipt.id.into(), proof.header.sequence.0);
-    let (code, fee) = (receipt.code, receipt.fee);
-    let reason = (code != 0).then(|| wmall_chain_runtime::explain(code));
-    let done = Done { id, height, code, fee, state: TransactionState::Final, reason };
-    context.format.print(&done, |done| format!("{} is final in block {}", done.id, done.height))?;
-    let Some(reason) = done.reason else { return Ok(()) };
-    Err(Failure::check("no_effect", format!("the transaction failed: {reason}"))
-        .hint(format!("only its fee of {fee} was paid; correct it and send a new one")))
+fn print_ordered(context: &Context, id: Hex, height: u64) -> Result<(), Failure> {
+    let ordered = Ordered { id, height, stage: Stage::Ordered, state: TransactionState::Ordered };
+    context.format.print(&ordered, |o| format!("{} is ordered in block {}", o.id, o.height))
 }
 
-/// Runs `chain tx`. Fails if the transaction failed, was dropped, has expired or is unknown.
-pub(crate) async fn show(context: &Context, chain: &ChainClient, id: Hex) -> Result<(), Failure> {
+/// Prints the result of the transaction that first used a reference.
+pub(crate) async fn repeated(
+    context: &Context,
+    chain: &ChainClient,
+    first: &Referenced,
+) -> Result<(), Failure> {
+    context.confirm(
+        "note: the reference was used before; this is the first result, and the amount was not paid again",
+    );
+    let (proof, transaction) = chain.receipt_in_block(first.transaction.into(), first.height).await?;
+    receipt::print(context, chain, (&proof, transaction.as_ref().map(|found| &found.unsigned)), true).await
+}
+
+/// Runs `chain tx`. Fails if the transaction failed, was dropped, has expired or is unknown. With `save`, also
+/// writes a record's data to that file.
+pub(crate) async fn show(
+    context: &Context,
+    chain: &ChainClient,
+    id: Hex,
+    save: Option<&Path>,
+) -> Result<(), Failure> {
     let status = chain.transaction_status(id).await?;
-    match (status.receipt, status.height) {
-        (Some(receipt), _) => return done(context, &receipt),
-        (None, Some(height)) => return acknowledged(context, id, &Acknowledged::Ordered(height)),
+    let unsigned = status.transaction.as_ref().map(|transaction| &transaction.unsigned);
+    if let Some(file) = save {
+        let is_stored = status.receipt.as_ref().is_some_and(|proof| proof.receipt.code == 0);
+        let record = unsigned.and_then(|unsigned| Record::of(&unsigned.body)).filter(|_| is_stored);
+        let none = || {
+            Failure::check("not_found", format!("transaction {id} is not a final record; nothing was saved"))
+                .hint("`wmall chain history --topic TOPIC` lists the records of a topic")
+        };
+        let data = record.ok_or_else(none)?.data;
+        if file == Path::new("-") {
+            let mut out = std::io::stdout();
+            return out.write_all(&data).and_then(|()| out.flush()).map_err(|e| Failure::stdout(&e));
+        }
+        if file.is_file()
+            && (file.metadata().is_ok_and(|old| old.len() != data.len() as u64) || read(file)? != data)
+        {
+            let why = format!("{} exists with other content, so it was not overwritten", file.display());
+            return Err(Failure::usage(why).hint("choose another file for -O"));
+        }
+        replace(file, &data)?;
+        context.confirm(format!("saved {}", file.display()));
+    }
+    match (&status.receipt, status.height) {
+        (Some(proof), _) => return receipt::print(context, chain, (proof, unsigned), false).await,
+        (None, Some(height)) => return print_ordered(context, id, height),
         (None, None) => {}
     }
     let unreachable = status.unreachable.iter().map(ToString::to_string).collect();

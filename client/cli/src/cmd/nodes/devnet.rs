@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
 use wmall_devnet::{Devnet, InProcess, NodeKind, NodeView, Settings, UpOptions, demo};
+use wmall_ledger::NEWEST_PROTOCOL;
 use wmall_proto::Scheme;
 use wmall_runtime::Shutdown;
 
@@ -40,6 +41,9 @@ pub(crate) enum DevnetCommand {
         /// Maximum number of blocks by which the chain may run ahead of its archive.
         #[arg(long, default_value_t = 1000, value_name = "N")]
         archive_bound: u64,
+        /// Protocol version that the chain starts with. Choose an older one to rehearse an upgrade.
+        #[arg(long, default_value_t = NEWEST_PROTOCOL, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=i64::from(NEWEST_PROTOCOL)))]
+        protocol: u16,
         /// Number of zones to spread the data nodes over. [default: one zone per node]
         #[arg(long)]
         zones: Option<u32>,
@@ -138,6 +142,7 @@ pub(crate) async fn run(context: &Context, command: DevnetCommand) -> Result<(),
             segment_blocks,
             snapshot_blocks,
             archive_bound,
+            protocol,
             zones,
             disk_bytes,
             condemned_grace,
@@ -169,6 +174,7 @@ pub(crate) async fn run(context: &Context, command: DevnetCommand) -> Result<(),
                     segment_blocks,
                     snapshot_blocks,
                     archive_bound,
+                    protocol,
                     ..Settings::default()
                 },
                 schemes,

@@ -5,9 +5,11 @@ use serde::Serialize;
 use wmall_chain_api::{Hex, ParametersView};
 use wmall_chain_runtime::council::Act;
 use wmall_client::ChainClient;
-use wmall_ledger::Transaction;
+use wmall_ledger::json::{Decimal, DecimalPairs};
+use wmall_ledger::{AccountId, AssetId, Transaction, show_key};
 
 use super::parameters::parameter_rows;
+use crate::cmd::chain::amount::Labels;
 use crate::cmd::context::Context;
 use crate::exit::Failure;
 use crate::output::{table, time};
@@ -40,6 +42,20 @@ enum ShownAct {
     /// The new validator set: each validator's public key and, if it is joining, its address.
     Validators(Vec<(Hex, Option<String>)>),
     Parameters(ParametersView),
+    /// The protocol version to activate.
+    Upgrade(u16),
+    /// Module parameters with their new values.
+    ModuleParameters(#[serde(with = "DecimalPairs")] Vec<(String, u64)>),
+    Permit {
+        account: AccountId,
+        permitted: bool,
+    },
+    SpendFees {
+        asset: AssetId,
+        to: AccountId,
+        #[serde(with = "Decimal")]
+        units: u64,
+    },
 }
 
 /// Prints a decision and compares it with the chain's current state. Offline, the comparison is left out.
@@ -52,6 +68,7 @@ pub(super) async fn show(
     let act = Act::of(&unsigned.body)
         .ok_or_else(|| Failure::usage("this transaction is not a council decision"))?;
     let (council, seats, current) = tokio::join!(chain.council(), chain.validators(), chain.parameters());
+    let same_seats = |act| (act, Vec::new(), Some(Vec::new()));
     let (act, added, removed) = match act {
         Act::Membership { keys, joining } => {
             let address =
@@ -68,10 +85,14 @@ pub(super) async fn show(
                 removed,
             )
         }
-        Act::Parameters(parameters) => {
-            (ShownAct::Parameters((&parameters).into()), Vec::new(), Some(Vec::new()))
-        }
+        Act::Parameters(parameters) => same_seats(ShownAct::Parameters((&parameters).into())),
+        Act::Upgrade { protocol, .. } => same_seats(ShownAct::Upgrade(protocol)),
+        Act::ModuleParameters(changes) => same_seats(ShownAct::ModuleParameters(changes)),
+        Act::Permit { account, permitted } => same_seats(ShownAct::Permit { account, permitted }),
+        Act::SpendFees { asset, to, units } => same_seats(ShownAct::SpendFees { asset, to, units }),
     };
+    let labels =
+        Labels::of(chain, if let ShownAct::SpendFees { asset, .. } = act { Some(asset) } else { None }).await;
     let shown = Decision {
         id: unsigned.id().into(),
         valid_until_ms: unsigned.valid_until_ms,
@@ -83,14 +104,28 @@ pub(super) async fn show(
         removed,
         act,
     };
-    context.format.print(&shown, |shown| shown.describe(current.as_ref().ok()))
+    context.format.print(&shown, |shown| shown.describe(current.as_ref().ok(), &labels))
 }
 
 impl Decision {
-    fn describe(&self, current: Option<&ParametersView>) -> String {
+    fn describe(&self, current: Option<&ParametersView>, labels: &Labels) -> String {
         let change = match &self.act {
             ShownAct::Validators(seats) => self.describe_validators(seats),
             ShownAct::Parameters(next) => describe_parameters(current, next),
+            ShownAct::Upgrade(protocol) => {
+                format!("activate protocol {protocol} with a new epoch; this cannot be undone")
+            }
+            ShownAct::ModuleParameters(changes) => table(
+                &["parameter", "value"],
+                changes.iter().map(|(name, value)| vec![name.escape_debug().to_string(), value.to_string()]),
+            ),
+            ShownAct::Permit { account, permitted: true } => {
+                format!("grant a permit to {}", account.address())
+            }
+            ShownAct::Permit { account, .. } => format!("withdraw the permit of {}", account.address()),
+            ShownAct::SpendFees { asset, to, units } => {
+                format!("pay {} of the collected fees to {}", labels.show(*asset, *units), to.address())
+            }
         };
         let (signed, needed) = (self.signed_by.len(), self.needed);
         let (expiry, next) = if self.valid_until_ms < wmall_runtime::clock::now_ms() {
@@ -112,10 +147,10 @@ impl Decision {
     fn describe_validators(&self, seats: &[(Hex, Option<String>)]) -> String {
         let kept = seats.iter().map(|(key, address)| {
             let change = if self.added.contains(key) { "added" } else { "stays" };
-            vec![key.to_string(), change.into(), address.clone().unwrap_or_default()]
+            vec![show_key(&key.0), change.into(), address.clone().unwrap_or_default()]
         });
         let removed =
-            self.removed.iter().flatten().map(|key| vec![key.to_string(), "removed".into(), String::new()]);
+            self.removed.iter().flatten().map(|key| vec![show_key(&key.0), "removed".into(), String::new()]);
         let offline =
             "\nno validator responds, so removals are not shown: every validator not listed is removed";
         table(&["validator", "change", "address"], kept.chain(removed))
@@ -132,7 +167,7 @@ impl Decision {
         let unsigned = members.filter(|key| !self.signed_by.contains(key)).map(|key| (key, "no"));
         table(
             &["council key", "signed"],
-            signed.chain(unsigned).map(|(key, state)| vec![key.to_string(), state.into()]),
+            signed.chain(unsigned).map(|(key, state)| vec![show_key(&key.0), state.into()]),
         )
     }
 }

@@ -3,8 +3,8 @@
 
 mod decision;
 mod parameters;
+mod upgrade;
 
-use std::io::Write;
 use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
@@ -12,19 +12,21 @@ use wmall_chain_api::{Hex, KeyFile};
 use wmall_chain_runtime::Code;
 use wmall_chain_runtime::council::{Act, Ready};
 use wmall_client::{ChainClient, harm_of_membership};
-use wmall_ledger::{Body, MAX_LANES, Parameters, Transaction, decode, encode};
+use wmall_ledger::{Body, MAX_LANES, Transaction, decode, encode, show_key};
 use wmall_rbft::{Epoch, PublicKey, ValidatorSet};
-use wmall_runtime::OutFile;
 
-use super::account::{SignArgs, load, parse_key};
+use super::account::{Recipient, SignArgs, load, parse_key};
+use super::amount::{AmountArgs, AssetOf};
 use crate::cmd::context::Context;
-use crate::cmd::files::read;
+use crate::cmd::files::{read, replace};
 use crate::exit::Failure;
 use crate::output::line;
 use decision::show;
-use parameters::{change, parameter_rows, show_parameters};
+use parameters::parameter_rows;
 
 pub(crate) use self::decision::Decision;
+pub(crate) use self::parameters::AllParameters;
+pub(crate) use self::upgrade::check_upgrade;
 
 /// Subcommands of `wmall chain council`.
 #[derive(Debug, Subcommand)]
@@ -61,6 +63,38 @@ pub(crate) enum CouncilCommand {
         #[arg(long, value_name = "N", requires = "out", value_parser = clap::value_parser!(u8).range(1..=15))]
         lane: Option<u8>,
     },
+    /// Draft a decision that activates the next protocol version.
+    ///
+    /// Every validator must run a release that supports it, and must be listed in the client's configuration.
+    Upgrade {
+        /// File to write the draft decision to.
+        #[arg(long, value_name = "FILE")]
+        out: PathBuf,
+    },
+    /// Draft a decision that lets an account add accounts, assets and records for free, and sponsor others.
+    Permit {
+        /// Address or id of the account.
+        account: Recipient,
+        /// Withdraw the permit instead.
+        #[arg(long)]
+        revoke: bool,
+        /// File to write the draft decision to.
+        #[arg(long, value_name = "FILE")]
+        out: PathBuf,
+    },
+    /// Draft a decision that pays collected fees to an account.
+    Spend {
+        /// Address or id of the receiving account.
+        to: Recipient,
+        #[command(flatten)]
+        amount: AmountArgs,
+        /// Symbol or id of the asset. [default: the asset in which fees are paid]
+        #[arg(long)]
+        asset: Option<AssetOf>,
+        /// File to write the draft decision to.
+        #[arg(long, value_name = "FILE")]
+        out: PathBuf,
+    },
     /// Show a decision, and who has signed it.
     Show {
         /// Decision file to show.
@@ -79,7 +113,7 @@ pub(crate) enum CouncilCommand {
     },
 }
 
-/// Number of nonce lanes for parameter drafts. Membership drafts all use lane 0: each lists the complete next
+/// Number of nonce lanes for other drafts. Membership and upgrade drafts all use lane 0: each depends on the complete
 /// validator set, so executing one must invalidate the others.
 const PARAMETER_LANES: u8 = MAX_LANES as u8 - 1;
 
@@ -95,7 +129,8 @@ pub(crate) async fn run(
             let mut keys: Vec<PublicKey> = seats.iter().map(|seat| seat.key.0).collect();
             if let Some(unknown) = remove.iter().find(|key| !keys.contains(&key.0)) {
                 return Err(Failure::usage(format!(
-                    "{unknown} is not a validator; `chain seats` lists the validators"
+                    "{} is not a validator; `chain seats` lists the validators",
+                    show_key(&unknown.0)
                 )));
             }
             keys.retain(|key| !remove.iter().any(|removed| removed.0 == *key));
@@ -109,20 +144,38 @@ pub(crate) async fn run(
             save_draft(context, chain, &decision, &out).await
         }
         CouncilCommand::Parameters { set, out, lane } => {
-            let next = set.iter().try_fold(chain.parameters().await?, change)?;
+            let (next, act) = AllParameters::after(chain, &set).await?;
             let Some(out) = out else {
                 if !set.is_empty() {
                     context.confirm("note: this is a preview; --out writes a draft");
                 }
-                return context.format.print(&next, show_parameters);
+                return context.format.print(&next, AllParameters::table);
             };
             let lane = lane.map_or_else(|| next_lane(context, chain), Ok)?;
-            let decision = draft(chain, Act::Parameters(Parameters::from(&next)).body(), lane).await?;
-            context.confirm(
-                "note: a draft sets all parameters, so if two drafts are pending, the one submitted last \
-                 overrides the other",
-            );
+            let decision = draft(chain, act.body(), lane).await?;
+            if matches!(act, Act::Parameters(_)) {
+                context.confirm(
+                    "note: a draft sets all parameters, so if two drafts are pending, the one submitted last \
+                     overrides the other",
+                );
+            }
             save_draft(context, chain, &decision, &out).await
+        }
+        CouncilCommand::Upgrade { out } => {
+            let decision = draft(chain, upgrade::collect(chain).await?.body(), 0).await?;
+            save_draft(context, chain, &decision, &out).await
+        }
+        CouncilCommand::Permit { account, revoke, out } => {
+            let act = Act::Permit { account: account.checked(chain).await?, permitted: !revoke };
+            save_draft(context, chain, &draft(chain, act.body(), next_lane(context, chain)?).await?, &out)
+                .await
+        }
+        CouncilCommand::Spend { to, amount, asset, out } => {
+            let of_fees = AssetOf::Id(wmall_ledger::AssetId(chain.parameters().await?.fees.asset));
+            let (asset, units) = amount.of(chain, &asset.unwrap_or(of_fees)).await?;
+            let act = Act::SpendFees { asset, to: to.checked(chain).await?, units };
+            save_draft(context, chain, &draft(chain, act.body(), next_lane(context, chain)?).await?, &out)
+                .await
         }
         CouncilCommand::Show { file } => show(context, chain, &read_decision(&file)?).await,
         CouncilCommand::Sign { sign, force, file } => {
@@ -136,7 +189,7 @@ pub(crate) async fn run(
                     .hint("send it with `chain submit`"));
             }
             key.add_to(&mut decision);
-            write(&file, &encode(&decision))?;
+            replace(&file, &encode(&decision))?;
             show(context, chain, &decision).await
         }
     }
@@ -158,7 +211,7 @@ async fn check_member(chain: &ChainClient, key: &KeyFile, force: bool) -> Result
     if keys.contains(&key.public()) {
         return Ok(());
     }
-    Err(Failure::check("not_on_council", format!("key {} is not on the council", Hex(key.public())))
+    Err(Failure::check("not_on_council", format!("key {} is not on the council", show_key(&key.public())))
         .hint(hint))
 }
 
@@ -211,7 +264,7 @@ pub(crate) async fn ready(
     let epoch = Epoch(chain.validators().await?.epoch);
     let signer = (key.public(), &key.signer() as &dyn wmall_rbft::Signer);
     check_replaceable::<Ready>(out)?;
-    write(out, &encode(&Ready::sign(&chain.genesis().id(), epoch, address.to_string(), signer)))?;
+    replace(out, &encode(&Ready::sign(&chain.genesis().id(), epoch, address.to_string(), signer)))?;
     line(&format!(
         "{}: give this file to the council, which adds the validator with `chain council seats --add`",
         out.display()
@@ -256,7 +309,7 @@ async fn save_draft(
     out: &Path,
 ) -> Result<(), Failure> {
     check_replaceable::<Transaction>(out)?;
-    write(out, &encode(decision))?;
+    replace(out, &encode(decision))?;
     context.confirm(format!("created {}", out.display()));
     show(context, chain, decision).await
 }
@@ -269,15 +322,6 @@ fn check_replaceable<T: bincode::Decode<()>>(out: &Path) -> Result<(), Failure> 
     }
     Err(Failure::usage(format!("{} is a different kind of file, so it was not overwritten", out.display()))
         .hint("choose another --out"))
-}
-
-/// Replaces a file atomically, so that an interrupted command loses no signature.
-fn write(file: &Path, bytes: &[u8]) -> Result<(), Failure> {
-    let written = OutFile::create(file).and_then(|mut out| {
-        out.file().write_all(bytes)?;
-        out.publish()
-    });
-    written.map_err(|e| Failure::local(format!("cannot write {}", file.display()), &e))
 }
 
 fn read_decision(file: &Path) -> Result<Transaction, Failure> {

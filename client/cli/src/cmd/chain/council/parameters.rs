@@ -1,12 +1,18 @@
 //! Lists and edits the chain's parameters, using their names in `chain.toml`.
 
-use wmall_chain_api::ParametersView;
+use schemars::JsonSchema;
+use serde::Serialize;
+use wmall_chain_api::{ModuleParameterView, ParametersView};
+use wmall_chain_runtime::Modules;
+use wmall_chain_runtime::council::Act;
+use wmall_client::ChainClient;
+use wmall_ledger::{ModuleParameter, NEWEST_PROTOCOL, Runtime};
 
 use crate::exit::Failure;
 use crate::output::table;
 
 /// Sets one parameter, by its name in `chain.toml`.
-pub(super) fn change(mut parameters: ParametersView, text: &String) -> Result<ParametersView, Failure> {
+fn change(mut parameters: ParametersView, text: &String) -> Result<ParametersView, Failure> {
     let malformed = || {
         Failure::usage(format!(
             "{text:?} is not NAME=NUMBER with a known parameter name; run the command without --set to \
@@ -51,6 +57,58 @@ pub(super) fn parameter_rows(parameters: &ParametersView) -> Vec<Vec<String>> {
     rows.map(|(name, value)| vec![name.to_string(), value.to_string()]).into()
 }
 
-pub(super) fn show_parameters(parameters: &ParametersView) -> String {
-    table(&["parameter", "value"], parameter_rows(parameters))
+/// The chain's own parameters and those of its modules.
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct AllParameters {
+    #[serde(flatten)]
+    chain: ParametersView,
+    modules: Vec<ModuleParameterView>,
+}
+
+impl AllParameters {
+    /// Applies `NAME=NUMBER` changes to the current parameters. Also returns the decision that makes them.
+    pub(super) async fn after(chain: &ChainClient, changes: &[String]) -> Result<(Self, Act), Failure> {
+        // Validators of release 0.1.0 have no module parameters.
+        let mut all = Self {
+            chain: chain.parameters().await?,
+            modules: chain.module_parameters().await.unwrap_or_default(),
+        };
+        let mut of_modules = Vec::new();
+        for text in changes {
+            let (name, number) = text.split_once('=').unwrap_or_default();
+            let Some((known, value)) = all
+                .modules
+                .iter_mut()
+                .find(|known| known.name == name.trim())
+                .zip(number.trim().parse().ok())
+            else {
+                all.chain = change(all.chain, text)?;
+                continue;
+            };
+            ModuleParameter::check(Modules.parameters(), NEWEST_PROTOCOL, &known.name, value)
+                .map_err(Failure::usage)?;
+            known.next = Some(value);
+            of_modules.push((known.name.clone(), value));
+        }
+        let act = match of_modules.len() {
+            0 => Act::Parameters((&all.chain).into()),
+            count if count == changes.len() => Act::ModuleParameters(of_modules),
+            _ => {
+                return Err(Failure::usage(
+                    "module parameters and the chain's own parameters need separate drafts",
+                ));
+            }
+        };
+        Ok((all, act))
+    }
+
+    pub(super) fn table(&self) -> String {
+        let of_modules = self.modules.iter().map(|ModuleParameterView { name, value, next, .. }| {
+            vec![
+                name.clone(),
+                next.map_or(value.to_string(), |next| format!("{value}; {next} from the next epoch")),
+            ]
+        });
+        table(&["parameter", "value"], parameter_rows(&self.chain).into_iter().chain(of_modules))
+    }
 }

@@ -1,0 +1,194 @@
+//! The calls with which a module reads and changes balances and assets.
+
+use super::{Authority, Context, READ_WORK, STEP_WORK};
+use crate::account::Holding;
+use crate::asset::{ASSET_TERMS, Asset, AssetTerms, FROZEN, SYMBOLS, is_symbol};
+use crate::events::LedgerEvent;
+use crate::fault::Fault;
+use crate::ids::{AccountId, AssetId};
+use crate::keys;
+use crate::money::{self, MoneyError};
+
+impl Context<'_, '_> {
+    /// Returns an account's holding of an asset, with a zero balance if it never held any.
+    pub fn holding(&self, account: &AccountId, asset: AssetId) -> Holding {
+        self.charge(READ_WORK);
+        money::holding(self.state, account, asset)
+    }
+
+    /// Returns the asset with this id, if it exists.
+    pub fn asset(&self, id: AssetId) -> Option<Asset> {
+        self.read_key(&keys::asset(id))
+    }
+
+    /// Transfers units between accounts. A transfer to the same account is allowed, and leaves its balance
+    /// unchanged.
+    ///
+    /// # Errors
+    ///
+    /// - [`MoneyError::UnknownAsset`] if the asset does not exist.
+    /// - [`MoneyError::TooLittle`] if the balance of `from` is below `units`.
+    /// - [`MoneyError::Overflow`] if the balance of `to` would exceed `u64::MAX`.
+    /// - [`MoneyError::Denied`] if the module does not [act for](Self::acts_for) `from`, `from` is frozen, or `to` is
+    ///   reserved.
+    pub fn transfer(
+        &mut self,
+        (from, to): (&AccountId, &AccountId),
+        asset: AssetId,
+        units: u64,
+    ) -> Result<(), MoneyError> {
+        self.step(|this| this.acts_for(from))?;
+        self.check_not_frozen(from, asset)?;
+        self.move_units((*from, *to), asset, units)
+    }
+
+    /// Creates an asset with a supply of zero. Returns `None` if no asset ids are left.
+    pub fn create_asset(&mut self, name: String, decimals: u8, issuer: AccountId) -> Option<AssetId> {
+        self.charge(STEP_WORK).then_some(())?;
+        let next: u32 = self.state.read(&keys::asset_count()).unwrap_or(0);
+        self.state.write(keys::asset_count(), &next.checked_add(1)?);
+        self.state.write(keys::asset(AssetId(next)), &Asset { name, decimals, issuer, supply: 0 });
+        Some(AssetId(next))
+    }
+
+    /// Issues new units of an asset to an account.
+    ///
+    /// # Errors
+    ///
+    /// - [`MoneyError::UnknownAsset`] if the asset does not exist.
+    /// - [`MoneyError::Overflow`] if the supply would exceed `u64::MAX`.
+    /// - [`MoneyError::Denied`] if the module does not act for the issuer, the cap would be exceeded, or `to` is
+    ///   reserved.
+    pub fn issue(&mut self, to: &AccountId, asset: AssetId, units: u64) -> Result<(), MoneyError> {
+        let supply = self.of_issuer(asset)?.supply.saturating_add(units);
+        self.check_account(to)?;
+        if self.state.get(&ASSET_TERMS, &asset).and_then(|terms| terms.cap).is_some_and(|cap| supply > cap) {
+            return Err(Fault::AboveCap.into());
+        }
+        money::change_supply(self.state, asset, |supply| supply.checked_add(units))?;
+        money::give(self.state, (to, to), (asset, units), Some(&self.id))?;
+        self.record(&LedgerEvent::Issue { asset, to: *to, units });
+        Ok(())
+    }
+
+    /// Destroys units from an account's balance, and lowers the supply.
+    ///
+    /// # Errors
+    ///
+    /// - [`MoneyError::TooLittle`] if the balance is below `units`. The balance of an unknown asset is 0.
+    /// - [`MoneyError::UnknownAsset`] if `units` is 0 and the asset does not exist.
+    /// - [`MoneyError::Denied`] if the module does not act for `from`, or `from` is frozen.
+    pub fn burn(&mut self, from: &AccountId, asset: AssetId, units: u64) -> Result<(), MoneyError> {
+        self.step(|this| this.acts_for(from))?;
+        self.check_not_frozen(from, asset)?;
+        let taken = money::take(self.state, (from, from), (asset, units), Some(&self.id));
+        self.explained(taken)?;
+        money::change_supply(self.state, asset, |supply| supply.checked_sub(units))?;
+        self.record(&LedgerEvent::Burn { asset, from: *from, units });
+        Ok(())
+    }
+
+    /// Gives an asset its symbol, cap and option to freeze. Only an asset without a supply can get the latter two,
+    /// except at genesis.
+    ///
+    /// # Errors
+    ///
+    /// [`Fault::BadSymbol`] or [`Fault::SymbolTaken`]; [`Fault::AboveCap`] if the supply exceeds the cap;
+    /// [`Fault::Forbidden`] if the module does not act for the issuer, or the asset already has terms.
+    pub fn set_terms(&mut self, asset: AssetId, terms: &AssetTerms) -> Result<(), MoneyError> {
+        let known = self.of_issuer(asset)?;
+        let is_new = known.supply == 0 || matches!(self.authority, Authority::Genesis);
+        let binds_holders = terms.cap.is_some() || terms.freezable;
+        self.step(|this| this.state.get(&ASSET_TERMS, &asset).is_none() && (is_new || !binds_holders))?;
+        if !is_symbol(&terms.symbol) {
+            return Err(Fault::BadSymbol.into());
+        }
+        if self.state.get(&SYMBOLS, &terms.symbol).is_some() {
+            return Err(Fault::SymbolTaken.into());
+        }
+        if terms.cap.is_some_and(|cap| known.supply > cap) {
+            return Err(Fault::AboveCap.into());
+        }
+        self.state.put(&SYMBOLS, &terms.symbol, &asset);
+        self.state.put(&ASSET_TERMS, &asset, terms);
+        Ok(())
+    }
+
+    /// Makes another account the issuer of an asset.
+    ///
+    /// # Errors
+    ///
+    /// [`Fault::Forbidden`] if the module does not act for the current issuer.
+    pub fn set_issuer(&mut self, asset: AssetId, issuer: AccountId) -> Result<(), MoneyError> {
+        let known = self.of_issuer(asset)?;
+        self.check_account(&issuer)?;
+        self.state.write(keys::asset(asset), &Asset { issuer, ..known });
+        Ok(())
+    }
+
+    /// Freezes or unfreezes an account. A frozen account can receive the asset and pay fees, but not spend it.
+    ///
+    /// # Errors
+    ///
+    /// [`Fault::Forbidden`] if the module does not act for the issuer, or the asset is not freezable.
+    pub fn set_frozen(
+        &mut self,
+        asset: AssetId,
+        account: &AccountId,
+        frozen: bool,
+    ) -> Result<(), MoneyError> {
+        self.of_issuer(asset)?;
+        self.step(|this| this.is_freezable(asset))?;
+        let key = FROZEN.key(&(asset, account.prefix()));
+        if frozen {
+            self.state.write(key, &())
+        } else {
+            self.state.remove(key)
+        }
+        Ok(())
+    }
+
+    /// Returns an asset, if the module acts for its issuer.
+    fn of_issuer(&mut self, asset: AssetId) -> Result<Asset, MoneyError> {
+        let known: Asset = self.state.read(&keys::asset(asset)).ok_or(MoneyError::UnknownAsset(asset))?;
+        self.step(|this| this.acts_for(&known.issuer))?;
+        Ok(known)
+    }
+
+    fn is_freezable(&self, asset: AssetId) -> bool {
+        self.protocol >= 2 && self.state.get(&ASSET_TERMS, &asset).is_some_and(|terms| terms.freezable)
+    }
+
+    pub(super) fn check_not_frozen(&self, account: &AccountId, asset: AssetId) -> Result<(), Fault> {
+        let is_frozen =
+            self.is_freezable(asset) && self.state.get(&FROZEN, &(asset, account.prefix())).is_some();
+        if is_frozen { Err(Fault::Frozen) } else { Ok(()) }
+    }
+
+    /// Checks that an id can be an account. A module that will pay the account later should check this first.
+    ///
+    /// # Errors
+    ///
+    /// [`Fault::ReservedAccount`] if the id lies in the key range of a table.
+    pub fn check_account(&self, id: &AccountId) -> Result<(), Fault> {
+        if self.protocol >= 2 && keys::is_reserved(id) { Err(Fault::ReservedAccount) } else { Ok(()) }
+    }
+
+    /// Moves units. The caller has checked that it may debit `from`.
+    pub(super) fn move_units(
+        &mut self,
+        (from, to): (AccountId, AccountId),
+        asset: AssetId,
+        units: u64,
+    ) -> Result<(), MoneyError> {
+        self.check_account(&to)?;
+        if self.state.read::<Asset>(&keys::asset(asset)).is_none() {
+            return self.explained(Err(MoneyError::UnknownAsset(asset)));
+        }
+        let taken = money::take(self.state, (&from, &to), (asset, units), Some(&self.id));
+        self.explained(taken)?;
+        money::give(self.state, (&to, &from), (asset, units), Some(&self.id))?;
+        self.record(&LedgerEvent::Transfer { asset, from, to, units });
+        Ok(())
+    }
+}

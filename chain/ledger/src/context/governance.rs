@@ -1,0 +1,158 @@
+//! The calls that change keys, validators, parameters and the protocol. From protocol 2 on, only the system
+//! modules may make those changes.
+
+use std::ops::RangeInclusive;
+
+use wmall_rbft::{Epoch, Nonce, PublicKey, ValidatorSet};
+
+use super::{Authority, Context, READ_WORK};
+use crate::account::{Account, BadKeys};
+use crate::fault::Fault;
+use crate::ids::{AccountId, AssetId};
+use crate::keys;
+use crate::money::{MoneyError, fee_pot};
+use crate::parameters::{BadParameters, Parameters};
+use crate::protocol::{self, ModuleParameter, NEXT_PROTOCOL, NEXT_VALUES, PERMITS};
+use crate::seats::{NextSeats, Seats, SeatsError, is_address};
+
+/// The modules `keys`, `council` and `duties`.
+const SYSTEM_MODULES: RangeInclusive<u16> = 3..=5;
+
+impl Context<'_, '_> {
+    /// Charges a change. If another module attempts it, the transaction fails and the change is rolled back.
+    fn govern(&mut self) -> Result<(), Fault> {
+        self.step(|this| SYSTEM_MODULES.contains(&this.module))
+    }
+
+    /// Requests a new epoch with the same validators, in which the next protocol version is in force. The caller
+    /// has checked that all validators support it.
+    ///
+    /// # Errors
+    ///
+    /// [`SeatsError::Due`] if a change of the validators is pending.
+    pub fn upgrade(&mut self) -> Result<(), SeatsError> {
+        self.change_seats(self.seats().keys)?;
+        self.state.put(&NEXT_PROTOCOL, &(), &self.protocol.saturating_add(1));
+        Ok(())
+    }
+
+    /// Sets module parameters, with effect from the next epoch.
+    ///
+    /// # Errors
+    ///
+    /// Returns the reason if a parameter is unknown or out of range.
+    pub fn change_module_parameters(&mut self, changes: Vec<(String, u64)>) -> Result<(), String> {
+        self.govern().map_err(|fault| fault.to_string())?;
+        for (name, value) in &changes {
+            ModuleParameter::check(self.parameters, self.protocol, name, *value)?;
+        }
+        protocol::merge(self.state, &NEXT_VALUES, changes);
+        Ok(())
+    }
+
+    /// Grants or withdraws an account's permission to grow the state of a restricted chain for free.
+    ///
+    /// # Errors
+    ///
+    /// [`Fault::Forbidden`] unless this is a system module.
+    pub fn set_permit(&mut self, account: &AccountId, permitted: bool) -> Result<(), Fault> {
+        self.govern()?;
+        if permitted {
+            self.state.put(&PERMITS, account, &())
+        } else {
+            self.state.remove(PERMITS.key(account))
+        }
+        Ok(())
+    }
+
+    /// Pays collected fees to an account.
+    ///
+    /// # Errors
+    ///
+    /// As [`Self::transfer`].
+    pub fn spend_fees(&mut self, to: &AccountId, asset: AssetId, units: u64) -> Result<(), MoneyError> {
+        self.govern()?;
+        self.move_units((fee_pot(), *to), asset, units)
+    }
+
+    /// Returns the current validators and any pending change.
+    pub fn seats(&self) -> Seats {
+        self.charge(READ_WORK);
+        Seats::of(self.state)
+    }
+
+    /// Returns the validator set of the current epoch or one of the seven before it, and otherwise `None`.
+    pub fn validators_of(&self, epoch: Epoch) -> Option<ValidatorSet> {
+        self.seats().set(self.state, epoch)
+    }
+
+    /// Requests a new epoch with these validators.
+    ///
+    /// # Errors
+    ///
+    /// - [`SeatsError::Due`] if another change is pending.
+    /// - [`SeatsError::Set`] if the keys are not a valid validator set.
+    pub fn change_seats(&mut self, keys: Vec<PublicKey>) -> Result<(), SeatsError> {
+        let _ = self.govern();
+        let mut seats = self.seats();
+        self.explained(seats.ask(NextSeats { asked: self.sequence, keys, rejoined: Vec::new() }))?;
+        self.state.write(keys::seats(), &seats);
+        Ok(())
+    }
+
+    /// Requests a new epoch with the same validators, in which a validator that lost its vote log may vote
+    /// again.
+    ///
+    /// # Errors
+    ///
+    /// - [`SeatsError::Due`] if another change is pending.
+    /// - [`SeatsError::TooSoon`] if the last rejoin was less than ten minutes ago.
+    pub fn rejoin(&mut self, key: PublicKey, nonce: Nonce) -> Result<(), SeatsError> {
+        let _ = self.govern();
+        let mut seats = self.seats();
+        let keys = seats.keys.clone();
+        seats.ask(NextSeats { asked: self.sequence, keys, rejoined: vec![(key, nonce)] })?;
+        seats.rejoin(self.time)?;
+        self.state.write(keys::seats(), &seats);
+        Ok(())
+    }
+
+    /// Sets the parameters that take effect with the next epoch.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`BadParameters`] if `next` is invalid, changes `checkpoint_interval`, or charges fees in an
+    /// asset that does not exist.
+    pub fn change_parameters(&mut self, next: &Parameters) -> Result<(), BadParameters> {
+        let _ = self.govern();
+        self.explained(Parameters::of(self.state).check_next(next, self.state))?;
+        self.state.write(keys::next_parameters(), next);
+        Ok(())
+    }
+
+    /// Sets a validator's network address. Returns false if it is empty, too long or not visible ASCII.
+    pub fn set_address(&mut self, key: &PublicKey, address: &String) -> bool {
+        let fine = self.govern().is_ok() && is_address(address);
+        if fine {
+            self.state.write(keys::address(key), address);
+        }
+        fine
+    }
+
+    /// Replaces the sender's keys and signature threshold.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`BadKeys`] if they are invalid (see [`Account::set_keys`]).
+    pub fn set_keys(&mut self, keys: Vec<PublicKey>, threshold: u8) -> Result<(), BadKeys> {
+        let (Ok(()), Authority::Transaction(transaction)) = (self.govern(), self.authority) else {
+            return Err(BadKeys);
+        };
+        // The sender's account exists, because it has just used a nonce.
+        let key = keys::account(&transaction.unsigned.sender);
+        let mut account: Account = self.state.read(&key).ok_or(BadKeys)?;
+        account.set_keys(keys, threshold)?;
+        self.state.write(key, &account);
+        Ok(())
+    }
+}

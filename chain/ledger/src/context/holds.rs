@@ -1,0 +1,92 @@
+//! The calls with which a module places and settles holds. They need protocol 2.
+
+use wmall_rbft::Time;
+
+use super::{Context, STEP_WORK};
+use crate::codec::encode;
+use crate::due;
+use crate::events::{HoldState, LedgerEvent};
+use crate::fault::Fault;
+use crate::hold::{HOLDS, Hold, HoldTerms, LAST_HOLD, held};
+use crate::money::MoneyError;
+use crate::table::Position;
+use crate::transaction::Body;
+
+impl Context<'_, '_> {
+    /// Reserves units of the payer, and returns the hold's id. The ledger returns them if the hold expires.
+    ///
+    /// # Errors
+    ///
+    /// As [`Self::transfer`] from the payer to the payee.
+    pub fn place_hold(&mut self, terms: HoldTerms) -> Result<u64, MoneyError> {
+        self.charge(2 * STEP_WORK);
+        self.check_account(&terms.payee)?;
+        self.transfer((&terms.payer, &held()), terms.asset, terms.units)?;
+        let id = self.state.get(&LAST_HOLD, &()).unwrap_or(0).saturating_add(1);
+        let (origin, body) = ((&self.chain, self.sender, self.id), Body { module: 0, payload: encode(&id) });
+        let expiry = due::insert(self.state, Time(terms.until_ms), origin, body).0;
+        self.state.put(&LAST_HOLD, &(), &id);
+        self.state.put(&HOLDS, &Position(id.into()), &Hold { module: self.module, terms, expiry });
+        self.record(&LedgerEvent::Hold { hold: id, state: HoldState::Placed, terms });
+        Ok(id)
+    }
+
+    /// Returns the terms of an open hold of this module.
+    ///
+    /// # Errors
+    ///
+    /// [`Fault::UnknownHold`] if there is none, also if it is past its time and waits for the ledger to release it.
+    pub fn hold(&self, id: u64) -> Result<HoldTerms, Fault> {
+        self.own_hold(id).map(|hold| hold.terms)
+    }
+
+    fn own_hold(&self, id: u64) -> Result<Hold, Fault> {
+        let hold = self.get(&HOLDS, &Position(id.into()));
+        hold.filter(|hold| hold.module == self.module && self.time.0 < hold.terms.until_ms)
+            .ok_or(Fault::UnknownHold)
+    }
+
+    /// Closes a hold: pays `units` to its payee, and returns the rest to its payer.
+    ///
+    /// # Errors
+    ///
+    /// [`MoneyError::TooLittle`] if the hold has fewer units, [`Fault::Frozen`] if the payer is frozen, or as
+    /// [`Self::hold`].
+    pub fn capture(&mut self, id: u64, units: u64) -> Result<(), MoneyError> {
+        let hold = self.own_hold(id)?;
+        self.check_not_frozen(&hold.terms.payer, hold.terms.asset)?;
+        self.close_hold((id, hold), HoldState::Captured, units)
+    }
+
+    /// Closes a hold, and returns all its units to the payer.
+    ///
+    /// # Errors
+    ///
+    /// As [`Self::hold`].
+    pub fn void(&mut self, id: u64) -> Result<(), MoneyError> {
+        self.close_hold((id, self.own_hold(id)?), HoldState::Voided, 0)
+    }
+
+    /// Runs the ledger's scheduled action for a hold.
+    pub(crate) fn expire(&mut self, id: u64) -> Result<(), MoneyError> {
+        let hold = self.get(&HOLDS, &Position(id.into())).ok_or(Fault::UnknownHold)?;
+        self.close_hold((id, hold), HoldState::Expired, 0)
+    }
+
+    fn close_hold(&mut self, (id, hold): (u64, Hold), state: HoldState, paid: u64) -> Result<(), MoneyError> {
+        self.charge(3 * STEP_WORK).then_some(()).ok_or(Fault::OutOfWork)?;
+        let HoldTerms { payer, payee, asset, units, .. } = hold.terms;
+        let rest = self.explained(units.checked_sub(paid).ok_or(MoneyError::TooLittle {
+            asset,
+            has: units,
+            wanted: paid,
+        }))?;
+        for (to, units) in [(payee, paid), (payer, rest)].into_iter().filter(|(_, units)| *units > 0) {
+            self.move_units((held(), to), asset, units)?;
+        }
+        due::cancel(self.state, 0, Position(hold.expiry));
+        self.state.remove(HOLDS.key(&Position(id.into())));
+        self.record(&LedgerEvent::Hold { hold: id, state, terms: hold.terms });
+        Ok(())
+    }
+}

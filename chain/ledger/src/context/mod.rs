@@ -1,0 +1,321 @@
+//! The interface through which a module executes a transaction: it can read and write tables, move funds, schedule
+//! actions and emit events.
+//!
+//! From protocol 2 on, the context confines the module, and meters its work. The charges are fixed per call, so
+//! that they do not depend on how the ledger is implemented. They are part of the protocol.
+
+mod funds;
+mod governance;
+mod holds;
+
+use std::cell::Cell;
+use std::ops::RangeInclusive;
+
+use bincode::{Decode, Encode};
+use wmall_rbft::{ChainId, Sequence, Time};
+
+use crate::account::Account;
+use crate::block::Event;
+use crate::codec::length;
+use crate::events::LedgerEvent;
+use crate::fault::Fault;
+use crate::ids::{AccountId, TransactionId};
+use crate::keys::Key;
+use crate::protocol::ModuleParameter;
+use crate::state::Overlay;
+use crate::table::{Position, Table, TableKey};
+use crate::transaction::{Body, Transaction};
+use crate::{due, keys, money};
+
+/// Maximum work of one transaction or scheduled action.
+pub const TRANSACTION_WORK: u64 = 2 << 20;
+/// Work after which a block starts no further transaction. A byte of a receipt costs at least one unit, so this
+/// also bounds the size of a block's receipts.
+pub const BLOCK_WORK: u64 = 14 << 20;
+/// Work of a transaction itself, and of reading an entry, writing one, and moving funds or changing the ledger's
+/// own tables. Each byte of a value or an event costs one more unit.
+const BASE_WORK: u64 = 256;
+const READ_WORK: u64 = 64;
+const WRITE_WORK: u64 = 128;
+const STEP_WORK: u64 = 512;
+
+/// On whose authority a module runs.
+#[derive(Clone, Copy)]
+pub(crate) enum Authority<'a> {
+    Transaction(&'a Transaction),
+    /// A scheduled action has no signers.
+    Schedule,
+    /// All members have agreed to the genesis.
+    Genesis,
+}
+
+/// The execution context of one transaction. All its changes are rolled back if the module returns an error.
+pub struct Context<'a, 'b> {
+    state: &'a mut Overlay<'b>,
+    events: Vec<Event>,
+    module: u16,
+    protocol: u16,
+    authority: Authority<'a>,
+    parameters: &'a [ModuleParameter],
+    /// The module's accounts that it has asked for.
+    pots: Vec<AccountId>,
+    work: Cell<u64>,
+    /// Whether the module has attempted something forbidden. It then fails, whatever it returns.
+    has_trespassed: bool,
+    /// Why the transaction was rejected. Simulations report it; it is not part of any receipt or hash.
+    reason: Option<String>,
+    /// Id of the chain.
+    pub chain: ChainId,
+    /// Height of the current block.
+    pub sequence: Sequence,
+    /// Time of the current block.
+    pub time: Time,
+    /// The account that sent the transaction.
+    pub sender: AccountId,
+    /// Id of the transaction.
+    pub id: TransactionId,
+}
+
+/// What a context is created from.
+pub(crate) struct Call<'a> {
+    pub(crate) module: u16,
+    pub(crate) protocol: u16,
+    pub(crate) authority: Authority<'a>,
+    pub(crate) parameters: &'a [ModuleParameter],
+    pub(crate) block: (ChainId, Sequence, Time),
+    /// The sender and the id of the transaction.
+    pub(crate) origin: (AccountId, TransactionId),
+}
+
+/// The outcome of running a module.
+pub(crate) struct Ran {
+    /// The events, or the result code of the failure.
+    pub(crate) result: Result<Vec<Event>, u16>,
+    pub(crate) reason: Option<String>,
+    pub(crate) work: u64,
+}
+
+impl<'a> Call<'a> {
+    /// Runs `module`. The caller keeps or discards its changes to `state`.
+    pub(crate) fn run(
+        self,
+        state: &'a mut Overlay<'_>,
+        module: impl FnOnce(&mut Context<'_, '_>) -> Result<(), u16>,
+    ) -> Ran {
+        let Self {
+            module: number,
+            protocol,
+            authority,
+            parameters,
+            block: (chain, sequence, time),
+            origin: (sender, id),
+        } = self;
+        let mut context = Context {
+            state,
+            events: Vec::new(),
+            module: number,
+            protocol,
+            authority,
+            parameters,
+            pots: Vec::new(),
+            work: Cell::new(0),
+            has_trespassed: false,
+            reason: None,
+            chain,
+            sequence,
+            time,
+            sender,
+            id,
+        };
+        context.charge(BASE_WORK);
+        let done = module(&mut context);
+        let fault = if context.charge(0) {
+            context.has_trespassed.then_some(Fault::Forbidden)
+        } else {
+            Some(Fault::OutOfWork)
+        };
+        Ran {
+            result: fault.map_or(done, |fault| Err(fault as u16)).map(|()| context.events),
+            reason: fault.map(|fault| fault.to_string()).or(context.reason),
+            work: context.work.get().min(TRANSACTION_WORK),
+        }
+    }
+}
+
+/// Returns the account if the transaction's signers are authorized for it. An unused account is created if
+/// one of the signers is the key that its id is derived from.
+pub(crate) fn signed_for(state: &Overlay<'_>, transaction: &Transaction, id: &AccountId) -> Option<Account> {
+    match state.read::<Account>(&keys::account(id)) {
+        Some(known) => (known.id() == id && known.allows(transaction.signers())).then_some(known),
+        None => transaction.signers().find(|key| AccountId::of(key) == *id).map(|key| Account::new(*key)),
+    }
+}
+
+impl Context<'_, '_> {
+    /// Returns the protocol version in force.
+    pub fn protocol(&self) -> u16 {
+        self.protocol
+    }
+
+    /// Records why the transaction is rejected with `code`, for [`crate::simulate`], and returns `code`.
+    pub fn reject<C>(&mut self, code: C, reason: impl ToString) -> C {
+        self.reason = Some(reason.to_string());
+        code
+    }
+
+    /// Records the error of a failed step as the reason. See [`Self::reject`].
+    fn explained<T, E: ToString>(&mut self, step: Result<T, E>) -> Result<T, E> {
+        step.inspect_err(|error| self.reason = Some(error.to_string()))
+    }
+
+    /// Charges work, such as the module's own computation. Returns false if the transaction has exceeded its limit.
+    /// It then fails, reads return nothing, and writes have no effect.
+    pub fn charge(&self, work: u64) -> bool {
+        if self.protocol >= 2 {
+            self.work.set(self.work.get().saturating_add(work));
+        }
+        self.work.get() <= TRANSACTION_WORK
+    }
+
+    /// Charges one step, and checks that the module `may` take it. Protocol 1 allows everything.
+    fn step(&mut self, may: impl FnOnce(&Self) -> bool) -> Result<(), Fault> {
+        if !self.charge(STEP_WORK) {
+            return Err(Fault::OutOfWork);
+        }
+        self.has_trespassed |= self.protocol >= 2 && !may(self);
+        if self.has_trespassed { Err(Fault::Forbidden) } else { Ok(()) }
+    }
+
+    /// Returns the module's own account with this name, which the module may debit.
+    pub fn pot(&mut self, name: &str) -> AccountId {
+        let pot = money::pot(self.module, name);
+        if self.charge(READ_WORK) && !self.pots.contains(&pot) {
+            self.pots.push(pot);
+        }
+        pot
+    }
+
+    /// Whether the module may act for an account: one of its [own](Self::pot), or one that has signed the transaction.
+    pub fn acts_for(&self, account: &AccountId) -> bool {
+        self.pots.contains(account)
+            || match self.authority {
+                Authority::Transaction(transaction) => {
+                    transaction.unsigned.sender == *account
+                        || self.charge(READ_WORK) && signed_for(self.state, transaction, account).is_some()
+                }
+                Authority::Schedule => false,
+                Authority::Genesis => true,
+            }
+    }
+
+    /// Returns the current value of a module parameter.
+    pub fn parameter(&self, parameter: &ModuleParameter) -> u64 {
+        self.charge(READ_WORK);
+        parameter.of(self.state)
+    }
+
+    fn read_key<T: Decode<()>>(&self, key: &Key) -> Option<T> {
+        self.charge(READ_WORK).then(|| self.state.read(key))?
+    }
+
+    /// Whether the module may write `bytes` bytes to a table of `owner`.
+    fn may_write(&mut self, owner: u16, bytes: usize) -> bool {
+        self.has_trespassed |= self.protocol >= 2 && owner != self.module;
+        self.charge(WRITE_WORK.saturating_add(bytes as u64)) && !self.has_trespassed
+    }
+
+    /// Reads an entry of a table of protocol 1. New tables use [`Self::get`].
+    pub fn read<T: Decode<()>>(&self, module: u16, table: &str, entry: &[u8]) -> Option<T> {
+        self.read_key(&keys::entry(module, table, entry))
+    }
+
+    /// Writes an entry of a table of protocol 1. `module` must be the module's own number. New tables use
+    /// [`Self::put`].
+    pub fn write<T: Encode>(&mut self, module: u16, table: &str, entry: &[u8], value: &T) {
+        if self.may_write(module, length(value)) {
+            self.state.write(keys::entry(module, table, entry), value);
+        }
+    }
+
+    /// Reads an entry of any module's table.
+    pub fn get<K: TableKey, V: Encode + Decode<()>>(&self, table: &Table<K, V>, key: &K) -> Option<V> {
+        self.read_key(&table.key(key)).filter(|value: &V| self.charge(length(value) as u64))
+    }
+
+    /// Writes an entry of the module's own table.
+    pub fn put<K: TableKey, V: Encode + Decode<()>>(&mut self, table: &Table<K, V>, key: &K, value: &V) {
+        if self.may_write(table.module, length(value)) {
+            self.state.put(table, key, value);
+        }
+    }
+
+    /// Deletes an entry of the module's own table.
+    pub fn delete<K: TableKey, V: Encode + Decode<()>>(&mut self, table: &Table<K, V>, key: &K) {
+        if self.may_write(table.module, 0) {
+            self.state.remove(table.key(key));
+        }
+    }
+
+    /// Returns the first `max` entries of an ordered table within `range`. The work depends on `max`, however many
+    /// entries there are.
+    pub fn scan<V: Encode + Decode<()>>(
+        &self,
+        table: &Table<Position, V>,
+        range: RangeInclusive<u128>,
+        max: usize,
+    ) -> Vec<(Position, V)> {
+        if !self.charge(READ_WORK.saturating_mul((max as u64).saturating_add(1))) {
+            return Vec::new();
+        }
+        let mut found = self.state.scan(table, range, max);
+        found.retain(|(_, value)| self.charge(length(value) as u64));
+        found
+    }
+
+    /// Emits an event under `topic`.
+    pub fn emit(&mut self, topic: String, data: Vec<u8>) {
+        if self.may_write(self.module, topic.len().saturating_add(data.len())) {
+            self.events.push(Event { module: self.module, topic, data });
+        }
+    }
+
+    /// Emits an event of the ledger. The work of its step covers it.
+    fn record(&mut self, event: &LedgerEvent) {
+        if self.protocol >= 2 {
+            self.events.push(event.event());
+        }
+    }
+
+    /// Schedules an action for the first block whose time is `at` or later. It runs through
+    /// [`crate::Runtime::run_due`].
+    pub fn schedule(&mut self, at: Time, payload: Vec<u8>) {
+        if self.protocol >= 2 {
+            self.schedule_cancellable(at, payload);
+        } else {
+            due::push(
+                self.state,
+                at,
+                (&self.chain, self.sender, self.id),
+                Body { module: self.module, payload },
+            );
+        }
+    }
+
+    /// Like [`Self::schedule`], and returns the position to pass to [`Self::cancel`]. Needs protocol 2.
+    pub fn schedule_cancellable(&mut self, at: Time, payload: Vec<u8>) -> Position {
+        if !self.charge(STEP_WORK.saturating_add(payload.len() as u64)) {
+            return Position(0);
+        }
+        due::insert(
+            self.state,
+            at,
+            (&self.chain, self.sender, self.id),
+            Body { module: self.module, payload },
+        )
+    }
+
+    /// Cancels one of the module's scheduled actions. Returns false if it has run or was cancelled already.
+    pub fn cancel(&mut self, action: Position) -> bool {
+        self.charge(STEP_WORK) && due::cancel(self.state, self.module, action)
+    }
+}

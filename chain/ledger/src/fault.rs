@@ -1,0 +1,53 @@
+//! The failures that the ledger itself imposes on modules, from protocol 2 on.
+
+/// Why the ledger rejected a step of a module. The value is the receipt's result code.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[repr(u16)]
+#[non_exhaustive]
+pub enum Fault {
+    /// The transaction exceeded [`TRANSACTION_WORK`](crate::TRANSACTION_WORK).
+    #[error("the transaction needs more work than the limit allows; split it")]
+    OutOfWork = 2,
+    /// The module wrote another module's table, or used an account or a power that is not its own.
+    #[error("the module may not use this account, table or operation")]
+    Forbidden = 3,
+    /// The id lies in the key range of a table.
+    #[error("the id is reserved, and cannot be an account")]
+    ReservedAccount = 4,
+    /// The paying account is frozen for this asset.
+    #[error("the asset's issuer has frozen the paying account")]
+    Frozen = 5,
+    /// The supply would exceed the asset's cap.
+    #[error("the supply would exceed the asset's cap")]
+    AboveCap = 6,
+    /// The transaction would grow the state of a restricted chain for free.
+    #[error(
+        "on this chain, adding accounts, assets or records needs a fee, a permitted sponsor, or the council's \
+         permission (`wmall chain council permit`)"
+    )]
+    NotPermitted = 7,
+    /// The hold does not exist any more, or belongs to another module.
+    #[error("there is no such hold; it may have been captured or voided, or have expired")]
+    UnknownHold = 8,
+    /// The symbol is malformed.
+    #[error("a symbol has 2 to 12 capital letters and digits, and starts with a letter")]
+    BadSymbol = 9,
+    /// Another asset has the symbol.
+    #[error("another asset has this symbol")]
+    SymbolTaken = 10,
+}
+
+impl Fault {
+    /// Every fault of this release.
+    pub const ALL: &[Self] = &[
+        Self::OutOfWork,
+        Self::Forbidden,
+        Self::ReservedAccount,
+        Self::Frozen,
+        Self::AboveCap,
+        Self::NotPermitted,
+        Self::UnknownHold,
+        Self::BadSymbol,
+        Self::SymbolTaken,
+    ];
+}

@@ -1,0 +1,117 @@
+//! The protocol version and the modules' parameters. Both change only at the start of an epoch.
+
+use std::collections::BTreeMap;
+
+use crate::fees::FeeRule;
+use crate::ids::AccountId;
+use crate::parameters::Parameters;
+use crate::state::{Overlay, StateError};
+use crate::table::Table;
+
+/// The newest protocol version that this release can execute.
+pub const NEWEST_PROTOCOL: u16 = 2;
+
+/// The version in force. It is absent under protocol 1.
+pub(crate) const PROTOCOL: Table<(), u16> = Table::new(0, "protocol");
+pub(crate) const NEXT_PROTOCOL: Table<(), u16> = Table::new(0, "next-protocol");
+/// The module parameters that have been set, by name.
+pub(crate) const VALUES: Table<(), Values> = Table::new(0, "module-parameters");
+/// The changes that take effect with the next epoch.
+pub(crate) const NEXT_VALUES: Table<(), Values> = Table::new(0, "next-module-parameters");
+/// The accounts that may grow the state of a restricted chain for free, and sponsor others.
+pub const PERMITS: Table<AccountId, ()> = Table::new(0, "permits");
+
+pub(crate) type Values = BTreeMap<String, u64>;
+
+/// A number that a module declares, and that the genesis and the council can set.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ModuleParameter {
+    /// `MODULE.NAME`.
+    pub name: &'static str,
+    /// What the parameter does.
+    pub about: &'static str,
+    /// The value until it is set.
+    pub default: u64,
+    /// The lowest and the highest valid value.
+    pub range: (u64, u64),
+    /// The first protocol version that has the parameter.
+    pub since: u16,
+}
+
+/// The parameter that limits free growth of the state.
+pub const RESTRICTED: ModuleParameter = ModuleParameter {
+    name: "ledger.restricted",
+    about: "1 if adding accounts, assets and records needs a fee, a permitted sponsor or a permit",
+    default: 0,
+    range: (0, 1),
+    since: 2,
+};
+
+impl ModuleParameter {
+    /// Checks that one of `known` has this name under `protocol`, and that `value` is in its range.
+    ///
+    /// # Errors
+    ///
+    /// Returns the reason if it is not.
+    pub fn check(known: &[Self], protocol: u16, name: &str, value: u64) -> Result<(), String> {
+        let found = known.iter().find(|known| known.name == name && known.since <= protocol);
+        let (min, max) = found.ok_or_else(|| format!("protocol {protocol} has no parameter {name:?}"))?.range;
+        if (min..=max).contains(&value) {
+            return Ok(());
+        }
+        Err(format!("{name} must be between {min} and {max}, but is {value}"))
+    }
+
+    pub(crate) fn of(&self, state: &Overlay<'_>) -> u64 {
+        state.get(&VALUES, &()).and_then(|values| values.get(self.name).copied()).unwrap_or(self.default)
+    }
+}
+
+pub(crate) fn version(state: &Overlay<'_>) -> u16 {
+    state.get(&PROTOCOL, &()).unwrap_or(1)
+}
+
+/// Merges `changes` into the values in `table`.
+pub(crate) fn merge(
+    state: &mut Overlay<'_>,
+    table: &Table<(), Values>,
+    changes: impl IntoIterator<Item = (String, u64)>,
+) {
+    let mut values = state.get(table, &()).unwrap_or_default();
+    values.extend(changes);
+    state.put(table, &(), &values);
+}
+
+/// Activates the version and the module parameters that were decided during the previous epoch, if any.
+pub(crate) fn begin_epoch(state: &mut Overlay<'_>) {
+    if let Some(next) = state.get(&NEXT_PROTOCOL, &()) {
+        state.put(&PROTOCOL, &(), &next);
+        state.remove(NEXT_PROTOCOL.key(&()));
+    }
+    if let Some(next) = state.get(&NEXT_VALUES, &()) {
+        merge(state, &VALUES, next);
+        state.remove(NEXT_VALUES.key(&()));
+    }
+}
+
+/// The rules that hold for a whole block.
+#[derive(Clone, Copy)]
+pub(crate) struct Rules {
+    pub(crate) protocol: u16,
+    pub(crate) fees: FeeRule,
+    pub(crate) is_restricted: bool,
+}
+
+impl Rules {
+    /// Reads the rules. Fails if they belong to a later release, because executing a block would then diverge.
+    pub(crate) fn of(state: &Overlay<'_>) -> Result<Self, StateError> {
+        let protocol = version(state);
+        if protocol > NEWEST_PROTOCOL {
+            return Err(StateError(format!(
+                "the chain has moved to protocol {protocol}, but this release supports only up to \
+                 {NEWEST_PROTOCOL}; install a newer release and restart; no data was changed"
+            )));
+        }
+        Ok(Self { protocol, fees: Parameters::of(state).fees, is_restricted: RESTRICTED.of(state) != 0 })
+    }
+}

@@ -1,0 +1,37 @@
+//! The interface through which the ledger calls its modules.
+
+use crate::context::Context;
+use crate::protocol::{ModuleParameter, RESTRICTED};
+use crate::transaction::{Body, Transaction, Unsigned};
+
+/// The modules that interpret transaction bodies.
+pub trait Runtime {
+    /// Executes the body of a transaction.
+    ///
+    /// # Errors
+    ///
+    /// Returns a result code of 16 or more if the transaction fails. The code goes into the receipt, and the
+    /// body's changes are rolled back.
+    fn run(&self, transaction: &Transaction, context: &mut Context<'_, '_>) -> Result<(), u16>;
+
+    /// Runs an action that a module scheduled with [`Context::schedule`].
+    ///
+    /// # Errors
+    ///
+    /// Returns a result code if the action fails. Its changes are rolled back, and it is not retried.
+    fn run_due(&self, act: &Body, context: &mut Context<'_, '_>) -> Result<(), u16>;
+
+    /// Whether this is a system transaction, which the chain needs from its validators or the council. Each
+    /// of them gets [`FREE_ACTS`](crate::FREE_ACTS) of these free per day, so that no fee setting can lock them out.
+    fn is_duty(&self, unsigned: &Unsigned) -> bool;
+
+    /// Whether a restricted chain accepts this body only with a fee or a permit, even from an existing account.
+    fn needs_permit(&self, _body: &Body) -> bool {
+        false
+    }
+
+    /// Returns the parameters of the ledger and of all modules.
+    fn parameters(&self) -> &[ModuleParameter] {
+        &[RESTRICTED]
+    }
+}

@@ -1,0 +1,50 @@
+//! Typed tables, in which modules keep their state.
+
+use std::marker::PhantomData;
+
+use bincode::{Decode, Encode};
+
+use crate::codec::encode;
+use crate::keys::{self, Key};
+
+/// A module's table with keys `K` and values `V`. Any module can read it, and only its owner can write it. A table
+/// whose keys are [`Position`]s can also be scanned in order.
+pub struct Table<K, V> {
+    pub(crate) module: u16,
+    name: &'static str,
+    types: PhantomData<fn(K) -> V>,
+}
+
+/// The key of an ordered table. Modules pack their sort fields into it, the most significant first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Position(pub u128);
+
+/// A value that selects an entry of a table.
+pub trait TableKey {
+    /// Returns the second half of the entry's state key.
+    fn suffix(&self) -> [u8; 16];
+}
+
+impl<T: Encode> TableKey for T {
+    fn suffix(&self) -> [u8; 16] {
+        keys::hash_entry(&encode(self)).first_chunk().copied().unwrap_or_default()
+    }
+}
+
+impl TableKey for Position {
+    fn suffix(&self) -> [u8; 16] {
+        self.0.to_be_bytes()
+    }
+}
+
+impl<K: TableKey, V: Encode + Decode<()>> Table<K, V> {
+    /// Declares the table `name` of a module. Neither may ever change.
+    pub const fn new(module: u16, name: &'static str) -> Self {
+        Self { module, name, types: PhantomData }
+    }
+
+    /// Returns the state key of an entry, with which a validator can prove it.
+    pub fn key(&self, key: &K) -> Key {
+        keys::in_table(self.module, self.name, &key.suffix())
+    }
+}

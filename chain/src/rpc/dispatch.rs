@@ -1,0 +1,228 @@
+//! Handles one JSON-RPC 2.0 message: a call, a notification or a batch.
+//!
+//! The server of `jsonrpsee` takes a call with a negative id for a notification, and ignores unknown named
+//! parameters. This module therefore reads the envelope itself, and passes only the parameters to the methods.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, LazyLock};
+use std::time::{Duration, Instant};
+
+use jsonrpsee::Extensions;
+use jsonrpsee::server::{
+    BoundedSubscriptions, ConnectionId, MethodCallback, MethodResponse, MethodSink, Methods,
+    RandomIntegerIdProvider, SubscriptionState,
+};
+use jsonrpsee::types::error::{reject_too_big_batch_request, reject_too_many_subscriptions};
+use jsonrpsee::types::{ErrorCode, ErrorObjectOwned, Id, Params};
+use serde::de::IgnoredAny;
+use serde::{Deserialize, Deserializer};
+use serde_json::value::RawValue;
+use tokio::sync::mpsc;
+use wmall_chain_api::ApiCode;
+use wmall_transport::Reservation;
+
+use super::pace::Pace;
+use super::unread::{Client, Unread};
+use super::{MAX_PER_CALL, error};
+
+/// Maximum size of a request in bytes: enough for 100 transactions of the maximum size, in base64.
+pub(super) const MAX_REQUEST: usize = 10 << 20;
+const MAX_RESPONSE: usize = 64 << 20;
+const SUBSCRIPTIONS: u32 = 16;
+/// A batch starts no further call after this time.
+const BATCH_TIME: Duration = Duration::from_secs(30);
+/// Maximum length of a request's id in bytes.
+const MAX_ID: usize = 1024;
+/// How `jsonrpsee` starts a response with a null id.
+const NULL_HEAD: &str = r#"{"jsonrpc":"2.0","id":null"#;
+
+/// The names of each method's parameters.
+static PARAMETERS: LazyLock<BTreeMap<String, Vec<String>>> = LazyLock::new(|| {
+    let name = |item: &serde_json::Value| item["name"].as_str().unwrap_or_default().to_string();
+    let document = wmall_chain_api::openrpc();
+    let methods = document["methods"].as_array().into_iter().flatten();
+    methods
+        .map(|method| (name(method), method["params"].as_array().into_iter().flatten().map(name).collect()))
+        .collect()
+});
+
+#[derive(Deserialize)]
+struct Envelope<'a> {
+    jsonrpc: Option<String>,
+    /// `None` for a notification. An id can also be null.
+    #[serde(default, borrow, deserialize_with = "present")]
+    id: Option<&'a RawValue>,
+    method: Option<String>,
+    #[serde(borrow)]
+    params: Option<&'a RawValue>,
+}
+
+fn present<'de, D: Deserializer<'de>>(from: D) -> Result<Option<&'de RawValue>, D::Error> {
+    Deserialize::deserialize(from).map(Some)
+}
+
+/// Gives a response the caller's id.
+fn with_id(response: &RawValue, id: &str) -> String {
+    let rest = response.get().strip_prefix(NULL_HEAD);
+    rest.map_or_else(|| response.get().into(), |rest| [r#"{"jsonrpc":"2.0","id":"#, id, rest].concat())
+}
+
+pub(super) fn failure(id: &str, why: impl Into<ErrorObjectOwned>) -> String {
+    with_id(MethodResponse::error(Id::Null, why.into()).as_json(), id)
+}
+
+/// Rejects a named parameter that the method does not have. Names may also be in camel case.
+fn check_names(method: &str, parameters: Option<&RawValue>) -> Result<(), ErrorObjectOwned> {
+    let named =
+        parameters.and_then(|raw| serde_json::from_str::<BTreeMap<String, IgnoredAny>>(raw.get()).ok());
+    let Some((named, known)) = named.zip(PARAMETERS.get(method)) else { return Ok(()) };
+    let is_known =
+        |name: &String| known.iter().any(|known| known == name || known.replace("_m", "M") == *name);
+    named.keys().find(|name| !is_known(name)).map_or(Ok(()), |name| {
+        let why = format!("unknown parameter \"{name:.64}\"; {method} takes {known:?}");
+        Err(ErrorObjectOwned::owned(ErrorCode::InvalidParams.code(), why, None::<()>))
+    })
+}
+
+/// The methods and limits of one connection.
+pub(super) struct Dispatcher {
+    methods: Methods,
+    pace: Pace,
+    unread: Arc<Unread>,
+    subscriptions: BoundedSubscriptions,
+}
+
+/// A response to one call. It keeps its memory reserved until the whole message is charged to the client.
+struct Reply {
+    text: String,
+    _memory: Option<Reservation<Client>>,
+}
+
+/// The notifications of a new subscription, which must be sent after the response.
+pub(super) type Notifications = mpsc::Receiver<Box<RawValue>>;
+
+impl Dispatcher {
+    pub(super) fn new(methods: Methods, pace: Pace, unread: Arc<Unread>) -> Self {
+        Self { methods, pace, unread, subscriptions: BoundedSubscriptions::new(SUBSCRIPTIONS) }
+    }
+
+    /// Charges a response that is about to be sent.
+    pub(super) fn charged(&self, text: String) -> String {
+        self.unread.charge(text.len());
+        text
+    }
+
+    /// Returns the response to a message, or `None` if it has only notifications. A transport that can carry
+    /// subscriptions passes `stream`, which receives the new one.
+    pub(super) async fn handle(
+        &self,
+        message: &[u8],
+        caller: &Extensions,
+        stream: Option<&mut Option<Notifications>>,
+    ) -> Option<String> {
+        let memory = self.pace.admit(message.len());
+        let busy = memory.is_none().then(|| {
+            error(ApiCode::Unavailable, "too many calls are in progress; retry when some have completed")
+        });
+        let Ok(message) = serde_json::from_slice::<&RawValue>(message) else {
+            return Some(self.charged(failure("null", ErrorCode::ParseError)));
+        };
+        let Ok(batch) = serde_json::from_str::<Vec<&RawValue>>(message.get()) else {
+            let reply = self.reply(message, caller, (busy, stream)).await?;
+            return Some(self.charged(reply.text));
+        };
+        if !(1..=MAX_PER_CALL).contains(&batch.len()) {
+            let why = if batch.is_empty() {
+                ErrorCode::InvalidRequest.into()
+            } else {
+                reject_too_big_batch_request(MAX_PER_CALL)
+            };
+            return Some(self.charged(failure("null", why)));
+        }
+        let (mut replies, started) = (Vec::<Reply>::new(), Instant::now());
+        for call in batch {
+            let is_over = started.elapsed() > BATCH_TIME
+                || replies.iter().map(|reply| reply.text.len()).sum::<usize>() > MAX_RESPONSE / 2;
+            let over = is_over.then(|| {
+                error(ApiCode::Unavailable, "the batch is too slow or too large; this call was not run")
+            });
+            replies.extend(self.reply(call, caller, (busy.clone().or(over), None)).await);
+        }
+        let texts: Vec<&str> = replies.iter().map(|reply| reply.text.as_str()).collect();
+        (!texts.is_empty()).then(|| self.charged(format!("[{}]", texts.join(","))))
+    }
+
+    /// Runs one call, unless there is a `rejection`. Returns `None` for a notification.
+    async fn reply(
+        &self,
+        call: &RawValue,
+        caller: &Extensions,
+        (rejection, stream): (Option<ErrorObjectOwned>, Option<&mut Option<Notifications>>),
+    ) -> Option<Reply> {
+        let failed = |id, why: ErrorObjectOwned| Reply { text: failure(id, why), _memory: None };
+        let is_id = |id: &RawValue| id.get().len() <= MAX_ID && !id.get().starts_with(['[', '{', 't', 'f']);
+        let envelope = serde_json::from_str::<Envelope>(call.get()).ok();
+        let Some(Envelope { jsonrpc, id, method, params }) =
+            envelope.filter(|envelope| envelope.id.is_none_or(is_id))
+        else {
+            return Some(failed("null", ErrorCode::InvalidRequest.into()));
+        };
+        let id = id.map(RawValue::get);
+        let Some(method) = method.filter(|_| jsonrpc.as_deref() == Some("2.0")) else {
+            return Some(failed(id.unwrap_or("null"), ErrorCode::InvalidRequest.into()));
+        };
+        if let Err(why) = rejection.map_or_else(|| check_names(&method, params), Err) {
+            return Some(failed(id?, why));
+        }
+        let call = self.call(
+            &method,
+            Params::new(params.map(RawValue::get)),
+            caller.clone(),
+            stream.filter(|_| id.is_some()),
+        );
+        Some(match self.pace.run(&method, call).await {
+            Ok((response, memory)) => Reply { text: with_id(response.as_json(), id?), _memory: memory },
+            Err(why) => failed(id?, error(ApiCode::Unavailable, why)),
+        })
+    }
+
+    async fn call(
+        &self,
+        method: &str,
+        parameters: Params<'_>,
+        caller: Extensions,
+        stream: Option<&mut Option<Notifications>>,
+    ) -> MethodResponse {
+        // Each connection has its own methods, so one connection id serves all.
+        let (id, conn_id) = (Id::Null, ConnectionId(0));
+        match (self.methods.method(method), stream) {
+            (None, _) => MethodResponse::error(id, ErrorCode::MethodNotFound),
+            (Some(MethodCallback::Sync(call)), _) => call(id, parameters, MAX_RESPONSE, caller),
+            (Some(MethodCallback::Async(call)), _) => {
+                call(id, parameters.into_owned(), conn_id, MAX_RESPONSE, caller).await
+            }
+            (Some(MethodCallback::Unsubscription(call)), _) => {
+                call(id, parameters, conn_id, MAX_RESPONSE, caller)
+            }
+            (Some(MethodCallback::Subscription(_)), None) => MethodResponse::error(
+                id,
+                error(
+                    ApiCode::OutOfBounds,
+                    "a subscription needs a WebSocket, and cannot be part of a batch",
+                ),
+            ),
+            (Some(MethodCallback::Subscription(call)), Some(stream)) => {
+                let Some(subscription_permit) = self.subscriptions.acquire() else {
+                    return MethodResponse::error(id, reject_too_many_subscriptions(SUBSCRIPTIONS));
+                };
+                let (sink, mut notifications) = mpsc::channel(1);
+                let state =
+                    SubscriptionState { conn_id, id_provider: &RandomIntegerIdProvider, subscription_permit };
+                let response = call(id, parameters, MethodSink::new(sink), state, caller).await;
+                // The first message is a copy of the response.
+                *stream = notifications.try_recv().is_ok().then_some(notifications);
+                response
+            }
+        }
+    }
+}

@@ -1,0 +1,96 @@
+//! Serves JSON-RPC over one WebSocket. Calls run concurrently, and end when the socket closes.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use hyper::upgrade::Upgraded;
+use hyper_util::rt::TokioIo;
+use jsonrpsee::Extensions;
+use jsonrpsee::types::error::reject_too_big_request;
+use soketto::Incoming;
+use soketto::connection::{Error, Receiver, Sender};
+use soketto::handshake::http::Server;
+use tokio::io::BufStream;
+use tokio::sync::mpsc;
+use tokio::task::JoinSet;
+use tokio_util::compat::{Compat, TokioAsyncReadCompatExt};
+
+use super::dispatch::{Dispatcher, MAX_REQUEST, failure};
+
+const PING_EVERY: Duration = Duration::from_secs(30);
+/// A socket is closed after this time without a message or a pong.
+const SILENCE: Duration = Duration::from_secs(70);
+/// Maximum number of messages that wait for the socket.
+const QUEUE: usize = 1024;
+
+type Socket = Compat<BufStream<TokioIo<Upgraded>>>;
+
+/// Runs until the socket is closed or fails.
+pub(super) async fn serve(
+    handshake: Server,
+    upgraded: Upgraded,
+    dispatcher: Arc<Dispatcher>,
+    caller: Extensions,
+) {
+    let mut builder = handshake.into_builder(BufStream::new(TokioIo::new(upgraded)).compat());
+    builder.set_max_message_size(MAX_REQUEST);
+    let ((sender, receiver), (outgoing, queue)) = (builder.finish(), mpsc::channel(QUEUE));
+    // An error only ends the connection, which the client notices.
+    tokio::select! {
+        _ = write(sender, queue) => {}
+        () = read(receiver, &outgoing, &dispatcher, &caller) => {}
+    }
+}
+
+async fn write(mut sender: Sender<Socket>, mut queue: mpsc::Receiver<String>) -> Result<(), Error> {
+    let mut ping = tokio::time::interval_at(tokio::time::Instant::now() + PING_EVERY, PING_EVERY);
+    loop {
+        tokio::select! {
+            Some(message) = queue.recv() => sender.send_text_owned(message).await?,
+            _ = ping.tick() => sender.send_ping([].as_slice().try_into().map_err(|_| Error::Closed)?).await?,
+        }
+        sender.flush().await?;
+    }
+}
+
+async fn read(
+    mut receiver: Receiver<Socket>,
+    outgoing: &mpsc::Sender<String>,
+    dispatcher: &Arc<Dispatcher>,
+    caller: &Extensions,
+) {
+    let mut calls = JoinSet::new();
+    loop {
+        let mut message = Vec::new();
+        let received = tokio::time::timeout(SILENCE, receiver.receive(&mut message)).await;
+        while calls.try_join_next().is_some() {}
+        match received {
+            Ok(Ok(Incoming::Data(_))) => {
+                drop(calls.spawn(respond(message, outgoing.clone(), dispatcher.clone(), caller.clone())))
+            }
+            Ok(Ok(Incoming::Pong(_))) => {}
+            Ok(Err(Error::MessageTooLarge { .. })) => {
+                let response = failure("null", reject_too_big_request(MAX_REQUEST as u32));
+                let _ = outgoing.send(dispatcher.charged(response)).await;
+            }
+            _ => return,
+        }
+    }
+}
+
+/// Sends the response to a message, and then the notifications of the subscription that it started, if any.
+async fn respond(
+    message: Vec<u8>,
+    outgoing: mpsc::Sender<String>,
+    dispatcher: Arc<Dispatcher>,
+    caller: Extensions,
+) -> Option<()> {
+    let mut subscription = None;
+    let response = dispatcher.handle(&message, &caller, Some(&mut subscription)).await?;
+    drop(message);
+    outgoing.send(response).await.ok()?;
+    loop {
+        let notification = subscription.as_mut()?.recv().await?;
+        outgoing.send(notification.get().into()).await.ok()?;
+    }
+}

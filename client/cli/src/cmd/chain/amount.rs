@@ -1,0 +1,209 @@
+//! Parses and shows assets and amounts. An amount has the asset's decimals; units are its smallest parts.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use clap::Args;
+use futures_util::{StreamExt, stream};
+use wmall_chain_runtime::issuers::AssetInfo;
+use wmall_client::ChainClient;
+use wmall_ledger::AssetId;
+
+use crate::exit::Failure;
+
+/// Maximum number of assets whose symbols one command looks up. Further ones are shown by id.
+const MAX_LABELS: usize = 64;
+const CONCURRENT_LOOKUPS: usize = 4;
+
+/// An asset, given by its id or its symbol.
+#[derive(Debug, Clone)]
+pub(crate) enum AssetOf {
+    Id(AssetId),
+    Symbol(String),
+}
+
+impl std::str::FromStr for AssetOf {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        text.trim().parse().map(|id| Self::Id(AssetId(id))).or_else(|_| parse_symbol(text).map(Self::Symbol))
+    }
+}
+
+pub(crate) fn parse_symbol(text: &str) -> Result<String, String> {
+    let symbol = text.trim().to_ascii_uppercase();
+    wmall_ledger::is_symbol(&symbol)
+        .then_some(symbol)
+        .ok_or_else(|| wmall_ledger::Fault::BadSymbol.to_string())
+}
+
+impl AssetOf {
+    pub(crate) async fn info(&self, chain: &ChainClient) -> Result<AssetInfo, Failure> {
+        Ok(match self {
+            Self::Id(id) => chain.asset(*id).await?,
+            Self::Symbol(symbol) => chain.asset_by_symbol(symbol).await?,
+        })
+    }
+
+    pub(crate) async fn id(&self, chain: &ChainClient) -> Result<AssetId, Failure> {
+        match self {
+            Self::Id(id) => Ok(*id),
+            Self::Symbol(_) => Ok(self.info(chain).await?.id),
+        }
+    }
+}
+
+/// A quantity, given in one of two ways.
+#[derive(Debug, Args)]
+#[group(required = true, multiple = false)]
+pub(crate) struct AmountArgs {
+    /// Quantity in the asset's smallest unit: with 2 decimals, 250 is 2.50.
+    #[arg(value_parser = parse_units)]
+    pub(crate) units: Option<u64>,
+    /// Quantity with the asset's decimals, such as 2.50. Here 3 is 3.00.
+    #[arg(long)]
+    pub(crate) amount: Option<String>,
+}
+
+fn parse_units(text: &str) -> Result<u64, String> {
+    text.parse().map_err(|error| match text {
+        _ if text.contains(',') => ambiguous(text),
+        _ if text.contains('.') => {
+            format!("this must be a whole number of the smallest unit; use `--amount {text}` for decimals")
+        }
+        _ => format!("{error}"),
+    })
+}
+
+fn ambiguous(text: &str) -> String {
+    format!("{text:?} is ambiguous: a comma can separate thousands or decimals; write 1000 or 2.50")
+}
+
+impl AmountArgs {
+    /// Returns the asset's id, and the quantity in units.
+    pub(crate) async fn of(&self, chain: &ChainClient, asset: &AssetOf) -> Result<(AssetId, u64), Failure> {
+        let Some(amount) = &self.amount else { return Ok((asset.id(chain).await?, self.units.unwrap_or(0))) };
+        let info = asset.info(chain).await?;
+        Ok((info.id, parse_amount(amount, info.asset.decimals)?))
+    }
+}
+
+/// Converts an amount such as `2.50` to units.
+pub(crate) fn parse_amount(text: &str, decimals: u8) -> Result<u64, Failure> {
+    let (whole, fraction) = text.trim().split_once('.').unwrap_or((text.trim(), ""));
+    let width = usize::from(decimals);
+    let why = if text.contains(',') {
+        ambiguous(text)
+    } else if whole.len() + fraction.len() == 0
+        || !whole.bytes().chain(fraction.bytes()).all(|byte| byte.is_ascii_digit())
+    {
+        format!("{text:?} is not an amount; write digits with an optional point, such as 2.50")
+    } else if fraction.len() > width {
+        format!("{text:?} has too many decimals: the asset has {decimals}")
+    } else {
+        match format!("0{whole}{fraction:0<width$}").parse() {
+            Ok(units) => return Ok(units),
+            Err(_) => format!("{text:?} is too large: the maximum is {}", show_amount(u64::MAX, decimals)),
+        }
+    };
+    Err(Failure::usage(why))
+}
+
+pub(crate) fn show_amount(units: u64, decimals: u8) -> String {
+    let digits = format!("{units:0>width$}", width = usize::from(decimals) + 1);
+    let (whole, fraction) = digits.split_at(digits.len() - usize::from(decimals));
+    if decimals == 0 { digits } else { format!("{whole}.{fraction}") }
+}
+
+/// Splits a description around `N units of asset ID`. Quoted text, which comes from users, is not searched.
+fn find_quantity(text: &str) -> Option<(&str, AssetId, u64, &str)> {
+    const MARK: &str = " units of asset ";
+    let at = text.split('"').next()?.find(MARK)?;
+    let (left, right) = (&text[..at], &text[at + MARK.len()..]);
+    let is_digit = |letter: char| letter.is_ascii_digit();
+    let (before, after) = (left.trim_end_matches(is_digit), right.trim_start_matches(is_digit));
+    let asset = AssetId(right.strip_suffix(after)?.parse().ok()?);
+    Some((before, asset, left.strip_prefix(before)?.parse().ok()?, after))
+}
+
+/// The symbols and decimals of some assets.
+pub(crate) struct Labels(BTreeMap<AssetId, AssetInfo>);
+
+impl Labels {
+    /// Looks the assets up. One that cannot be proven, as with validators of an older release, is shown in units.
+    pub(crate) async fn of(chain: &ChainClient, assets: impl IntoIterator<Item = AssetId>) -> Self {
+        let assets = BTreeSet::from_iter(assets).into_iter().take(MAX_LABELS);
+        let found: Vec<_> =
+            stream::iter(assets).map(|id| chain.asset(id)).buffered(CONCURRENT_LOOKUPS).collect().await;
+        Self(found.into_iter().flatten().map(|info| (info.id, info)).collect())
+    }
+
+    pub(crate) fn get(&self, asset: AssetId) -> Option<&AssetInfo> {
+        self.0.get(&asset)
+    }
+
+    /// Returns an asset's symbol, or else a text such as `asset 1`.
+    pub(crate) fn name(&self, asset: AssetId) -> String {
+        let terms = self.get(asset).and_then(|info| info.terms.as_ref());
+        terms.map_or_else(|| format!("asset {asset}"), |terms| terms.symbol.clone())
+    }
+
+    /// Looks up the assets in descriptions of actions, for [`Self::apply`].
+    pub(crate) async fn of_texts(chain: &ChainClient, texts: impl IntoIterator<Item = &String>) -> Self {
+        Self::of(chain, Vec::from_iter(texts.into_iter().filter_map(|text| Some(find_quantity(text)?.1))))
+            .await
+    }
+
+    /// Shows the quantity in the description of an action with the asset's symbol and decimals.
+    pub(crate) fn apply(&self, text: &str) -> String {
+        match find_quantity(text) {
+            Some((before, asset, units, after)) if self.get(asset).is_some() => {
+                format!("{before}{}{after}", self.show(asset, units))
+            }
+            _ => text.into(),
+        }
+    }
+
+    /// Returns a text such as `2.50 TEA`.
+    pub(crate) fn show(&self, asset: AssetId, units: u64) -> String {
+        let Some(info) = self.get(asset) else { return format!("{units} units of asset {asset}") };
+        let name =
+            info.terms.as_ref().map_or_else(|| format!("of asset {asset}"), |terms| terms.symbol.clone());
+        format!("{} {name}", show_amount(units, info.asset.decimals))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_quantity_is_found_in_a_description_but_not_in_a_memo() {
+        let found = find_quantity("a hold of 250 units of asset 12 for ab");
+        assert_eq!(found, Some(("a hold of ", AssetId(12), 250, " for ab")));
+        assert_eq!(find_quantity("hold 1 voided, memo \"5 units of asset 1\""), None);
+    }
+
+    #[test]
+    fn an_amount_is_exact_or_rejected_with_the_reason() {
+        for (text, decimals, units) in
+            [("2.50", 2, 250), ("2.5", 2, 250), ("3", 2, 300), (" .07 ", 2, 7), ("7", 0, 7)]
+        {
+            assert_eq!(parse_amount(text, decimals).unwrap(), units);
+        }
+        for (units, decimals) in [(0, 0), (5, 18), (250, 2), (u64::MAX, 4)] {
+            assert_eq!(parse_amount(&show_amount(units, decimals), decimals).unwrap(), units);
+        }
+        for (text, reason) in [
+            ("1,000", "ambiguous"),
+            ("2,5", "ambiguous"),
+            ("1.000", "too many decimals"),
+            ("-1", "not an amount"),
+            ("1e3", "not an amount"),
+            (".", "not an amount"),
+            ("1.2.3", "not an amount"),
+            ("184467440737095517", "too large"),
+        ] {
+            assert!(format!("{:?}", parse_amount(text, 2)).contains(reason), "{text}");
+        }
+    }
+}

@@ -1,0 +1,191 @@
+//! `wmall asset`: creates assets, and issues, burns and lists them.
+
+use clap::{ArgGroup, Subcommand};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+use wmall_chain_api::Hex;
+use wmall_chain_runtime::assets::{self, MAX_DECIMALS};
+use wmall_chain_runtime::{issuers, payments};
+use wmall_client::ChainClient;
+use wmall_ledger::AssetTerms;
+use wmall_ledger::json::{Decimal, MaybeDecimal};
+
+use super::account::{Recipient, address};
+use super::amount::{AmountArgs, AssetOf, parse_amount, parse_symbol, show_amount};
+use super::payment::{NoteArgs, pay};
+use super::transaction::{ExecuteArgs, execute};
+use crate::cmd::context::Context;
+use crate::exit::Failure;
+use crate::output::Listing;
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum AssetCommand {
+    /// Create an asset, with your account as its issuer.
+    Create {
+        /// Unique symbol: 2 to 12 letters and digits, starting with a letter.
+        #[arg(value_parser = parse_symbol)]
+        symbol: String,
+        /// Display name of up to 32 bytes. [default: the symbol]
+        #[arg(long)]
+        name: Option<String>,
+        /// Number of decimal places.
+        #[arg(long, default_value_t = 0, value_parser = clap::value_parser!(u8).range(..=i64::from(MAX_DECIMALS)))]
+        decimals: u8,
+        /// Maximum supply, with the asset's decimals, such as 1000000.00. It cannot be changed.
+        #[arg(long, value_name = "AMOUNT")]
+        cap: Option<String>,
+        /// Let the issuer freeze accounts. This cannot be added later.
+        #[arg(long)]
+        freezable: bool,
+        #[command(flatten)]
+        execute: ExecuteArgs,
+    },
+    /// As the issuer, credit new units to an account.
+    Issue {
+        /// Symbol or id of the asset.
+        asset: AssetOf,
+        /// Address or id of the receiving account.
+        to: Recipient,
+        #[command(flatten)]
+        amount: AmountArgs,
+        #[command(flatten)]
+        note: NoteArgs,
+        #[command(flatten)]
+        execute: ExecuteArgs,
+    },
+    /// Destroy units from your own balance.
+    Burn {
+        /// Symbol or id of the asset.
+        asset: AssetOf,
+        #[command(flatten)]
+        amount: AmountArgs,
+        #[command(flatten)]
+        execute: ExecuteArgs,
+    },
+    /// As the issuer, hand an asset over, give it a symbol, or freeze an account.
+    #[command(group = ArgGroup::new("change").required(true))]
+    Set {
+        /// Symbol or id of the asset.
+        asset: AssetOf,
+        /// Make this account the issuer.
+        #[arg(long, value_name = "ACCOUNT", group = "change")]
+        issuer: Option<Recipient>,
+        /// Give this symbol to an asset that has none.
+        #[arg(long, value_parser = parse_symbol, group = "change")]
+        symbol: Option<String>,
+        /// Stop this account from spending the asset, which must have been created with --freezable.
+        #[arg(long, value_name = "ACCOUNT", group = "change")]
+        freeze: Option<Recipient>,
+        /// Let this account spend the asset again.
+        #[arg(long, value_name = "ACCOUNT", group = "change")]
+        unfreeze: Option<Recipient>,
+        #[command(flatten)]
+        execute: ExecuteArgs,
+    },
+    /// List all assets, as one validator reports them.
+    Ls,
+    /// Show an asset, verified by a proof.
+    Show {
+        /// Symbol or id of the asset.
+        asset: AssetOf,
+    },
+}
+
+/// An asset. Quantities are in its smallest unit.
+#[derive(Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Asset")]
+pub(crate) struct Shown {
+    id: u32,
+    symbol: Option<String>,
+    name: String,
+    decimals: u8,
+    #[serde(with = "Decimal")]
+    supply: u64,
+    #[serde(default, with = "MaybeDecimal")]
+    cap: Option<u64>,
+    #[serde(default)]
+    freezable: bool,
+    issuer: Hex,
+}
+
+const COLUMNS: &[&str] = &["id", "symbol", "name", "decimals", "supply", "cap", "freezable", "issuer"];
+
+impl Shown {
+    fn row(&self) -> Vec<String> {
+        vec![
+            self.id.to_string(),
+            self.symbol.as_deref().unwrap_or("-").escape_debug().to_string(),
+            self.name.replace(char::is_control, "\u{fffd}"),
+            self.decimals.to_string(),
+            show_amount(self.supply, self.decimals),
+            self.cap.map_or("-".into(), |cap| show_amount(cap, self.decimals)),
+            if self.freezable { "yes" } else { "no" }.into(),
+            address(self.issuer),
+        ]
+    }
+}
+
+fn malformed(error: serde_json::Error) -> Failure {
+    Failure::local("cannot read the validator's description of an asset", &error)
+}
+
+pub(crate) async fn run(
+    context: &Context,
+    chain: &ChainClient,
+    command: AssetCommand,
+) -> Result<(), Failure> {
+    match command {
+        AssetCommand::Create { symbol, name, decimals, cap, freezable, execute: args } => {
+            let (name, cap) = (
+                name.unwrap_or_else(|| symbol.clone()),
+                cap.map(|cap| parse_amount(&cap, decimals)).transpose()?,
+            );
+            let act = issuers::Act::Create { name, decimals, terms: AssetTerms { symbol, cap, freezable } };
+            execute(context, chain, act.body(), &args).await
+        }
+        AssetCommand::Issue { asset, to, amount, note, execute } => {
+            let ((asset, units), to) = (amount.of(chain, &asset).await?, to.checked(chain).await?);
+            let (act, plain) = (
+                payments::Act::Issue { asset, to, units, note: note.note() },
+                assets::Act::Issue { asset, to, units },
+            );
+            pay(context, chain, (&act, Some(plain.body())), &execute).await
+        }
+        AssetCommand::Burn { asset, amount, execute: args } => {
+            let (asset, units) = amount.of(chain, &asset).await?;
+            execute(context, chain, assets::Act::Burn { asset, units }.body(), &args).await
+        }
+        AssetCommand::Set { asset, issuer, symbol, freeze, unfreeze, execute: args } => {
+            let asset = asset.id(chain).await?;
+            let act = match (issuer, freeze.or(unfreeze)) {
+                (Some(issuer), _) => issuers::Act::SetIssuer { asset, issuer: issuer.checked(chain).await? },
+                (_, Some(account)) => issuers::Act::Freeze {
+                    asset,
+                    account: account.checked(chain).await?,
+                    frozen: freeze.is_some(),
+                },
+                (None, None) => issuers::Act::SetSymbol { asset, symbol: symbol.unwrap_or_default() },
+            };
+            execute(context, chain, act.body(), &args).await
+        }
+        AssetCommand::Ls => {
+            let (mut listing, mut from) = (Listing::new(context.format, COLUMNS), 0);
+            loop {
+                let page = chain.query("issuers", json!({ "assets": { "from": from } })).await?;
+                let page: Vec<Shown> = serde_json::from_value(page).map_err(malformed)?;
+                listing.page(&page, Shown::row)?;
+                match page.last().and_then(|last| last.id.checked_add(1)) {
+                    Some(next) if next > from => from = next,
+                    _ => return listing.end(),
+                }
+            }
+        }
+        AssetCommand::Show { asset } => {
+            let shown: Shown = serde_json::from_value(json!(asset.info(chain).await?)).map_err(malformed)?;
+            context.format.print(&shown, |shown| {
+                COLUMNS.iter().zip(shown.row()).map(|(name, value)| format!("{name:<11}{value}\n")).collect()
+            })
+        }
+    }
+}

@@ -1,0 +1,47 @@
+//! Collects the validators' announcements for an upgrade of the protocol.
+
+use wmall_chain_runtime::council::{Act, Support};
+use wmall_client::ChainClient;
+use wmall_ledger::{Body, decode, show_key};
+
+use crate::exit::Failure;
+
+/// Returns the decision that activates the next version, if every validator announces support for it now.
+pub(super) async fn collect(chain: &ChainClient) -> Result<Act, Failure> {
+    let (seats, id) = (chain.validators().await?.seats, chain.genesis().id());
+    let statuses: Vec<_> = chain.statuses().await.into_iter().filter_map(|(_, status)| status.ok()).collect();
+    let versions = || statuses.iter().filter_map(|status| status.protocol.as_ref());
+    let current = versions().map(|versions| versions.current).max().unwrap_or(1);
+    if versions().next().is_some() && versions().all(|versions| versions.newest <= current) {
+        let why = format!("the chain runs protocol {current}, and no validator supports a newer one");
+        return Err(
+            Failure::check("invalid_draft", why).hint("install a newer release on all validators first")
+        );
+    }
+    let (protocol, mut support, mut lacking) = (current.saturating_add(1), Vec::new(), Vec::new());
+    for seat in seats {
+        let status = statuses.iter().find(|status| status.key == seat.key);
+        let announced =
+            status.and_then(|status| decode::<Support>(&status.protocol.as_ref()?.support.0).ok());
+        match (announced.filter(|found| found.key == seat.key.0 && found.covers(&id, protocol)), status) {
+            (Some(announced), _) => support.push(announced),
+            (None, Some(status)) => lacking.push(format!("{} runs an older release", status.name)),
+            (None, None) => lacking.push(format!("{} does not respond", show_key(&seat.key.0))),
+        }
+    }
+    if lacking.is_empty() {
+        return Ok(Act::Upgrade { protocol, support });
+    }
+    Err(Failure::refused(format!("not every validator supports protocol {protocol}: {}", lacking.join("; ")))
+        .hint("upgrade and start all validators, and list all of them under `[chain] validators`"))
+}
+
+/// Rejects an upgrade if a validator has been downgraded or stopped since the decision was drafted.
+pub(crate) async fn check_upgrade(chain: &ChainClient, body: &Body) -> Result<(), Failure> {
+    let Some(Act::Upgrade { protocol, .. }) = Act::of(body) else { return Ok(()) };
+    let mut versions = chain.statuses().await.into_iter().filter_map(|(_, status)| status.ok()?.protocol);
+    if versions.any(|versions| versions.next.unwrap_or(versions.current) >= protocol) {
+        return Ok(());
+    }
+    collect(chain).await.map(drop)
+}

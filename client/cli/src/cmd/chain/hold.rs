@@ -1,0 +1,155 @@
+//! `wmall chain hold`: reserves an amount for a payee, and settles it.
+
+use std::time::Duration;
+
+use clap::Subcommand;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+use wmall_chain_api::Hex;
+use wmall_chain_runtime::payments::{Act, OpenHold};
+use wmall_client::ChainClient;
+use wmall_ledger::AssetId;
+use wmall_ledger::json::Decimal;
+
+use super::account::{AccountOf, Recipient, address, id_of, parse_account};
+use super::amount::{AmountArgs, AssetOf, Labels};
+use super::payment::{NoteArgs, pay};
+use super::transaction::{ExecuteArgs, execute};
+use crate::cmd::context::Context;
+use crate::cmd::parse::parse_duration;
+use crate::exit::Failure;
+use crate::output::{Listing, time};
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum HoldCommand {
+    /// Reserve an amount for a payee, and print the hold's id.
+    Place {
+        /// Address or id of the payee.
+        to: Recipient,
+        #[command(flatten)]
+        amount: AmountArgs,
+        /// Symbol or id of the asset to reserve.
+        #[arg(long, default_value = "0")]
+        asset: AssetOf,
+        /// Time after which the hold expires, and the payer gets the amount back.
+        #[arg(long, value_name = "TIME", value_parser = parse_duration, default_value = "1day")]
+        ttl: Duration,
+        #[command(flatten)]
+        note: NoteArgs,
+        #[command(flatten)]
+        execute: ExecuteArgs,
+    },
+    /// As the payee, take all or part of a hold. The payer gets the rest back.
+    #[command(mut_group("AmountArgs", |group| group.required(false)))]
+    Capture {
+        /// Id of the hold. Without a quantity, all of it is captured.
+        hold: u64,
+        #[command(flatten)]
+        amount: AmountArgs,
+        #[command(flatten)]
+        execute: ExecuteArgs,
+    },
+    /// As the payee, give a hold back to the payer.
+    Void {
+        /// Id of the hold.
+        hold: u64,
+        #[command(flatten)]
+        execute: ExecuteArgs,
+    },
+    /// Show an open hold, verified by a proof.
+    Show {
+        /// Id of the hold.
+        hold: u64,
+    },
+    /// List the open holds, as one validator reports them.
+    Ls {
+        /// List only the holds that this account pays or receives: an address, id or key file.
+        #[arg(value_parser = parse_account)]
+        account: Option<AccountOf>,
+    },
+}
+
+/// An open hold in a list.
+#[derive(Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "ListedHold")]
+pub(crate) struct Listed {
+    #[serde(with = "Decimal")]
+    id: u64,
+    payer: Hex,
+    payee: Hex,
+    asset: u32,
+    #[serde(with = "Decimal")]
+    units: u64,
+    until_ms: u64,
+}
+
+async fn list(context: &Context, chain: &ChainClient, account: Option<Hex>) -> Result<(), Failure> {
+    let (mut listing, mut from) =
+        (Listing::new(context.format, &["hold", "amount", "payer", "payee", "expires"]), 0u64);
+    loop {
+        let page = chain.query("payments", json!({ "holds": { "from": from.to_string() } })).await?;
+        let mut page: Vec<Listed> = serde_json::from_value(page)
+            .map_err(|error| Failure::local("cannot read the validator's list of holds", &error))?;
+        let next = page.last().and_then(|last| last.id.checked_add(1));
+        page.retain(|hold| account.is_none_or(|account| [hold.payer, hold.payee].contains(&account)));
+        let labels = Labels::of(chain, Vec::from_iter(page.iter().map(|hold| AssetId(hold.asset)))).await;
+        listing.page(&page, |hold| {
+            let amount = labels.show(AssetId(hold.asset), hold.units);
+            vec![hold.id.to_string(), amount, address(hold.payer), address(hold.payee), time(hold.until_ms)]
+        })?;
+        match next {
+            Some(next) if next > from => from = next,
+            _ => return listing.end(),
+        }
+    }
+}
+
+pub(crate) async fn run(context: &Context, chain: &ChainClient, command: HoldCommand) -> Result<(), Failure> {
+    match command {
+        HoldCommand::Place { to, amount, asset, ttl, note, execute } => {
+            let ((asset, units), to) = (amount.of(chain, &asset).await?, to.checked(chain).await?);
+            let duration_ms = u64::try_from(ttl.as_millis()).unwrap_or(u64::MAX);
+            pay(
+                context,
+                chain,
+                (&Act::Hold { asset, to, units, duration_ms, note: note.note() }, None),
+                &execute,
+            )
+            .await
+        }
+        HoldCommand::Capture { hold, amount, execute: args } => {
+            let terms = chain.hold(hold).await?;
+            let units = match amount {
+                AmountArgs { units: None, amount: None } => terms.units,
+                amount => amount.of(chain, &AssetOf::Id(terms.asset)).await?.1,
+            };
+            if units > terms.units {
+                let held = Labels::of(chain, [terms.asset]).await.show(terms.asset, terms.units);
+                return Err(Failure::check(
+                    "no_effect",
+                    format!("hold {hold} has only {held}; nothing was sent"),
+                )
+                .hint("leave out the amount to capture all of it"));
+            }
+            execute(context, chain, Act::Capture { hold, units }.body(), &args).await
+        }
+        HoldCommand::Void { hold, execute: args } => {
+            execute(context, chain, Act::Void { hold }.body(), &args).await
+        }
+        HoldCommand::Ls { account } => {
+            list(context, chain, account.map(id_of).transpose()?.map(Into::into)).await
+        }
+        HoldCommand::Show { hold: id } => {
+            let terms = chain.hold(id).await?;
+            let amount = Labels::of(chain, [terms.asset]).await.show(terms.asset, terms.units);
+            context.format.print(&OpenHold { id, terms }, |_| {
+                let (payer, payee, until) =
+                    (terms.payer.address(), terms.payee.address(), time(terms.until_ms));
+                format!(
+                    "hold     {id}\namount   {amount}\npayer    {payer}\npayee    {payee}\nexpires  {until}"
+                )
+            })
+        }
+    }
+}

@@ -1,0 +1,120 @@
+//! `wmall chain transfer` and `wmall chain reference`, and the handling of memos and references.
+
+use std::time::Duration;
+
+use clap::Args;
+use wmall_chain_runtime::assets;
+use wmall_chain_runtime::payments::{Act, Note};
+use wmall_client::ChainClient;
+use wmall_ledger::{AccountId, Body};
+
+use super::account::{Recipient, load};
+use super::amount::{AmountArgs, AssetOf};
+use super::receipt;
+use super::transaction::{self, ExecuteArgs};
+use crate::cmd::context::Context;
+use crate::cmd::parse::parse_duration;
+use crate::exit::Failure;
+
+/// The text that accompanies a payment. It needs protocol 2.
+#[derive(Debug, Args)]
+pub(crate) struct NoteArgs {
+    /// Text of up to 256 bytes to publish with the payment.
+    #[arg(long, value_name = "TEXT")]
+    memo: Option<String>,
+    /// Your own id for the payment, of up to 128 bytes. It counts once per sender, so running the command again
+    /// prints the first result and pays nothing.
+    #[arg(long, value_name = "TEXT", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    reference: Option<String>,
+}
+
+impl NoteArgs {
+    pub(crate) fn note(self) -> Note {
+        Note { memo: self.memo.unwrap_or_default(), reference: self.reference.unwrap_or_default() }
+    }
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct TransferArgs {
+    /// Address or id of the receiving account.
+    to: Recipient,
+    #[command(flatten)]
+    amount: AmountArgs,
+    /// Symbol or id of the asset to transfer.
+    #[arg(long, default_value = "0")]
+    asset: AssetOf,
+    /// Schedule the transfer: debit the sender now, and credit the recipient after this delay, such as 14days.
+    #[arg(long, value_name = "TIME", value_parser = parse_duration, conflicts_with_all = ["memo", "reference"])]
+    after: Option<Duration>,
+    #[command(flatten)]
+    note: NoteArgs,
+    #[command(flatten)]
+    execute: ExecuteArgs,
+}
+
+pub(crate) async fn transfer(
+    context: &Context,
+    chain: &ChainClient,
+    args: TransferArgs,
+) -> Result<(), Failure> {
+    let ((asset, units), to) = (args.amount.of(chain, &args.asset).await?, args.to.checked(chain).await?);
+    let plain = match args.after {
+        Some(after) => {
+            let at_ms = wmall_runtime::clock::now_ms() + after.as_millis() as u64;
+            assets::Act::Schedule { asset, to, units, at_ms }
+        }
+        None => assets::Act::Transfer { asset, outputs: vec![(to, units)] },
+    };
+    let act = Act::Transfer { asset, to, units, note: args.note.note() };
+    pay(context, chain, (&act, Some(plain.body())), &args.execute).await
+}
+
+/// Sends `act`, unless its reference has been used. Without a note it sends `plain` if there is one, which also
+/// works under protocol 1.
+pub(crate) async fn pay(
+    context: &Context,
+    chain: &ChainClient,
+    (act, plain): (&Act, Option<Body>),
+    args: &ExecuteArgs,
+) -> Result<(), Failure> {
+    let note = act.note().cloned().unwrap_or_default();
+    if !note.reference.is_empty()
+        && let Some(first) = chain.reference(&load(&args.sign.key)?.account(), &note.reference).await?
+    {
+        if first.content == act.content() {
+            return transaction::repeated(context, chain, &first).await;
+        }
+        let why =
+            format!("the reference {:?} was used for a different payment; nothing was sent", note.reference);
+        return Err(Failure::check("reference_used", why)
+            .hint("`wmall chain reference` shows that payment; choose another reference"));
+    }
+    let body = plain.filter(|_| note == Note::default()).unwrap_or_else(|| act.body());
+    transaction::execute(context, chain, body, args).await.map_err(|failure| match failure.code() {
+        "timeout" if !note.reference.is_empty() => {
+            failure.hint("run the same command again; the reference prevents a second payment")
+        }
+        _ => failure,
+    })
+}
+
+/// Prints the transaction that used a sender's reference.
+pub(crate) async fn look_up(
+    context: &Context,
+    chain: &ChainClient,
+    sender: AccountId,
+    reference: &str,
+) -> Result<(), Failure> {
+    let unused = || {
+        Failure::check(
+            "not_found",
+            format!("no final transaction of this sender has the reference {reference:?}"),
+        )
+        .hint(
+            "it is safe to send the payment with this reference, also if an earlier attempt is still pending",
+        )
+    };
+    let first = chain.reference(&sender, reference).await?.ok_or_else(unused)?;
+    let (proof, transaction) = chain.receipt_in_block(first.transaction.into(), first.height).await?;
+    receipt::print(context, chain, (&proof, transaction.as_ref().map(|found| &found.unsigned)), false).await
+}

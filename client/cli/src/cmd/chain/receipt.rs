@@ -1,0 +1,134 @@
+//! Shows a final transaction with its result.
+
+use schemars::JsonSchema;
+use serde::Serialize;
+use serde_json::Value;
+use wmall_chain_api::{DecodedEvent, Hex, TransactionState};
+use wmall_chain_runtime::payments::Referenced;
+use wmall_chain_runtime::records::Record;
+use wmall_chain_runtime::{accounts, decode_act, describe, explain};
+use wmall_client::ChainClient;
+use wmall_ledger::{Event, FinalReceipt, HoldState, LedgerEvent, Unsigned};
+
+use super::account::address;
+use super::amount::Labels;
+use crate::cmd::context::Context;
+use crate::exit::Failure;
+use crate::format::Format;
+use crate::output::time;
+
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct Done {
+    id: Hex,
+    height: u64,
+    code: u16,
+    fee: u64,
+    /// `fee` as a decimal string.
+    fee_text: String,
+    state: TransactionState,
+    /// Explanation of the result code, if it is not zero.
+    reason: Option<String>,
+    /// The account that sent the transaction. Null, like `module` and `action`, for a scheduled action.
+    sender: Option<Hex>,
+    module: Option<&'static str>,
+    /// The decoded action. A record's data is left out.
+    action: Value,
+    events: Vec<DecodedEvent>,
+    /// Id of the hold that the transaction placed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    hold: Option<String>,
+    /// Present if this transaction only repeated the reference of the one with this id, and moved no amount.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    repeats: Option<Hex>,
+    /// Present if an earlier transaction, which is the one shown, had used the reference, and the amount was not paid again.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    repeated: bool,
+}
+
+/// Describes an action, with addresses instead of ids.
+pub(crate) fn summary(unsigned: &Unsigned) -> String {
+    accounts(unsigned)
+        .iter()
+        .fold(describe(&unsigned.body), |text, id| text.replace(&id.to_string(), &id.address()))
+}
+
+/// Describes the result of a transaction that repeats the reference of the transaction `first`.
+pub(crate) fn no_payment(first: Hex) -> String {
+    format!("not paid again, because {first} has used the reference")
+}
+
+fn describe_event(event: &Event, labels: &Labels) -> (&'static str, String) {
+    match LedgerEvent::of(event) {
+        Some(LedgerEvent::Transfer { asset, from, to, units }) => {
+            ("transfer", format!("{} from {} to {}", labels.show(asset, units), address(from), address(to)))
+        }
+        Some(LedgerEvent::Issue { asset, to, units }) => {
+            ("issue", format!("{} to {}", labels.show(asset, units), address(to)))
+        }
+        Some(LedgerEvent::Burn { asset, from, units }) => {
+            ("burn", format!("{} of {}", labels.show(asset, units), address(from)))
+        }
+        Some(LedgerEvent::Fee { asset, from, units }) => {
+            ("fee", format!("{} from {}", labels.show(asset, units), address(from)))
+        }
+        Some(LedgerEvent::Hold { hold, state: HoldState::Placed, terms }) => {
+            ("hold", format!("{hold} for {}, until {}", terms.payee.address(), time(terms.until_ms)))
+        }
+        Some(LedgerEvent::Hold { hold, state, .. }) => ("hold", format!("{hold} {state:?}").to_lowercase()),
+        Some(LedgerEvent::Scheduled { by, at_ms, .. }) => {
+            ("scheduled", format!("by {by} for {}", time(at_ms)))
+        }
+        _ => ("event", format!("{:?}: {}", event.topic, DecodedEvent::from(event).data)),
+    }
+}
+
+/// Prints a final receipt. Returns an error if the transaction failed, in which case only its fee was paid.
+pub(crate) async fn print(
+    context: &Context,
+    chain: &ChainClient,
+    (proof, unsigned): (&FinalReceipt, Option<&Unsigned>),
+    repeated: bool,
+) -> Result<(), Failure> {
+    let (receipt, body) = (&proof.receipt, unsigned.map(|unsigned| &unsigned.body));
+    let (module, mut action) = body.and_then(decode_act).unzip();
+    if body.and_then(Record::of).is_some() {
+        action.as_mut().and_then(Value::as_object_mut).and_then(|record| record.remove("data"));
+    }
+    let placed = |event| match event {
+        LedgerEvent::Hold { hold, state: HoldState::Placed, .. } => Some(hold.to_string()),
+        _ => None,
+    };
+    let done = Done {
+        id: receipt.id.into(),
+        height: proof.header.sequence.0,
+        code: receipt.code,
+        fee: receipt.fee,
+        fee_text: receipt.fee.to_string(),
+        state: TransactionState::Final,
+        reason: (receipt.code != 0).then(|| explain(receipt.code)),
+        sender: unsigned.map(|unsigned| unsigned.sender.into()),
+        module,
+        action: action.unwrap_or_default(),
+        events: receipt.events.iter().map(Into::into).collect(),
+        hold: receipt.ledger_events().find_map(placed),
+        repeats: Referenced::repeated_by(receipt).map(|first| first.transaction.into()),
+        repeated,
+    };
+    let assets = receipt.ledger_events().filter(|_| matches!(context.format, Format::Table));
+    let labels = Labels::of(chain, assets.filter_map(|event| event.asset())).await;
+    context.format.print(&done, |done| {
+        let of_sender = unsigned.into_iter().flat_map(|unsigned| {
+            [("sender", unsigned.sender.address()), ("action", labels.apply(&summary(unsigned)))]
+        });
+        let events = receipt.events.iter().map(|event| match Referenced::repeated_by(receipt) {
+            Some(first) if event.module != 0 => ("repeat", no_payment(first.transaction.into())),
+            _ => describe_event(event, &labels),
+        });
+        let lines = of_sender.chain(events).chain(done.reason.clone().map(|reason| ("failed", reason)));
+        let head = format!("{} is final in block {}", done.id, done.height);
+        lines.fold(head, |all, (name, text)| format!("{all}\n  {name:<10}{text}"))
+    })?;
+    let Some(reason) = done.reason else { return Ok(()) };
+    Err(Failure::check("no_effect", format!("the transaction failed: {reason}"))
+        .hint(format!("only its fee of {} was paid; correct it and send a new one", done.fee)))
+}

@@ -1,0 +1,123 @@
+//! Reads the modules' state: proven table entries, assets, references and holds, and unverified queries.
+
+use bincode::{Decode, Encode};
+use serde_json::Value;
+use wmall_chain_api::{ChainApiClient, Hex, ModuleParameterView};
+use wmall_chain_runtime::issuers::AssetInfo;
+use wmall_chain_runtime::payments::{REFERENCES, Referenced};
+use wmall_ledger::{
+    ASSET_TERMS, AccountId, AssetId, HOLDS, HoldTerms, Key, Position, SYMBOLS, Table, TableKey, asset_key,
+    decode,
+};
+
+use super::ChainClient;
+use super::error::{ChainError, failed};
+
+impl ChainClient {
+    /// Returns an entry of a module's table, proven, or `None` if it is proven to be absent. The state is that of a
+    /// recent checkpoint.
+    ///
+    /// # Errors
+    ///
+    /// [`ChainError::Refused`] if the validators' release has no `chain_stateProof`.
+    pub async fn table_entry<K: TableKey, V: Encode + Decode<()>>(
+        &self,
+        table: &Table<K, V>,
+        key: &K,
+    ) -> Result<Option<V>, ChainError> {
+        self.value(&table.key(key), true).await
+    }
+
+    /// Reads a proven value. With `recheck`, an absent one is read again from the most advanced validator, because
+    /// it may just have been written through another one.
+    async fn value<V: Decode<()>>(&self, key: &Key, recheck: bool) -> Result<Option<V>, ChainError> {
+        let request = |client: jsonrpsee_ws_client::WsClient| async move {
+            let view = client.state_proof(Hex(*key)).await.map_err(failed)?;
+            self.entry_of(&client, &view, key).await
+        };
+        let (mut value, state) = match self.inquire(self.any().await?, request).await {
+            Err(why) if self.has_no_checkpoint(&why).await => self.entry_at_genesis(key)?,
+            found => found?,
+        };
+        if value.is_none() && recheck {
+            let newest = self
+                .statuses()
+                .await
+                .into_iter()
+                .filter_map(|(_, status)| Some(status.ok()?.final_height))
+                .max();
+            if let Some(newest) = newest.filter(|newest| *newest > state.height) {
+                value = self.inquire(self.final_up_to(newest).await?, request).await?.0;
+            }
+        }
+        Ok(value.map(|value| decode(&value)).transpose()?)
+    }
+
+    /// Returns an asset with its symbol, proven.
+    ///
+    /// # Errors
+    ///
+    /// [`ChainError::NotFound`] if it does not exist, or as [`Self::table_entry`].
+    pub async fn asset(&self, id: AssetId) -> Result<AssetInfo, ChainError> {
+        let asset = self.value(&asset_key(id), true).await?;
+        let asset = asset.ok_or_else(|| ChainError::NotFound(format!("there is no asset {id}")))?;
+        Ok(AssetInfo { id, asset, terms: self.value(&ASSET_TERMS.key(&id), false).await? })
+    }
+
+    /// Returns the asset with this symbol, proven. The symbol may be in any case.
+    ///
+    /// # Errors
+    ///
+    /// As [`Self::asset`].
+    pub async fn asset_by_symbol(&self, symbol: &str) -> Result<AssetInfo, ChainError> {
+        let id = self.table_entry(&SYMBOLS, &symbol.to_ascii_uppercase()).await?;
+        self.asset(id.ok_or_else(|| ChainError::NotFound(format!("no asset has the symbol {symbol:?}")))?)
+            .await
+    }
+
+    /// Returns the first use of a sender's reference, proven, or `None` if no final transaction has used it.
+    ///
+    /// # Errors
+    ///
+    /// As [`Self::table_entry`].
+    pub async fn reference(
+        &self,
+        sender: &AccountId,
+        reference: &str,
+    ) -> Result<Option<Referenced>, ChainError> {
+        self.table_entry(&REFERENCES, &(*sender, reference.into())).await
+    }
+
+    /// Returns an open hold, proven.
+    ///
+    /// # Errors
+    ///
+    /// [`ChainError::NotFound`] if it is not open, or as [`Self::table_entry`].
+    pub async fn hold(&self, id: u64) -> Result<HoldTerms, ChainError> {
+        let hold = self.table_entry(&HOLDS, &Position(id.into())).await?;
+        let closed = || {
+            ChainError::NotFound(format!(
+                "hold {id} is not open; it may have been captured or voided, or have expired"
+            ))
+        };
+        hold.map(|hold| hold.terms).ok_or_else(closed)
+    }
+
+    /// Runs a module's query at one validator, unverified. The OpenRPC document has the schemas.
+    ///
+    /// # Errors
+    ///
+    /// [`ChainError::Refused`] if the query is invalid.
+    pub async fn query(&self, module: &str, query: Value) -> Result<Value, ChainError> {
+        self.any().await?.query(module.into(), query).await.map_err(failed)
+    }
+
+    /// Returns the module parameters in force, as one validator reports them.
+    ///
+    /// # Errors
+    ///
+    /// [`ChainError::Refused`] if the validator's release has none.
+    pub async fn module_parameters(&self) -> Result<Vec<ModuleParameterView>, ChainError> {
+        self.any().await?.module_parameters().await.map_err(failed)
+    }
+}
