@@ -25,6 +25,8 @@ PEERS   := $(if $(filter peers batches gateway,$(BENCH)),peers)
 TOOLS   := $(CURDIR)/target/tools
 # Directory of input files for `make test-real`.
 DATA    ?=
+# invoices.csv of the Online Retail data set, which `make test-real` imports if it exists; see docs/testing.md.
+INVOICES ?= $(wildcard $(DATA)/../retail/invoices.csv)
 # Earlier releases for `make soak`: OLD for mixed-version tests, FIRST for migration tests.
 OLD     ?= 11ddd0a
 FIRST   := 2de30fd
@@ -60,6 +62,8 @@ test-real: tools ## Upload, download and verify your own files: make test-real D
 	$(CARGO) build $(PROFILE) $(ALL)
 	WMALL_BIN=$(BIN) WMALL_DATA=$(abspath $(DATA)) \
 	  $(CARGO) test $(PROFILE) --workspace --test real_data -- --ignored --nocapture
+	$(if $(INVOICES),WMALL_BIN=$(BIN) WMALL_INVOICES=$(abspath $(INVOICES)) \
+	  $(CARGO) test $(PROFILE) --workspace --test chain -- --ignored --nocapture a_real_year)
 
 test-deploy: deploy-tools ## Test the Debian package, containers, Helm chart and scripts (needs root)
 	@# Reuses the test binary. `make dist` builds the release binary.
@@ -103,7 +107,7 @@ bench: tools $(PEERS) ## Run benchmarks and their baselines; results are in docs
 	  $(CARGO) run --release -p wmall-benches $(if $(filter peers batches gateway ranges state,$(BENCH)),--features peers) -- $(BENCH)
 
 bench-chain: ## Run all ledger and archive benchmarks at all sizes (about 40 minutes, 11 GiB of memory)
-	for name in ledger transfers opaque state archive recovery snapshots; do $(MAKE) bench BENCH=$$name; done
+	for name in ledger transfers points opaque state archive recovery snapshots; do $(MAKE) bench BENCH=$$name; done
 	for name in state snapshots; do WMALL_LEAVES=10000000 $(MAKE) bench BENCH=$$name; done
 	WMALL_VALIDATORS=7 WMALL_TRANSACTIONS=20000 $(MAKE) bench BENCH=ledger
 	WMALL_VALIDATORS=21 WMALL_TRANSACTIONS=4000 $(MAKE) bench BENCH=ledger

@@ -24,6 +24,7 @@ mod operators;
 #[cfg(feature = "peers")]
 mod peers;
 mod planner;
+mod points;
 mod processor;
 mod records;
 mod recovery;
@@ -33,6 +34,7 @@ mod simulated;
 mod small;
 mod snapshots;
 mod state;
+mod statements;
 mod sync;
 mod traced;
 mod transfers;
@@ -71,7 +73,8 @@ impl Selection {
         match self.0.as_deref() {
             Some("records") => options.settings.max_bytes = records::DISK_BYTES,
             Some("striped") => options.data = 6,
-            Some("ledger" | "opaque" | "transfers") => {
+            Some("ledger" | "opaque" | "transfers" | "points") => {
+                options.settings.merchants = if self.is("points") { 4 } else { 0 };
                 options.validators = env_or("WMALL_VALIDATORS", 4) as u32;
                 options.settings.segment_blocks = 0;
                 // Match the validators that `wmall chain init` creates.
@@ -298,6 +301,10 @@ fn measure_long(
     }
     if which.is("ledger") {
         runtime.block_on(ledger::run(devnet, report))?;
+    }
+    if which.is("points") {
+        runtime.block_on(points::run(devnet, (folder, binary), report))?;
+        statements::run(report)?;
     }
     if which.is("transfers") {
         runtime.block_on(transfers::run((devnet, which.cluster()), (folder, binary), report))?;

@@ -16,7 +16,8 @@ use crate::report::Report;
 use crate::state::{Cost, key, pages};
 use crate::{env_or, memory, mib, snapshots};
 
-fn genesis() -> Result<Genesis> {
+/// Returns a genesis without assets, whose council has one key.
+pub(crate) fn genesis() -> Result<Genesis> {
     let validator =
         |n| Ok(FirstValidator { key: KeyFile::generate()?.public(), address: format!("validator-{n}:7500") });
     Ok(Genesis {

@@ -16,6 +16,19 @@ cmp block-1.blk back.blk
   cmp block-1.blk public.blk
 )
 
+(
+  mkdir merchants && cd merchants
+  fill 'dir shops' "dir $top/shops"
+  fill '=shops/' "=$top/shops/"
+  fill ' shops/' " $top/shops/"
+  typed 'points: Try it' 1,3
+  fill ACCOUNT "$(field account chain key show alice.key)"
+  typed 'points: Try it' 4,8
+  typed 'till: Import an export'
+  eventually reports '"balance":"20"' points balance --member 1001
+  typed 'points: Try it' 9
+)
+
 typed 'client: Before you start'
 cp block-1.blk report.pdf
 typed 'client: Store files'

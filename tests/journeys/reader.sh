@@ -14,7 +14,7 @@ finish() {
   local code=$?
   [ $code = 0 ] || find "$top" -name node.log -exec tail -v -n 8 {} +
   kill -KILL "${running[@]}" 2>/dev/null || true
-  for devnet in net s3net; do "$WMALL_BIN" devnet down --dir "$top/$devnet" >/dev/null 2>&1 || true; done
+  for devnet in net s3net shops; do "$WMALL_BIN" devnet down --dir "$top/$devnet" >/dev/null 2>&1 || true; done
   exit $code
 }
 trap finish EXIT

@@ -9,8 +9,12 @@ mod full_disk;
 mod load;
 #[path = "chain/payments.rs"]
 mod payments;
+#[path = "chain/points.rs"]
+mod points;
 #[path = "chain/protocol.rs"]
 mod protocol;
+#[path = "chain/till.rs"]
+mod till;
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};

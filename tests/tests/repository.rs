@@ -86,6 +86,10 @@ const EDGES: &[(&str, &[&str])] = &[
         ],
     ),
     ("wmall-gateway", &["wmall-proto", "wmall-manifest", "wmall-client", "wmall-transport", "wmall-runtime"]),
+    (
+        "wmall-till",
+        &["wmall-chain-api", "wmall-chain-runtime", "wmall-client", "wmall-ledger", "wmall-runtime"],
+    ),
     ("wmall-devnet", &["*"]),
     ("wmall-cli", &["*"]),
     ("wmall-tests", &["*"]),

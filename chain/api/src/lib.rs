@@ -11,6 +11,7 @@ mod encoded;
 mod files;
 mod genesis_files;
 mod key_file;
+mod member_secret;
 mod openrpc;
 mod rpc;
 mod sealed_key;
@@ -27,6 +28,7 @@ pub use genesis_files::{
     GenesisFiles, PredecessorEntry,
 };
 pub use key_file::{KeyFile, deserialize_key, deserialize_keys, parse_public_key};
+pub use member_secret::MemberSecret;
 pub use openrpc::openrpc;
 #[cfg(feature = "server")]
 pub use rpc::ChainApiServer;

@@ -235,6 +235,12 @@ pub struct StatusView {
     /// The protocol versions of the chain and of this validator. Absent in releases that know only protocol 1.
     #[serde(default)]
     pub protocol: Option<ProtocolView>,
+    /// The assets in POINT's basket that are worth less than the POINT minted against them.
+    #[serde(default)]
+    pub underbacked_assets: Vec<u32>,
+    /// The names of up to ten merchants that have not covered the shortfall of their deposit in time.
+    #[serde(default)]
+    pub overdue_merchants: Vec<String>,
 }
 
 /// The ledger's protocol version, and the newest that a validator supports.

@@ -28,7 +28,7 @@ use crate::runtime::Runtime;
 use crate::seats::Seats;
 use crate::state::{Overlay, State, StateError, Writes, hash_writes};
 use crate::supply;
-use crate::transaction::{MAX_VALID_MS, Transaction, Unsigned};
+use crate::transaction::{Body, MAX_VALID_MS, Transaction, Unsigned};
 
 /// Result code: the fee, including the state keys that the body adds, exceeds `max_fee` or the balance that
 /// the body leaves the payer.
@@ -140,7 +140,12 @@ impl Execution<'_> {
     ) -> Result<Vec<Event>, u16> {
         let (protocol, parameters) = (self.rules.protocol, self.runtime.parameters());
         let (block, origin) = ((chain, self.block.sequence, self.block.time), (sender, id));
-        let ran = Call { module, protocol, authority, parameters, block, origin }.run(state, run);
+        let runtime = self.runtime;
+        let serve = |caller: u16, request: &Body, context: &mut Context<'_, '_>| {
+            runtime.serve(caller, request, context)
+        };
+        let ran = Call { module, protocol, authority, parameters, serve: Some(&serve), block, origin }
+            .run(state, run);
         (self.work, self.reason) = (self.work.saturating_add(ran.work), ran.reason);
         ran.result
     }

@@ -74,6 +74,11 @@ mod functions {
         pub fn serialize<S: Serializer>(bytes: &[u8], to: S) -> Result<S::Ok, S::Error> {
             to.serialize_str(&HEXLOWER.encode(bytes))
         }
+
+        pub fn deserialize<'de, D: Deserializer<'de>, const N: usize>(from: D) -> Result<[u8; N], D::Error> {
+            let bytes = HEXLOWER.decode(String::deserialize(from)?.as_bytes()).map_err(D::Error::custom)?;
+            bytes.try_into().map_err(|_| D::Error::custom(format!("expected {N} bytes")))
+        }
     }
 
     impl HexadecimalList {

@@ -66,6 +66,7 @@ impl<'a> Launch<'a> {
             protocol: self.genesis.protocol(),
             authority: Authority::Genesis,
             parameters: self.parameters,
+            serve: None,
             block: (self.chain, Sequence(0), self.genesis.time),
             origin: (council(), TransactionId([0; 32])),
         };

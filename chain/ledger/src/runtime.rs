@@ -1,6 +1,7 @@
 //! The interface through which the ledger calls its modules.
 
 use crate::context::Context;
+use crate::fault::Fault;
 use crate::protocol::{ModuleParameter, RESTRICTED};
 use crate::transaction::{Body, Transaction, Unsigned};
 
@@ -20,6 +21,15 @@ pub trait Runtime {
     ///
     /// Returns a result code if the action fails. Its changes are rolled back, and it is not retried.
     fn run_due(&self, act: &Body, context: &mut Context<'_, '_>) -> Result<(), u16>;
+
+    /// Serves a request that the module `caller` has sent with [`Context::call`].
+    ///
+    /// # Errors
+    ///
+    /// Returns a result code, with which the whole transaction fails.
+    fn serve(&self, _caller: u16, _request: &Body, _context: &mut Context<'_, '_>) -> Result<(), u16> {
+        Err(Fault::Forbidden as u16)
+    }
 
     /// Whether this is a system transaction, which the chain needs from its validators or the council. Each
     /// of them gets [`FREE_ACTS`](crate::FREE_ACTS) of these free per day, so that no fee setting can lock them out.

@@ -9,6 +9,11 @@
 //! | 5 | [`duties`] | 1 | records validators' addresses, rejoin requests and evidence of equivocation |
 //! | 6 | [`issuers`] | 2 | creates assets with a symbol, changes issuers and freezes accounts |
 //! | 7 | [`payments`] | 2 | makes payments that count once, and holds |
+//! | 8 | [`members`] | 2 | admits merchants, gateways and other members, and their staff |
+//! | 9 | [`points`] | 2 | awards, reverses and redeems merchants' points |
+//! | 10 | [`reserve`] | 2 | mints POINT against money and a basket of points |
+//! | 11 | [`exchange`] | 2 | trades points at their merchants' rates |
+//! | 12 | [`settlement`] | 2 | keeps merchants' deposits and statements |
 
 #![warn(missing_docs)]
 #![cfg_attr(
@@ -27,12 +32,18 @@ pub mod assets;
 mod codes;
 pub mod council;
 pub mod duties;
+pub mod exchange;
 pub mod issuers;
 pub mod keys;
+pub mod members;
 mod module;
 pub mod payments;
+pub mod point;
+pub mod points;
 pub mod records;
 mod registry;
+pub mod reserve;
+pub mod settlement;
 mod statement;
 
 #[cfg(test)]

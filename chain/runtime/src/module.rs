@@ -1,13 +1,15 @@
 //! The interface that a module implements. Dispatch, admission, JSON and the OpenRPC document follow from it.
 
+use std::ops::RangeInclusive;
+
 use bincode::{Decode, Encode};
 use schemars::{JsonSchema, SchemaGenerator};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use wmall_ledger::{
-    AccountId, AssetId, BadGenesis, Body, Context, Genesis, Launch, ModuleParameter, Reader, StateError,
-    Unsigned, decode, encode,
+    AccountId, AssetId, BadGenesis, Body, Context, Fault, Genesis, Launch, ModuleParameter, Position, Reader,
+    StateError, Table, Unsigned, decode, encode,
 };
 
 use crate::codes::{Code, Failure};
@@ -51,6 +53,11 @@ pub(crate) trait Module: Sync {
     /// Runs an action that the module scheduled earlier.
     fn run_due(_: &[u8], _: &mut Context<'_, '_>) -> Result<(), Failure> {
         Err(Code::Malformed.into())
+    }
+
+    /// Serves a request that the module `caller` has sent with [`call`]. It must check that the caller may send it.
+    fn serve(_caller: u16, _request: &[u8], _: &mut Context<'_, '_>) -> Result<(), Failure> {
+        Err(Fault::Forbidden.into())
     }
 
     /// Adds the module's part to the first state. This does not run on an upgraded chain, so the module must also
@@ -109,6 +116,44 @@ pub(crate) fn body<M: Module>(act: &M::Act) -> Body {
     Body { module: M::NUMBER, payload: encode(act) }
 }
 
+/// Sends a request to another module; see [`Module::serve`].
+pub(crate) fn call(context: &mut Context<'_, '_>, module: u16, request: &impl Encode) -> Result<(), Failure> {
+    context.call(&Body { module, payload: encode(request) }).map_err(Failure)
+}
+
+/// Decodes a request or a scheduled action.
+pub(crate) fn decoded<T: Decode<()>>(payload: &[u8]) -> Result<T, Failure> {
+    decode(payload).map_err(|_| Code::Malformed.into())
+}
+
+/// Fails with [`Code::OutOfBounds`] and the reason `rule`, unless the rule `holds`.
+pub(crate) fn require(context: &mut Context<'_, '_>, holds: bool, rule: &str) -> Result<(), Failure> {
+    if holds { Ok(()) } else { Err(context.reject(Code::OutOfBounds, rule).into()) }
+}
+
+/// Whether `text` has 1 to `max` bytes, and no control characters.
+pub(crate) fn is_text(text: &str, max: usize) -> bool {
+    (1..=max).contains(&text.len()) && !text.contains(char::is_control)
+}
+
+/// Returns all entries of an ordered table. Only invariants and tables of bounded size may use this.
+pub(crate) fn all<V: Encode + Decode<()>>(
+    state: Reader<'_>,
+    table: &Table<Position, V>,
+) -> Result<Vec<V>, StateError> {
+    page(state, table, 0..=u128::MAX, usize::MAX)
+}
+
+/// Returns the first `max` values of an ordered table within `range`.
+pub(crate) fn page<V: Encode + Decode<()>>(
+    state: Reader<'_>,
+    table: &Table<Position, V>,
+    range: RangeInclusive<u128>,
+    max: usize,
+) -> Result<Vec<V>, StateError> {
+    Ok(state.scan(table, range, max)?.into_iter().map(|(_, value)| value).collect())
+}
+
 /// Emits an event with the module's name as its topic.
 pub(crate) fn emit<M: Module>(context: &mut Context<'_, '_>, event: &M::Event) {
     context.emit(M::NAME.into(), encode(event));
@@ -130,6 +175,7 @@ pub(crate) trait AnyModule: Sync {
     fn check(&self, payload: &[u8], protocol: u16) -> Result<(), Code>;
     fn run(&self, payload: &[u8], context: &mut Context<'_, '_>) -> Result<(), Failure>;
     fn run_due(&self, payload: &[u8], context: &mut Context<'_, '_>) -> Result<(), Failure>;
+    fn serve(&self, caller: u16, request: &[u8], context: &mut Context<'_, '_>) -> Result<(), Failure>;
     fn launch(&self, section: Value, genesis: &Genesis, launch: &mut Launch<'_>) -> Result<(), BadGenesis>;
     fn query(&self, query: Value, state: Reader<'_>) -> Result<Value, QueryError>;
     fn broken_invariant(&self, state: Reader<'_>) -> Result<Option<String>, StateError>;
@@ -173,6 +219,10 @@ impl<M: Module> AnyModule for M {
 
     fn run_due(&self, payload: &[u8], context: &mut Context<'_, '_>) -> Result<(), Failure> {
         <M as Module>::run_due(payload, context)
+    }
+
+    fn serve(&self, caller: u16, request: &[u8], context: &mut Context<'_, '_>) -> Result<(), Failure> {
+        <M as Module>::serve(caller, request, context)
     }
 
     fn launch(&self, section: Value, genesis: &Genesis, launch: &mut Launch<'_>) -> Result<(), BadGenesis> {

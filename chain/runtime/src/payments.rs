@@ -16,7 +16,8 @@ use wmall_ledger::{
 
 use crate::codes::{Code, Failure};
 use crate::issuers::check_issuer;
-use crate::module::{Module, NoSection, body, emit};
+use crate::module::{Module, NoSection, body, call, decoded, emit, is_text, require};
+use crate::point::DAY_MS;
 
 /// Maximum length of a memo in bytes.
 pub const MAX_MEMO: usize = 256;
@@ -27,7 +28,7 @@ pub const REFERENCES: Table<(AccountId, String), Referenced> = Table::new(Paymen
 
 /// Maximum number of holds in the response to a query.
 const PAGE: usize = 1000;
-const DAY_MS: u64 = 86_400_000;
+pub(crate) const REFERENCE_RULE: &str = "a reference has 1 to 128 bytes, without control characters";
 const REFERENCE_USED: Failure = Failure(700);
 const NOT_PAYEE: Failure = Failure(701);
 const MAX_HOLD_DAYS: ModuleParameter = ModuleParameter {
@@ -109,8 +110,13 @@ impl Act {
 
     /// Returns the hash that a retry must match.
     pub fn content(&self) -> [u8; 32] {
-        blake3::derive_key("wmall 2026 reference v1", &encode(self))
+        content_of(self)
     }
+}
+
+/// Returns the hash of what a reference stands for.
+pub(crate) fn content_of(value: &impl Encode) -> [u8; 32] {
+    blake3::derive_key("wmall 2026 reference v1", &encode(value))
 }
 
 /// The first use of a reference.
@@ -215,6 +221,41 @@ fn apply(act: &Act, context: &mut Context<'_, '_>) -> Result<Option<u64>, Failur
     Ok(None)
 }
 
+/// Runs `first_use` and stores the sender's reference, unless it has been used.
+fn use_reference(
+    context: &mut Context<'_, '_>,
+    (reference, content): (String, [u8; 32]),
+    first_use: impl FnOnce(&mut Context<'_, '_>) -> Result<Option<u64>, Failure>,
+) -> Result<(), Failure> {
+    let key = (context.sender, reference);
+    match context.get(&REFERENCES, &key) {
+        Some(first) if first.content == content => emit::<Payments>(context, &Event::Repeated(first)),
+        Some(_) => return Err(REFERENCE_USED),
+        None => {
+            let hold = first_use(context)?;
+            let first = Referenced { content, transaction: context.id, height: context.sequence.0, hold };
+            context.put(&REFERENCES, &key, &first);
+        }
+    }
+    Ok(())
+}
+
+/// Runs another module's action once per reference of the sender. A retry must have the same `content`. Without a
+/// reference, the action runs every time.
+pub(crate) fn once(
+    context: &mut Context<'_, '_>,
+    (reference, content): (&str, &Body),
+    action: impl FnOnce(&mut Context<'_, '_>) -> Result<(), Failure>,
+) -> Result<(), Failure> {
+    if reference.is_empty() {
+        return action(context);
+    }
+    require(context, is_text(reference, MAX_REFERENCE), REFERENCE_RULE)?;
+    let is_new = context.get(&REFERENCES, &(context.sender, reference.into())).is_none();
+    call(context, Payments::NUMBER, &(reference, content_of(content)))?;
+    if is_new { action(context) } else { Ok(()) }
+}
+
 pub(crate) struct Payments;
 
 impl Module for Payments {
@@ -235,8 +276,10 @@ impl Module for Payments {
 
     fn run(act: Act, context: &mut Context<'_, '_>) -> Result<(), Failure> {
         let Note { memo, reference } = act.note().cloned().unwrap_or_default();
-        let is_text = |text: &str, max| text.len() <= max && !text.contains(char::is_control);
-        if !is_text(&memo, MAX_MEMO) || !is_text(&reference, MAX_REFERENCE) {
+        if [(&memo, MAX_MEMO), (&reference, MAX_REFERENCE)]
+            .iter()
+            .any(|(text, max)| !text.is_empty() && !is_text(text, *max))
+        {
             let reason = format!(
                 "a memo has at most {MAX_MEMO} bytes and a reference {MAX_REFERENCE}, without control characters"
             );
@@ -245,17 +288,12 @@ impl Module for Payments {
         if reference.is_empty() {
             return apply(&act, context).map(drop);
         }
-        let (key, content) = ((context.sender, reference), act.content());
-        match context.get(&REFERENCES, &key) {
-            Some(first) if first.content == content => emit::<Self>(context, &Event::Repeated(first)),
-            Some(_) => return Err(REFERENCE_USED),
-            None => {
-                let hold = apply(&act, context)?;
-                let first = Referenced { content, transaction: context.id, height: context.sequence.0, hold };
-                context.put(&REFERENCES, &key, &first);
-            }
-        }
-        Ok(())
+        use_reference(context, (reference, act.content()), |context| apply(&act, context))
+    }
+
+    /// Uses a reference of the sender for any other module; see [`once`].
+    fn serve(_: u16, request: &[u8], context: &mut Context<'_, '_>) -> Result<(), Failure> {
+        use_reference(context, decoded(request)?, |_| Ok(None))
     }
 
     fn describe(act: &Act) -> String {

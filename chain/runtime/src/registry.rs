@@ -12,7 +12,9 @@ use wmall_ledger::{
 
 use crate::codes::{Code, MEANINGS};
 use crate::module::{AnyModule, QueryError};
-use crate::{assets, council, duties, issuers, keys, payments, records};
+use crate::{
+    assets, council, duties, exchange, issuers, keys, members, payments, points, records, reserve, settlement,
+};
 
 const MODULES: &[&dyn AnyModule] = &[
     &assets::Assets,
@@ -22,6 +24,11 @@ const MODULES: &[&dyn AnyModule] = &[
     &duties::Duties,
     &issuers::Issuers,
     &payments::Payments,
+    &members::Members,
+    &points::Points,
+    &reserve::Reserve,
+    &exchange::Exchange,
+    &settlement::Settlement,
 ];
 /// The name of module 0 in JSON and in `chain.toml`.
 const LEDGER: &str = "ledger";
@@ -48,6 +55,11 @@ impl Runtime for Modules {
             .map_err(|code| code as u16)?
             .run_due(&act.payload, context)
             .map_err(|failure| failure.0)
+    }
+
+    fn serve(&self, caller: u16, request: &Body, context: &mut Context<'_, '_>) -> Result<(), u16> {
+        let module = find(request.module).map_err(|code| code as u16)?;
+        module.serve(caller, &request.payload, context).map_err(|failure| failure.0)
     }
 
     fn is_duty(&self, unsigned: &Unsigned) -> bool {

@@ -17,6 +17,7 @@ use crate::keys::SetKeys;
 use crate::records::{MAX_DATA, Record};
 use crate::{Code, Modules, Sections};
 
+mod business;
 mod confinement;
 mod council;
 mod golden;

@@ -6,6 +6,7 @@ use std::time::Instant;
 use wmall_chain_api::{
     Bytes, DiskView, Hex, ProgressView, ProtocolView, RejoinView, ReleaseView, StatusView,
 };
+use wmall_chain_runtime::{reserve, settlement};
 use wmall_ledger::{Reader, encode};
 use wmall_proto::Release;
 
@@ -21,6 +22,8 @@ impl Api {
         let stalled_ms = self.stalled_since().map_or(0, |since| since.elapsed().as_millis() as u64);
         let block_time_ms = self.node.ledger.state().head().time.0;
         let protocol = self.node.ledger.state().with_next_rules(|state| Reader(state).protocol()).ok();
+        let (underbacked_assets, overdue_merchants) =
+            self.defaults(block_time_ms.max(wmall_runtime::clock::now_ms()));
         let pool = self.node.mempool.len() as u64;
         let Release { version, oldest_level, newest_level } = Release::own();
         StatusView {
@@ -59,6 +62,8 @@ impl Api {
             height_from_archive: self.node.sync.height_from_archive(),
             followers: self.node.peers.connected_followers().into_iter().map(Hex).collect(),
             followers_open: self.node.peers.followers.is_open(),
+            underbacked_assets,
+            overdue_merchants,
             protocol: protocol.map(|(current, next)| ProtocolView {
                 current,
                 next,
@@ -66,6 +71,16 @@ impl Api {
                 support: Bytes(encode(&self.support)),
             }),
         }
+    }
+
+    /// Returns the underbacked assets of the basket, and the first merchants with an overdue shortfall.
+    fn defaults(&self, now_ms: u64) -> (Vec<u32>, Vec<String>) {
+        let state = self.node.ledger.state();
+        let basket = reserve::basket(Reader(&*state), now_ms).into_iter().flatten();
+        let underbacked =
+            basket.filter(|held| held.value < held.listing.minted).map(|held| held.listing.asset.0);
+        let overdue = settlement::overdue(Reader(&*state), now_ms).into_iter().flatten().take(10);
+        (underbacked.collect(), overdue.collect())
     }
 
     fn stalled_since(&self) -> MutexGuard<'_, Option<Instant>> {

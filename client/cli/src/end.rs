@@ -2,7 +2,7 @@
 //!
 //! In both cases, unfinished output files are removed first. A closed stdout is detected immediately, even
 //! while the command has nothing to print. Running nodes and a foreground devnet are exempt from both,
-//! because they shut down gracefully by themselves. Commands that modify local node directories ignore a
+//! because they shut down gracefully by themselves. Commands that modify local directories ignore a
 //! closed stdout, so that they are not interrupted halfway.
 
 use std::io::IsTerminal;
@@ -16,6 +16,7 @@ use crate::cmd::cluster::meta::{MetaCommand, SnapshotCommand};
 use crate::cmd::nodes::devnet::DevnetCommand;
 use crate::cmd::nodes::role::RoleCommand;
 use crate::cmd::nodes::validator::ValidatorCommand;
+use crate::cmd::points::program::PointsCommand;
 use crate::exit::{STDOUT_CLOSED, by_signal};
 
 /// The events that terminate a command.
@@ -37,7 +38,8 @@ impl Watched {
         );
         let changes_folders = matches!(
             command,
-            Command::MetadataNode(_)
+            Command::Points(PointsCommand::Connector(_))
+                | Command::MetadataNode(_)
                 | Command::Gateway(_)
                 | Command::DataNode(_)
                 | Command::Validator(_)

@@ -235,6 +235,27 @@ pub const CHAIN_CHECKS: &[ChainPromise] = &[
             })
         },
     },
+    ChainPromise {
+        code: "POINT_UNDERBACKED",
+        severity: Severity::Warning,
+        promise: "The points in the basket are worth the POINT minted against them",
+        advice: "`wmall reserve show` has the figures; the council must take this up with the merchant: see docs/runbook.md",
+        broken: |answers| {
+            let assets = &heard(answers).max_by_key(|s| s.height)?.underbacked_assets;
+            (!assets.is_empty())
+                .then(|| format!("the basket's points of the assets {assets:?} have lost too much value"))
+        },
+    },
+    ChainPromise {
+        code: "DEPOSIT_OVERDUE",
+        severity: Severity::Warning,
+        promise: "Merchants cover the shortfalls of their deposits in time",
+        advice: "these merchants cannot award points until they pay with `wmall settlement deposit`",
+        broken: |answers| {
+            let names = &heard(answers).max_by_key(|s| s.height)?.overdue_merchants;
+            (!names.is_empty()).then(|| format!("a shortfall is overdue at {names:?}"))
+        },
+    },
 ];
 
 /// Returns the codes of all health findings: the storage cluster's, the ledger's, and the gateways'.

@@ -19,8 +19,10 @@ mod file_parts;
 mod health;
 mod ingest;
 mod lookup;
+mod points;
 mod safety;
 mod send;
+mod settlement;
 mod signing;
 mod simulate;
 mod statement;
@@ -55,8 +57,10 @@ pub use self::execute::{Executed, SendError};
 pub use self::health::{CHAIN_CHECKS, CHAIN_PROMISES, ChainPromise, chain_health, finding_codes, halt_of};
 pub use self::ingest::IngestedFile;
 pub use self::lookup::TransactionStatus;
+pub use self::points::{RecordError, Recording};
 pub use self::safety::{harm_of_deletion, harm_of_membership, harm_of_stop};
 pub use self::send::Acknowledged;
+pub use self::settlement::StatementProof;
 
 /// A light client that knows an epoch's validators, with the epoch-ending checkpoints that lead to that
 /// epoch.

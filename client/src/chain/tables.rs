@@ -112,6 +112,20 @@ impl ChainClient {
         self.any().await?.query(module.into(), query).await.map_err(failed)
     }
 
+    /// Like [`Self::query`], and decodes the response.
+    ///
+    /// # Errors
+    ///
+    /// Also [`ChainError::NotProven`] if the response is not a `T`.
+    pub async fn query_as<T: serde::de::DeserializeOwned>(
+        &self,
+        module: &str,
+        query: Value,
+    ) -> Result<T, ChainError> {
+        serde_json::from_value(self.query(module, query).await?)
+            .map_err(|error| ChainError::NotProven(error.to_string()))
+    }
+
     /// Returns the module parameters in force, as one validator reports them.
     ///
     /// # Errors

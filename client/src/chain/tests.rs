@@ -129,6 +129,8 @@ fn each_condition_of_a_validator_has_a_finding() {
         (found(|s| s.chain_time_ahead_ms = 3_000_400), "CHAIN_TIME_AHEAD: chain time is up to 50m ahead"),
         (found(|s| s.rejoin = Some(RejoinView { wait_ms: 119_500 })), "can ask to rejoin in 2m"),
         (found(|s| s.followers_open = true), "FOLLOWERS_OPEN"),
+        (found(|s| (s.height, s.underbacked_assets) = (s.height + 1, vec![2])), "POINT_UNDERBACKED"),
+        (found(|s| (s.height, s.overdue_merchants) = (s.height + 1, vec!["Tea".into()])), "DEPOSIT_OVERDUE"),
         (found(|s| s.stalled_ms = 31_000), "CHAIN_STOPPED: transactions have been pending"),
     ] {
         assert!(found.contains(expected), "{found:?} lacks {expected:?}");

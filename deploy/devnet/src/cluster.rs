@@ -388,7 +388,8 @@ impl Devnet {
         crate::gateway::write_env(&store, &self.layout, &self.state.nodes).await?;
         store.close().await;
         let active = wait_until_active(&self.layout.client(), deadline).await;
-        active.map_err(|what| self.not_ready(what))
+        active.map_err(|what| self.not_ready(what))?;
+        crate::merchants::set_up(&self.layout, options.settings.merchants).await
     }
 
     /// Fails if a node's process has exited during startup, since it will not restart by itself.
@@ -463,6 +464,13 @@ pub(crate) fn plan(options: &UpOptions) -> Result<Vec<NodePlan>, DevnetError> {
     }
     if options.data == 0 || options.data > 64 {
         return Err(DevnetError::Plan(format!("a devnet needs 1 to 64 data nodes, not {}", options.data)));
+    }
+    let Settings { merchants, settlement_period, protocol, .. } = options.settings;
+    if (merchants > 0 || settlement_period.is_some()) && (options.validators == 0 || protocol < 2) {
+        return Err(DevnetError::Plan("merchants need a chain of protocol 2; add --validators 4".into()));
+    }
+    if settlement_period.is_some_and(|period| !(10..=30 * 86_400).contains(&period.as_secs())) {
+        return Err(DevnetError::Plan("a devnet's settlement period is between 10 s and 30 days".into()));
     }
     if options.gateways > 8 {
         return Err(DevnetError::Plan("a devnet can have at most 8 gateways".into()));

@@ -39,6 +39,7 @@ pub async fn run(folder: &Path, binary: &Path, files: &[PathBuf], say: Say<'_>) 
     );
     let mut options = UpOptions { validators: 4, gateways: 1, detach: false, ..UpOptions::default() };
     options.settings.segment_blocks = demo_chain::SEGMENT_BLOCKS;
+    options.settings.merchants = 2;
     let up = Devnet::up(folder, binary, &options).await;
     let mut devnet = up.inspect_err(|_| {
         say(&format!("   The cluster failed to start. Its logs are under {}.", folder.display()))
@@ -104,7 +105,8 @@ async fn scenes(devnet: &mut Devnet, files: &[PathBuf], say: Say<'_>) -> Result<
     };
     say(&format!("   {}", status.summary));
     store.close().await;
-    demo_chain::scenes(devnet, files, say).await
+    demo_chain::scenes(devnet, files, say).await?;
+    crate::demo_points::scenes(devnet.layout(), say).await
 }
 
 async fn put(store: &Client, bucket: &BucketName, path: &Path, say: Say<'_>) -> Result<Stored, DevnetError> {

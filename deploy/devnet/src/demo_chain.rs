@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use wmall_chain_api::{KeyFile, StatusView};
 use wmall_chain_runtime::records::Record;
-use wmall_client::{ChainClient, ClientConfig};
+use wmall_client::ChainClient;
 use wmall_ledger::{CertifiedCheckpoint, LightClient};
 
 use wmall_rbft::Zip215;
@@ -50,9 +50,7 @@ async fn wait_for(
 /// from the archive, then verifies a block with a light client.
 pub(crate) async fn scenes(devnet: &mut Devnet, files: &[PathBuf], say: Say<'_>) -> Result<(), DevnetError> {
     let root = devnet.layout().root().to_path_buf();
-    let config = ClientConfig::load(&devnet.layout().client()).map_err(failed)?;
-    let config = config.chain.ok_or_else(|| failed("the devnet has no chain"))?;
-    let chain = ChainClient::new(&config, LIMIT).map_err(failed)?;
+    let chain = crate::merchants::connect(devnet.layout())?;
     let key = KeyFile::load(&root.join("accounts/operator.key")).map_err(failed)?;
     say("9. Writing the files to the ledger. Four validators agree on blocks and archive them in the \
          cluster:");

@@ -34,6 +34,10 @@ pub struct Settings {
     pub index_blocks: u64,
     /// Protocol version that the chain starts with.
     pub protocol: u16,
+    /// Number of merchants to set up, together with POINT, a payment gateway and an arbiter.
+    pub merchants: u8,
+    /// Length of a settlement period and of its dispute window; `None` for the chain's defaults.
+    pub settlement_period: Option<Duration>,
 }
 
 impl Default for Settings {
@@ -51,6 +55,8 @@ impl Default for Settings {
             archive_bound: Parameters::default().archive_bound,
             index_blocks: 1_000_000,
             protocol: wmall_ledger::NEWEST_PROTOCOL,
+            merchants: 0,
+            settlement_period: None,
         }
     }
 }

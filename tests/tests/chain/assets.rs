@@ -16,7 +16,11 @@ impl User {
     }
 
     pub(super) fn operator(cluster: &Cluster) -> Self {
-        Self::of(cluster, cluster.folder().join("accounts/operator.key").display().to_string())
+        Self::of_devnet(cluster, "operator")
+    }
+
+    pub(super) fn of_devnet(cluster: &Cluster, name: &str) -> Self {
+        Self::of(cluster, cluster.folder().join(format!("accounts/{name}.key")).display().to_string())
     }
 
     fn of(cluster: &Cluster, key: String) -> Self {
@@ -44,16 +48,21 @@ impl User {
     }
 }
 
-/// Drafts a council decision, signs it with the devnet's only council key, and submits it.
+/// Like [`enact`], for a subcommand of `chain council`.
 pub(super) fn decide(cluster: &Cluster, args: &[&str]) {
+    enact(cluster, &[&["chain", "council"], args].concat());
+}
+
+/// Drafts a council decision, signs it with the devnet's only council key, and submits it.
+pub(super) fn enact(cluster: &Cluster, command: &[&str]) {
     let file = cluster.path("decision");
-    cluster.run(&[&["chain", "council"], args, &["--out", &file]].concat());
+    cluster.run(&[command, &["--out", &file]].concat());
     cluster.run(&["chain", "council", "sign", "--key", &User::operator(cluster).key, &file]);
     wait_for_receipt(cluster, &cluster.json(&["--timeout", "120s", "chain", "submit", &file]));
 }
 
 #[track_caller]
-fn assert_says(text: &str, part: &str) {
+pub(super) fn assert_says(text: &str, part: &str) {
     assert!(text.contains(part), "{part:?} is not in: {text}");
 }
 

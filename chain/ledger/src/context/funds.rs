@@ -2,7 +2,7 @@
 
 use super::{Authority, Context, READ_WORK, STEP_WORK};
 use crate::account::Holding;
-use crate::asset::{ASSET_TERMS, Asset, AssetTerms, FROZEN, SYMBOLS, is_symbol};
+use crate::asset::{ASSET_TERMS, Asset, AssetTerms, FROZEN, RECLAIMERS, SYMBOLS, is_symbol};
 use crate::events::LedgerEvent;
 use crate::fault::Fault;
 use crate::ids::{AccountId, AssetId};
@@ -81,6 +81,32 @@ impl Context<'_, '_> {
     pub fn burn(&mut self, from: &AccountId, asset: AssetId, units: u64) -> Result<(), MoneyError> {
         self.step(|this| this.acts_for(from))?;
         self.check_not_frozen(from, asset)?;
+        self.destroy(from, asset, units)
+    }
+
+    /// Lets the module [reclaim](Self::reclaim) the units of a new asset that one of its own accounts issues.
+    ///
+    /// # Errors
+    ///
+    /// [`Fault::Forbidden`] if the issuer is another account, or the asset has a supply.
+    pub fn allow_reclaim(&mut self, asset: AssetId) -> Result<(), MoneyError> {
+        let known = self.of_issuer(asset)?;
+        self.step(|this| known.supply == 0 && this.pots.contains(&known.issuer))?;
+        self.state.put(&RECLAIMERS, &asset, &self.module);
+        Ok(())
+    }
+
+    /// Like [`Self::burn`], without the holder's signature.
+    ///
+    /// # Errors
+    ///
+    /// [`Fault::Forbidden`] unless this module has called [`Self::allow_reclaim`] for the asset.
+    pub fn reclaim(&mut self, from: &AccountId, asset: AssetId, units: u64) -> Result<(), MoneyError> {
+        self.step(|this| this.state.get(&RECLAIMERS, &asset) == Some(this.module))?;
+        self.destroy(from, asset, units)
+    }
+
+    fn destroy(&mut self, from: &AccountId, asset: AssetId, units: u64) -> Result<(), MoneyError> {
         let taken = money::take(self.state, (from, from), (asset, units), Some(&self.id));
         self.explained(taken)?;
         money::change_supply(self.state, asset, |supply| supply.checked_sub(units))?;

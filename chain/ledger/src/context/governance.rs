@@ -17,6 +17,8 @@ use crate::seats::{NextSeats, Seats, SeatsError, is_address};
 
 /// The modules `keys`, `council` and `duties`.
 const SYSTEM_MODULES: RangeInclusive<u16> = 3..=5;
+/// The module `members`, which grants permits to members and their staff.
+const MEMBERS_MODULE: u16 = 8;
 
 impl Context<'_, '_> {
     /// Charges a change. If another module attempts it, the transaction fails and the change is rolled back.
@@ -54,9 +56,9 @@ impl Context<'_, '_> {
     ///
     /// # Errors
     ///
-    /// [`Fault::Forbidden`] unless this is a system module.
+    /// [`Fault::Forbidden`] unless this is a system module or `members`.
     pub fn set_permit(&mut self, account: &AccountId, permitted: bool) -> Result<(), Fault> {
-        self.govern()?;
+        self.step(|this| SYSTEM_MODULES.contains(&this.module) || this.module == MEMBERS_MODULE)?;
         if permitted {
             self.state.put(&PERMITS, account, &())
         } else {

@@ -49,6 +49,9 @@ pub(crate) enum Authority<'a> {
     Genesis,
 }
 
+/// Passes a request, with the number of the calling module, to [`crate::Runtime::serve`].
+pub(crate) type Serve<'a> = &'a dyn Fn(u16, &Body, &mut Context<'_, '_>) -> Result<(), u16>;
+
 /// The execution context of one transaction. All its changes are rolled back if the module returns an error.
 pub struct Context<'a, 'b> {
     state: &'a mut Overlay<'b>,
@@ -57,6 +60,10 @@ pub struct Context<'a, 'b> {
     protocol: u16,
     authority: Authority<'a>,
     parameters: &'a [ModuleParameter],
+    /// `None` while a call is being served, and in the genesis.
+    serve: Option<Serve<'a>>,
+    /// The result code of a failed call. The transaction then fails, whatever the caller returns.
+    failed_call: Option<u16>,
     /// The module's accounts that it has asked for.
     pots: Vec<AccountId>,
     work: Cell<u64>,
@@ -82,6 +89,7 @@ pub(crate) struct Call<'a> {
     pub(crate) protocol: u16,
     pub(crate) authority: Authority<'a>,
     pub(crate) parameters: &'a [ModuleParameter],
+    pub(crate) serve: Option<Serve<'a>>,
     pub(crate) block: (ChainId, Sequence, Time),
     /// The sender and the id of the transaction.
     pub(crate) origin: (AccountId, TransactionId),
@@ -107,6 +115,7 @@ impl<'a> Call<'a> {
             protocol,
             authority,
             parameters,
+            serve,
             block: (chain, sequence, time),
             origin: (sender, id),
         } = self;
@@ -117,6 +126,8 @@ impl<'a> Call<'a> {
             protocol,
             authority,
             parameters,
+            serve,
+            failed_call: None,
             pots: Vec::new(),
             work: Cell::new(0),
             has_trespassed: false,
@@ -128,7 +139,7 @@ impl<'a> Call<'a> {
             id,
         };
         context.charge(BASE_WORK);
-        let done = module(&mut context);
+        let done = module(&mut context).and(context.failed_call.map_or(Ok(()), Err));
         let fault = if context.charge(0) {
             context.has_trespassed.then_some(Fault::Forbidden)
         } else {
@@ -206,6 +217,23 @@ impl Context<'_, '_> {
                 Authority::Schedule => false,
                 Authority::Genesis => true,
             }
+    }
+
+    /// Sends a request to the module `request.module`, which serves it with its own tables and accounts. That module
+    /// cannot call a third one.
+    ///
+    /// # Errors
+    ///
+    /// Returns the other module's result code. The transaction then fails, even if the caller ignores the error.
+    pub fn call(&mut self, request: &Body) -> Result<(), u16> {
+        self.step(|this| this.serve.is_some()).map_err(|fault| fault as u16)?;
+        let serve = self.serve.take().ok_or(Fault::Forbidden as u16)?;
+        let caller = std::mem::replace(&mut self.module, request.module);
+        let pots = std::mem::take(&mut self.pots);
+        let served = serve(caller, request, self);
+        (self.serve, self.module, self.pots) = (Some(serve), caller, pots);
+        self.failed_call = self.failed_call.or(served.err());
+        served
     }
 
     /// Returns the current value of a module parameter.

@@ -34,6 +34,11 @@ const GROUPS: &[Group] = &[
         example: "wmall chain transfer --key alice.key $ACCOUNT 100",
     },
     Group {
+        title: "For merchants and their customers",
+        commands: &["points", "exchange", "settlement", "reserve", "member"],
+        example: "wmall points import sales.csv --per 1.00 --key shop.key",
+    },
+    Group {
         title: "For ops teams",
         commands: &["status", "health", "capacity", "top", "dashboard", "events", "job", "audit", "support"],
         example: "wmall health",

@@ -40,6 +40,11 @@ use crate::cmd::objects::transfer::{GetArgs, PutArgs};
 use crate::cmd::objects::tree::sync::SyncArgs;
 use crate::cmd::objects::verify::VerifyArgs;
 use crate::cmd::parse::parse_duration;
+use crate::cmd::points::exchange::ExchangeCommand;
+use crate::cmd::points::member::MemberCommand;
+use crate::cmd::points::program::PointsCommand;
+use crate::cmd::points::reserve::ReserveCommand;
+use crate::cmd::points::settlement::SettlementCommand;
 use crate::exit::Failure;
 use crate::format::Format;
 
@@ -265,6 +270,21 @@ pub(crate) enum Command {
     /// Create, issue and list the assets of the chain.
     #[command(subcommand)]
     Asset(AssetCommand),
+    /// Admit merchants and other members, and manage their staff.
+    #[command(subcommand)]
+    Member(MemberCommand),
+    /// Award, redeem and import a merchant's loyalty points.
+    #[command(subcommand)]
+    Points(PointsCommand),
+    /// Mint and withdraw POINT, and show its backing.
+    #[command(subcommand)]
+    Reserve(ReserveCommand),
+    /// Post rates, and sell, buy or convert points.
+    #[command(subcommand)]
+    Exchange(ExchangeCommand),
+    /// Manage a merchant's deposit and statements.
+    #[command(subcommand)]
+    Settlement(SettlementCommand),
     /// Initialise, check and run a validator.
     #[command(subcommand)]
     Validator(ValidatorCommand),

@@ -10,6 +10,7 @@ mod manual;
 pub(crate) mod nodes;
 pub(crate) mod objects;
 pub(crate) mod parse;
+pub(crate) mod points;
 mod render;
 mod schemas;
 
@@ -88,6 +89,11 @@ async fn dispatch(context: &Context, command: Command) -> Result<(), Failure> {
         Command::Share(args) => cluster::keys::share(&args),
         Command::Chain(command) => commands::run(context, command).await,
         Command::Asset(command) => chain::asset::run(context, &context.chain()?, command).await,
+        Command::Member(command) => points::member::run(context, &context.chain()?, command).await,
+        Command::Points(command) => points::program::run(context, command).await,
+        Command::Reserve(command) => points::reserve::run(context, &context.chain()?, command).await,
+        Command::Exchange(command) => points::exchange::run(context, &context.chain()?, command).await,
+        Command::Settlement(command) => points::settlement::run(context, command).await,
         Command::Validator(command) => validator::validator(context, command).await,
         Command::Devnet(command) => devnet::run(context, command).await,
         Command::Completions { shell } => manual::completions(shell),

@@ -4,6 +4,7 @@ use schemars::generate::SchemaSettings;
 use schemars::{JsonSchema, SchemaGenerator};
 use serde_json::{Map, Value, json};
 use wmall_chain_api::{BlockView, ValidatorsView};
+use wmall_chain_runtime::{members, reserve};
 use wmall_client::{Audited, IngestedFile, PutSummary, VerifyReport};
 use wmall_devnet::NodeView;
 use wmall_metadata_node::{Rebuilt, Recovered, SnapshotSummary, Standing};
@@ -28,6 +29,7 @@ use super::chain::{
 use super::cluster::{capacity, identity, topology, upgrade};
 use super::nodes::doctor;
 use super::objects::{inspect, tree};
+use super::points::{customers, exchange, program, statement, till};
 use crate::exit::Failure;
 
 /// Collects the output schemas of the commands, and the definitions that they share.
@@ -62,6 +64,7 @@ fn document() -> Value {
     of_store(&mut all);
     of_operators(&mut all);
     of_chain(&mut all);
+    of_points(&mut all);
     json!({
         "$schema": "https://json-schema.org/draft/2020-12/schema",
         "title": "Output of wmall commands with -o json, version 1",
@@ -196,6 +199,57 @@ fn of_chain(all: &mut Outputs) {
         "chain council spend",
     ];
     all.add::<council::Decision>(&decisions);
+}
+
+fn of_points(all: &mut Outputs) {
+    let sent = [
+        "member staff set",
+        "member staff rm",
+        "points create",
+        "points award",
+        "points reverse",
+        "points redeem",
+        "points link offer",
+        "points link accept",
+        "points link return",
+        "reserve attest",
+        "reserve withdraw",
+        "reserve pay",
+        "reserve decline",
+        "reserve mint",
+        "reserve redeem",
+        "exchange rate",
+        "exchange mode",
+        "exchange sell",
+        "exchange buy",
+        "exchange convert",
+        "settlement deposit",
+        "settlement withdraw",
+        "settlement dispute",
+        "settlement rule",
+    ];
+    all.add::<receipt::Done>(&sent);
+    all.add::<transaction::Ordered>(&sent);
+    all.add::<council::Decision>(&[
+        "member admit",
+        "member suspend",
+        "member resume",
+        "member revoke",
+        "reserve open",
+        "reserve list",
+    ]);
+    all.add::<Vec<members::Member>>(&["member ls"]);
+    all.add::<members::Member>(&["member show"]);
+    all.add::<Vec<members::Staff>>(&["member staff ls"]);
+    all.add::<Vec<program::Shown>>(&["points ls"]);
+    all.add::<program::Shown>(&["points show"]);
+    all.add::<customers::Balance>(&["points balance"]);
+    all.add::<till::Imported>(&["points import"]);
+    all.add::<reserve::Backing>(&["reserve show"]);
+    all.add::<Vec<reserve::Withdrawal>>(&["reserve withdrawals"]);
+    all.add::<exchange::Quote>(&["exchange quote"]);
+    all.add::<Vec<statement::Shown>>(&["settlement ls", "settlement disputes"]);
+    all.add::<statement::Shown>(&["settlement show", "settlement verify"]);
 }
 
 #[cfg(test)]

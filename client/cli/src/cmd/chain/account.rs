@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use wmall_chain_api::{ChainApiClient, Hex, KeyFile, parse_public_key};
+use wmall_chain_runtime::{points, reserve, settlement};
 use wmall_client::ChainClient;
 use wmall_ledger::{AccountId, BadAddress, fee_pot, held, pot};
 
@@ -50,7 +51,14 @@ pub(crate) fn parse_account(text: &str) -> Result<AccountOf, String> {
 
 /// Returns the name of an account in which the ledger keeps units for others. No key can spend from it.
 fn escrow_name(id: AccountId) -> Option<&'static str> {
-    let all = [(held(), "(holds)"), (pot(ASSETS_MODULE, "scheduled"), "(scheduled transfers)")];
+    let all = [
+        (held(), "(holds)"),
+        (pot(ASSETS_MODULE, "scheduled"), "(scheduled transfers)"),
+        (points::members_account(), "(member numbers)"),
+        (reserve::basket_account(), "(basket)"),
+        (settlement::deposits_account(), "(deposits)"),
+        (reserve::withdrawals_account(), "(withdrawals)"),
+    ];
     all.into_iter().find_map(|(account, name)| (account == id).then_some(name))
 }
 

@@ -125,6 +125,21 @@ fn find_quantity(text: &str) -> Option<(&str, AssetId, u64, &str)> {
     Some((before, asset, left.strip_prefix(before)?.parse().ok()?, after))
 }
 
+/// Adds the symbol and decimals to the ledger's message about an insufficient balance, which counts in units.
+pub(crate) async fn with_amounts(chain: &ChainClient, reason: String) -> String {
+    let figures = reason.strip_prefix("insufficient balance: has ").unwrap_or_default();
+    let numbers = Vec::from_iter(
+        figures.split(|c: char| !c.is_ascii_digit()).filter_map(|word| word.parse::<u64>().ok()),
+    );
+    let [has, needs, asset] = numbers[..] else { return reason };
+    let asset = AssetId(asset as u32);
+    let labels = Labels::of(chain, [asset]).await;
+    match labels.get(asset) {
+        Some(_) => format!("{reason}, that is {} of {}", labels.show(asset, has), labels.show(asset, needs)),
+        None => reason,
+    }
+}
+
 /// The symbols and decimals of some assets.
 pub(crate) struct Labels(BTreeMap<AssetId, AssetInfo>);
 

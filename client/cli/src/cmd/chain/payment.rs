@@ -5,6 +5,7 @@ use std::time::Duration;
 use clap::Args;
 use wmall_chain_runtime::assets;
 use wmall_chain_runtime::payments::{Act, Note};
+use wmall_chain_runtime::points::ENTRIES;
 use wmall_client::ChainClient;
 use wmall_ledger::{AccountId, Body};
 
@@ -98,7 +99,7 @@ pub(crate) async fn pay(
     })
 }
 
-/// Prints the transaction that used a sender's reference.
+/// Prints the transaction that used a sender's reference, or a merchant's for an award, reversal or redemption.
 pub(crate) async fn look_up(
     context: &Context,
     chain: &ChainClient,
@@ -114,7 +115,11 @@ pub(crate) async fn look_up(
             "it is safe to send the payment with this reference, also if an earlier attempt is still pending",
         )
     };
-    let first = chain.reference(&sender, reference).await?.ok_or_else(unused)?;
-    let (proof, transaction) = chain.receipt_in_block(first.transaction.into(), first.height).await?;
+    let of_till = async || chain.table_entry(&ENTRIES, &(sender, reference.into())).await;
+    let (id, height) = match chain.reference(&sender, reference).await? {
+        Some(first) => (first.transaction, first.height),
+        None => of_till().await?.map(|first| (first.transaction, first.height)).ok_or_else(unused)?,
+    };
+    let (proof, transaction) = chain.receipt_in_block(id.into(), height).await?;
     receipt::print(context, chain, (&proof, transaction.as_ref().map(|found| &found.unsigned)), false).await
 }

@@ -6,9 +6,9 @@ use serde_json::Value;
 use wmall_chain_api::{DecodedEvent, Hex, TransactionState};
 use wmall_chain_runtime::payments::Referenced;
 use wmall_chain_runtime::records::Record;
-use wmall_chain_runtime::{accounts, decode_act, describe, explain};
+use wmall_chain_runtime::{accounts, decode_act, describe, explain, points};
 use wmall_client::ChainClient;
-use wmall_ledger::{Event, FinalReceipt, HoldState, LedgerEvent, Unsigned};
+use wmall_ledger::{Event, FinalReceipt, HoldState, LedgerEvent, Receipt, Unsigned};
 
 use super::account::address;
 use super::amount::Labels;
@@ -16,6 +16,9 @@ use crate::cmd::context::Context;
 use crate::exit::Failure;
 use crate::format::Format;
 use crate::output::time;
+
+/// The number of the module `members`.
+const FIRST_POINTS_MODULE: u16 = 8;
 
 #[derive(Serialize, JsonSchema)]
 pub(crate) struct Done {
@@ -45,6 +48,19 @@ pub(crate) struct Done {
     repeated: bool,
 }
 
+/// Returns the error code for a failed transaction. Results that a program can act on have their own.
+pub(crate) fn error_code(result: u16) -> &'static str {
+    match result {
+        700 | 902 => "reference_used",
+        804 => "daily_limit",
+        1101 => "stale_rate",
+        1104 => "slippage",
+        1201 => "empty_deposit",
+        1202 => "deposit_overdue",
+        _ => "no_effect",
+    }
+}
+
 /// Describes an action, with addresses instead of ids.
 pub(crate) fn summary(unsigned: &Unsigned) -> String {
     accounts(unsigned)
@@ -55,6 +71,15 @@ pub(crate) fn summary(unsigned: &Unsigned) -> String {
 /// Describes the result of a transaction that repeats the reference of the transaction `first`.
 pub(crate) fn no_payment(first: Hex) -> String {
     format!("not paid again, because {first} has used the reference")
+}
+
+/// Returns the transaction that first used the reference, if the receipt is that of a retry without an effect.
+fn first_use(receipt: &Receipt) -> Option<Hex> {
+    let of_entry = match Vec::from_iter(points::Event::of(receipt))[..] {
+        [points::Event::Repeated { transaction, .. }] => Some(transaction),
+        _ => None,
+    };
+    of_entry.or_else(|| Some(Referenced::repeated_by(receipt)?.transaction)).map(Into::into)
 }
 
 fn describe_event(event: &Event, labels: &Labels) -> (&'static str, String) {
@@ -72,7 +97,7 @@ fn describe_event(event: &Event, labels: &Labels) -> (&'static str, String) {
             ("fee", format!("{} from {}", labels.show(asset, units), address(from)))
         }
         Some(LedgerEvent::Hold { hold, state: HoldState::Placed, terms }) => {
-            ("hold", format!("{hold} for {}, until {}", terms.payee.address(), time(terms.until_ms)))
+            ("hold", format!("{hold} for {}, until {}", address(terms.payee), time(terms.until_ms)))
         }
         Some(LedgerEvent::Hold { hold, state, .. }) => ("hold", format!("{hold} {state:?}").to_lowercase()),
         Some(LedgerEvent::Scheduled { by, at_ms, .. }) => {
@@ -111,24 +136,37 @@ pub(crate) async fn print(
         action: action.unwrap_or_default(),
         events: receipt.events.iter().map(Into::into).collect(),
         hold: receipt.ledger_events().find_map(placed),
-        repeats: Referenced::repeated_by(receipt).map(|first| first.transaction.into()),
+        repeats: first_use(receipt),
         repeated,
     };
     let assets = receipt.ledger_events().filter(|_| matches!(context.format, Format::Table));
-    let labels = Labels::of(chain, assets.filter_map(|event| event.asset())).await;
+    let of_debts = points::Event::of(receipt).filter_map(|event| match event {
+        points::Event::Recorded { asset, debt: 1.., .. } => Some(asset),
+        _ => None,
+    });
+    let labels = Labels::of(chain, assets.filter_map(|event| event.asset()).chain(of_debts)).await;
     context.format.print(&done, |done| {
         let of_sender = unsigned.into_iter().flat_map(|unsigned| {
             [("sender", unsigned.sender.address()), ("action", labels.apply(&summary(unsigned)))]
         });
-        let events = receipt.events.iter().map(|event| match Referenced::repeated_by(receipt) {
-            Some(first) if event.module != 0 => ("repeat", no_payment(first.transaction.into())),
-            _ => describe_event(event, &labels),
+        // The events of the points protocol restate the action and the ledger's events, except for a debt.
+        let is_shown = |event: &&Event| {
+            event.module == 0 || event.module < FIRST_POINTS_MODULE && done.repeats.is_none()
+        };
+        let debts = points::Event::of(receipt).filter_map(|event| match event {
+            points::Event::Recorded { asset, debt: debt @ 1.., .. } => {
+                Some(("debt", labels.show(asset, debt)))
+            }
+            _ => None,
         });
+        let events = receipt.events.iter().filter(is_shown).map(|event| describe_event(event, &labels));
+        let events =
+            done.repeats.map(|first| ("repeat", no_payment(first))).into_iter().chain(events).chain(debts);
         let lines = of_sender.chain(events).chain(done.reason.clone().map(|reason| ("failed", reason)));
         let head = format!("{} is final in block {}", done.id, done.height);
         lines.fold(head, |all, (name, text)| format!("{all}\n  {name:<10}{text}"))
     })?;
     let Some(reason) = done.reason else { return Ok(()) };
-    Err(Failure::check("no_effect", format!("the transaction failed: {reason}"))
+    Err(Failure::check(error_code(done.code), format!("the transaction failed: {reason}"))
         .hint(format!("only its fee of {} was paid; correct it and send a new one", done.fee)))
 }

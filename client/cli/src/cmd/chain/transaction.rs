@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use clap::{Args, ValueEnum};
 use schemars::JsonSchema;
 use serde::Serialize;
-use wmall_chain_api::{Hex, KeyFile, Stage, TransactionState};
+use wmall_chain_api::{Hex, KeyFile, SimulationView, Stage, TransactionState};
 use wmall_chain_runtime::payments::Referenced;
 use wmall_chain_runtime::records::Record;
 use wmall_client::{Acknowledged, ChainClient, ChainError};
@@ -14,6 +14,7 @@ use wmall_ledger::{Body, Transaction, Unsigned};
 use wmall_rbft::PublicKey;
 
 use super::account::{SignArgs, load};
+use super::amount::with_amounts;
 use super::receipt;
 use crate::cmd::context::Context;
 use crate::cmd::files::{read, replace};
@@ -80,12 +81,21 @@ fn stage(args: &SendArgs) -> Stage {
 /// Fails if the simulation predicts that the transaction would fail. Succeeds if no simulation is possible,
 /// because sending the transaction then reports the cause.
 async fn simulate(chain: &ChainClient, unsigned: &Unsigned, signers: &[PublicKey]) -> Result<(), Failure> {
-    let Some(reason) = chain.simulate(unsigned, signers).await.ok().and_then(|simulated| simulated.reason)
+    let Ok(SimulationView { code, reason: Some(reason), .. }) = chain.simulate(unsigned, signers).await
     else {
         return Ok(());
     };
-    Err(Failure::check("no_effect", format!("{reason}; nothing was sent or charged"))
-        .hint("correct the transaction, or use --skip-simulation if it depends on one that is still pending"))
+    let (code, reason) = (receipt::error_code(code), with_amounts(chain, reason).await);
+    let hint = match code {
+        "reference_used" => "`wmall chain reference` shows its first use; choose another reference",
+        "daily_limit" => "`wmall member staff ls` shows the limit and today's use",
+        "slippage" => "`wmall exchange quote` shows the current result",
+        "stale_rate" | "empty_deposit" | "deposit_overdue" => {
+            "`wmall points show` shows the merchant's rate and deposit"
+        }
+        _ => "correct the transaction, or use --skip-simulation if it depends on one that is still pending",
+    };
+    Err(Failure::check(code, format!("{reason}; nothing was sent or charged")).hint(hint))
 }
 
 async fn is_known(chain: &ChainClient, id: Hex) -> bool {

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
-use wmall_devnet::{Devnet, InProcess, NodeKind, NodeView, Settings, UpOptions, demo};
+use wmall_devnet::{Devnet, InProcess, MAX_MERCHANTS, NodeKind, NodeView, Settings, UpOptions, demo};
 use wmall_ledger::NEWEST_PROTOCOL;
 use wmall_proto::Scheme;
 use wmall_runtime::Shutdown;
@@ -44,6 +44,12 @@ pub(crate) enum DevnetCommand {
         /// Protocol version that the chain starts with. Choose an older one to rehearse an upgrade.
         #[arg(long, default_value_t = NEWEST_PROTOCOL, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=i64::from(NEWEST_PROTOCOL)))]
         protocol: u16,
+        /// Set up POINT, a payment gateway, an arbiter and N merchants, with their keys under accounts/.
+        #[arg(long, default_value_t = 0, value_name = "N", conflicts_with = "in_process", value_parser = clap::value_parser!(u8).range(..=i64::from(MAX_MERCHANTS)))]
+        merchants: u8,
+        /// Length of a settlement period, and of its dispute window. [default: 30 days, and 3 days]
+        #[arg(long, value_parser = parse_duration, value_name = "TIME")]
+        settlement_period: Option<std::time::Duration>,
         /// Number of zones to spread the data nodes over. [default: one zone per node]
         #[arg(long)]
         zones: Option<u32>,
@@ -143,6 +149,8 @@ pub(crate) async fn run(context: &Context, command: DevnetCommand) -> Result<(),
             snapshot_blocks,
             archive_bound,
             protocol,
+            merchants,
+            settlement_period,
             zones,
             disk_bytes,
             condemned_grace,
@@ -175,6 +183,8 @@ pub(crate) async fn run(context: &Context, command: DevnetCommand) -> Result<(),
                     snapshot_blocks,
                     archive_bound,
                     protocol,
+                    merchants,
+                    settlement_period,
                     ..Settings::default()
                 },
                 schemes,

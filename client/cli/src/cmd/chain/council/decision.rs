@@ -4,12 +4,15 @@ use schemars::JsonSchema;
 use serde::Serialize;
 use wmall_chain_api::{Hex, ParametersView};
 use wmall_chain_runtime::council::Act;
+use wmall_chain_runtime::point::POINT_DECIMALS;
+use wmall_chain_runtime::{decode_act, members, reserve};
 use wmall_client::ChainClient;
 use wmall_ledger::json::{Decimal, DecimalPairs};
-use wmall_ledger::{AccountId, AssetId, Transaction, show_key};
+use wmall_ledger::{AccountId, AssetId, Transaction, Unsigned, decode, show_key};
 
 use super::parameters::parameter_rows;
-use crate::cmd::chain::amount::Labels;
+use crate::cmd::chain::amount::{Labels, show_amount};
+use crate::cmd::chain::receipt::summary;
 use crate::cmd::context::Context;
 use crate::exit::Failure;
 use crate::output::{table, time};
@@ -56,6 +59,37 @@ enum ShownAct {
         #[serde(with = "Decimal")]
         units: u64,
     },
+    /// An action of the module `members` or `reserve`.
+    Module {
+        name: &'static str,
+        action: serde_json::Value,
+        summary: String,
+    },
+}
+
+/// Describes a decision about members or the reserve, with all its figures.
+fn of_points(unsigned: &Unsigned) -> Option<ShownAct> {
+    let (name, action) =
+        decode_act(&unsigned.body).filter(|(name, _)| ["members", "reserve"].contains(name))?;
+    let point = |units| show_amount(units, POINT_DECIMALS);
+    let figures = match (name, decode(&unsigned.body.payload), decode(&unsigned.body.payload)) {
+        ("members", Ok(members::Act::Admit { deposit: deposit @ 1.., .. }), _) => {
+            format!(", and a deposit of {} POINT", point(deposit))
+        }
+        ("reserve", _, Ok(reserve::Act::List { ceiling, haircut_bps, .. })) => {
+            format!(
+                ", with a ceiling of {} POINT and a haircut of {}%",
+                point(ceiling),
+                show_amount(haircut_bps.into(), 2)
+            )
+        }
+        _ => String::new(),
+    };
+    (unsigned.sender == wmall_ledger::council()).then(|| ShownAct::Module {
+        name,
+        action,
+        summary: summary(unsigned) + &figures,
+    })
 }
 
 /// Prints a decision and compares it with the chain's current state. Offline, the comparison is left out.
@@ -65,12 +99,12 @@ pub(super) async fn show(
     decision: &Transaction,
 ) -> Result<(), Failure> {
     let unsigned = &decision.unsigned;
-    let act = Act::of(&unsigned.body)
-        .ok_or_else(|| Failure::usage("this transaction is not a council decision"))?;
+    let foreign = || Failure::usage("this transaction is not a council decision that this release knows");
     let (council, seats, current) = tokio::join!(chain.council(), chain.validators(), chain.parameters());
     let same_seats = |act| (act, Vec::new(), Some(Vec::new()));
-    let (act, added, removed) = match act {
-        Act::Membership { keys, joining } => {
+    let (act, added, removed) = match Act::of(&unsigned.body) {
+        None => same_seats(of_points(unsigned).ok_or_else(foreign)?),
+        Some(Act::Membership { keys, joining }) => {
             let address =
                 |key| joining.iter().find(|ready| ready.key == key).map(|ready| ready.address.clone());
             let now: Option<Vec<Hex>> =
@@ -85,11 +119,11 @@ pub(super) async fn show(
                 removed,
             )
         }
-        Act::Parameters(parameters) => same_seats(ShownAct::Parameters((&parameters).into())),
-        Act::Upgrade { protocol, .. } => same_seats(ShownAct::Upgrade(protocol)),
-        Act::ModuleParameters(changes) => same_seats(ShownAct::ModuleParameters(changes)),
-        Act::Permit { account, permitted } => same_seats(ShownAct::Permit { account, permitted }),
-        Act::SpendFees { asset, to, units } => same_seats(ShownAct::SpendFees { asset, to, units }),
+        Some(Act::Parameters(parameters)) => same_seats(ShownAct::Parameters((&parameters).into())),
+        Some(Act::Upgrade { protocol, .. }) => same_seats(ShownAct::Upgrade(protocol)),
+        Some(Act::ModuleParameters(changes)) => same_seats(ShownAct::ModuleParameters(changes)),
+        Some(Act::Permit { account, permitted }) => same_seats(ShownAct::Permit { account, permitted }),
+        Some(Act::SpendFees { asset, to, units }) => same_seats(ShownAct::SpendFees { asset, to, units }),
     };
     let labels =
         Labels::of(chain, if let ShownAct::SpendFees { asset, .. } = act { Some(asset) } else { None }).await;
@@ -110,6 +144,7 @@ pub(super) async fn show(
 impl Decision {
     fn describe(&self, current: Option<&ParametersView>, labels: &Labels) -> String {
         let change = match &self.act {
+            ShownAct::Module { summary, .. } => summary.clone(),
             ShownAct::Validators(seats) => self.describe_validators(seats),
             ShownAct::Parameters(next) => describe_parameters(current, next),
             ShownAct::Upgrade(protocol) => {

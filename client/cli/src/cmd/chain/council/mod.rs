@@ -167,15 +167,13 @@ pub(crate) async fn run(
         }
         CouncilCommand::Permit { account, revoke, out } => {
             let act = Act::Permit { account: account.checked(chain).await?, permitted: !revoke };
-            save_draft(context, chain, &draft(chain, act.body(), next_lane(context, chain)?).await?, &out)
-                .await
+            propose(context, chain, act.body(), &out).await
         }
         CouncilCommand::Spend { to, amount, asset, out } => {
             let of_fees = AssetOf::Id(wmall_ledger::AssetId(chain.parameters().await?.fees.asset));
             let (asset, units) = amount.of(chain, &asset.unwrap_or(of_fees)).await?;
             let act = Act::SpendFees { asset, to: to.checked(chain).await?, units };
-            save_draft(context, chain, &draft(chain, act.body(), next_lane(context, chain)?).await?, &out)
-                .await
+            propose(context, chain, act.body(), &out).await
         }
         CouncilCommand::Show { file } => show(context, chain, &read_decision(&file)?).await,
         CouncilCommand::Sign { sign, force, file } => {
@@ -193,6 +191,16 @@ pub(crate) async fn run(
             show(context, chain, &decision).await
         }
     }
+}
+
+/// Drafts a decision in the next nonce lane, and writes it to `out`.
+pub(crate) async fn propose(
+    context: &Context,
+    chain: &ChainClient,
+    body: Body,
+    out: &Path,
+) -> Result<(), Failure> {
+    save_draft(context, chain, &draft(chain, body, next_lane(context, chain)?).await?, out).await
 }
 
 /// Rejects a key that is not on the council. If no validator responds, checks the genesis council instead, or
@@ -218,7 +226,7 @@ async fn check_member(chain: &ChainClient, key: &KeyFile, force: bool) -> Result
 /// Rejects a decision that lacks signatures.
 pub(crate) fn check_signed(transaction: &Transaction) -> Result<(), Failure> {
     let (signed, needed) = (transaction.signatures.len(), usize::from(transaction.unsigned.signatures));
-    if signed >= needed || Act::of(&transaction.unsigned.body).is_none() {
+    if signed >= needed || transaction.unsigned.sender != wmall_ledger::council() {
         return Ok(());
     }
     Err(Failure::check("refused", format!("the decision has {signed} of {needed} signatures"))

@@ -1,0 +1,11 @@
+//! The commands of the points protocol: `member`, `points`, `reserve`, `exchange` and `settlement`.
+
+pub(crate) mod customers;
+pub(crate) mod exchange;
+pub(crate) mod member;
+pub(crate) mod merchant;
+pub(crate) mod program;
+pub(crate) mod reserve;
+pub(crate) mod settlement;
+pub(crate) mod statement;
+pub(crate) mod till;

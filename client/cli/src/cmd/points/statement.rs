@@ -1,0 +1,196 @@
+//! Renders a merchant's statement as a table, JSON or CSV.
+//!
+//! `wmall settlement verify` renders an export again to compare it, so the JSON and the CSV are part of the proof's
+//! format: changing them needs a new version of the proof file.
+
+use schemars::JsonSchema;
+use serde::Serialize;
+use wmall_chain_api::Hex;
+use wmall_chain_runtime::settlement::{LineKind, Period, Statement};
+use wmall_ledger::AccountId;
+
+use super::merchant::{fields, name_of, point};
+use crate::output::{table, time};
+
+/// The sum of a period's movements of one kind.
+#[derive(Serialize, JsonSchema)]
+#[schemars(rename = "ShownSettlementLine")]
+struct Line {
+    kind: LineKind,
+    count: u64,
+    /// Negative for a debit.
+    amount: String,
+}
+
+/// A merchant's statement. Amounts are decimal strings in POINT.
+#[derive(Serialize, JsonSchema)]
+#[schemars(rename = "ShownSettlement")]
+pub(crate) struct Shown {
+    merchant: AccountId,
+    name: String,
+    period: u32,
+    /// `open`, `closed`, `disputed` or `paid`.
+    state: &'static str,
+    from_ms: u64,
+    until_ms: u64,
+    opening: String,
+    lines: Vec<Line>,
+    closing: String,
+    /// Points bought, less points sold and the fee.
+    net: String,
+    /// Null while the statement is open.
+    hash: Option<Hex>,
+    /// When an unpaid statement will be paid. Until then, a closed one can be disputed.
+    pay_at_ms: Option<u64>,
+    /// What was paid out to the merchant's account.
+    paid: Option<String>,
+    dispute: Option<String>,
+    ruling: Option<String>,
+    refund: Option<String>,
+}
+
+impl From<&Period> for Shown {
+    fn from(period: &Period) -> Self {
+        let lines = period.lines.iter().map(|line| Line {
+            kind: line.kind,
+            count: line.count,
+            amount: point(line.signed()),
+        });
+        Self {
+            merchant: period.merchant,
+            name: period.name.clone(),
+            period: period.number,
+            state: "open",
+            from_ms: period.from_ms,
+            until_ms: period.until_ms,
+            opening: point(period.opening),
+            lines: lines.collect(),
+            closing: point(period.closing),
+            net: point(period.net()),
+            hash: None,
+            pay_at_ms: None,
+            paid: None,
+            dispute: None,
+            ruling: None,
+            refund: None,
+        }
+    }
+}
+
+impl From<&Statement> for Shown {
+    fn from(Statement { period, hash, pay_at_ms, dispute, ruling, paid }: &Statement) -> Self {
+        Self {
+            state: if paid.is_some() {
+                "paid"
+            } else if dispute.is_some() {
+                "disputed"
+            } else {
+                "closed"
+            },
+            hash: Some(Hex(*hash)),
+            pay_at_ms: paid.is_none().then_some(*pay_at_ms),
+            paid: paid.map(point),
+            dispute: dispute.clone(),
+            ruling: ruling.as_ref().map(|ruling| ruling.reason.clone()),
+            refund: ruling.as_ref().map(|ruling| point(ruling.refund)),
+            ..period.into()
+        }
+    }
+}
+
+/// Keeps a spreadsheet from running text as a formula, also if it splits cells at semicolons.
+fn inert(text: &str) -> String {
+    let is_formula =
+        |part: &str| part.trim_start_matches([' ', '"']).starts_with(['=', '+', '-', '@', '\t', '\r']);
+    Vec::from_iter(text.split(';').map(|part| format!("{}{part}", if is_formula(part) { "'" } else { "" })))
+        .join(";")
+}
+
+impl Shown {
+    pub(crate) const COLUMNS: &[&str] = &["merchant", "period", "from", "until", "net", "state", "dispute"];
+
+    pub(crate) fn row(&self) -> Vec<String> {
+        let [name, dispute] = [&self.name, self.dispute.as_deref().unwrap_or_default()]
+            .map(|text| text.replace(char::is_control, "\u{fffd}"));
+        vec![
+            name,
+            self.period.to_string(),
+            time(self.from_ms),
+            time(self.until_ms),
+            self.net.clone(),
+            self.state.into(),
+            dispute,
+        ]
+    }
+
+    /// Returns the item, count and amount of each row of figures.
+    fn figures(&self) -> impl Iterator<Item = Vec<String>> {
+        let total = |item: &str, amount: &String| vec![item.into(), String::new(), amount.clone()];
+        let lines = self
+            .lines
+            .iter()
+            .map(|line| vec![name_of(line.kind), line.count.to_string(), line.amount.clone()]);
+        let outcome = [("refunded", &self.refund), ("paid", &self.paid)]
+            .map(|(item, amount)| Some(total(item, amount.as_ref()?)));
+        let totals = [total("closing", &self.closing), total("net", &self.net)]
+            .into_iter()
+            .chain(outcome.into_iter().flatten());
+        [total("opening", &self.opening)].into_iter().chain(lines).chain(totals)
+    }
+
+    fn notes(&self) -> impl Iterator<Item = (&'static str, String)> {
+        let all = [
+            ("state", Some(self.state.into())),
+            ("due", self.pay_at_ms.map(time)),
+            ("hash", self.hash.map(|hash| hash.to_string())),
+            ("dispute", self.dispute.clone()),
+            ("ruling", self.ruling.clone()),
+        ];
+        all.into_iter().filter_map(|(name, text)| Some((name, text?)))
+    }
+
+    pub(crate) fn describe(&self) -> String {
+        let head = [
+            ("merchant", format!("{}, {}", self.name, self.merchant.address())),
+            ("period", format!("{}, from {} until {}", self.period, time(self.from_ms), time(self.until_ms))),
+        ];
+        fields(head.into_iter().chain(self.notes()))
+            + "\n"
+            + &table(&["item", "count", "point"], self.figures())
+    }
+
+    pub(crate) fn csv(&self) -> std::io::Result<Vec<u8>> {
+        let mut out = csv::WriterBuilder::new()
+            .terminator(csv::Terminator::CRLF)
+            .from_writer("\u{feff}".as_bytes().to_vec());
+        out.write_record(["merchant", "name", "period", "from", "until", "item", "count", "amount", "text"])?;
+        let start = [
+            self.merchant.address(),
+            inert(&self.name),
+            self.period.to_string(),
+            time(self.from_ms),
+            time(self.until_ms),
+        ];
+        let figures = self.figures().map(|row| [row, vec![String::new()]].concat());
+        for row in figures.chain(
+            self.notes().map(|(item, text)| vec![item.into(), String::new(), String::new(), inert(&text)]),
+        ) {
+            out.write_record(start.iter().chain(&row))?;
+        }
+        out.into_inner().map_err(csv::IntoInnerError::into_error)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn text_never_starts_a_formula() {
+        for (text, cell) in
+            [("=1+1", "'=1+1"), (" @a", "' @a"), ("-2", "'-2"), ("a;+b", "a;'+b"), ("a-b; c", "a-b; c")]
+        {
+            assert_eq!(inert(text), cell);
+        }
+    }
+}

@@ -1,0 +1,112 @@
+//! Parses amounts of money as tills and spreadsheets write them, and converts them to points.
+
+use std::str::FromStr;
+
+/// Amounts are kept with this many decimals. Further ones cannot change the points, and are dropped.
+const DECIMALS: usize = 9;
+const MAX_DIGITS: usize = 18;
+/// Maximum points of one sale. A barcode in the amount's column exceeds it.
+const MAX_POINTS: i64 = 1_000_000_000;
+const CURRENCY_SIGNS: &str = "$£€¥₹₩₽₺₴₪฿￥元円";
+
+/// The character between the whole part of a number and its fraction.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum DecimalMark {
+    /// As in `1,234.50`.
+    Point,
+    /// As in `1.234,50`.
+    Comma,
+}
+
+/// An amount, split into its parts.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Written<'a> {
+    is_negative: bool,
+    /// The digits, with their separators.
+    number: &'a str,
+    pub(crate) currency: String,
+}
+
+impl<'a> Written<'a> {
+    /// Returns `None` if anything around the digits is not one sign and one currency.
+    pub(crate) fn of(text: &'a str) -> Option<Self> {
+        let start = text.find(|c: char| c.is_ascii_digit() || c == '.' || c == ',')?;
+        let end = text.rfind(|c: char| c.is_ascii_digit() || c == '.')? + 1;
+        let around: String = [&text[..start], text.get(end..)?].concat().split_whitespace().collect();
+        let (signs, currency): (String, String) =
+            around.chars().partition(|c| "+-\u{2212}\u{2013}()".contains(*c));
+        let is_negative = match signs.as_str() {
+            "" | "+" => false,
+            // In Switzerland, `25.-` is 25.00.
+            _ if text[..end].ends_with('.') && text[end..].starts_with(['-', '\u{2212}', '\u{2013}']) => {
+                return None;
+            }
+            "-" | "\u{2212}" | "\u{2013}" => true,
+            "()" if text[..start].contains('(') && text[end..].contains(')') => true,
+            _ => return None,
+        };
+        let is_code = currency.len() == 3 && currency.bytes().all(|byte| byte.is_ascii_uppercase());
+        let is_currency = is_code || currency.chars().count() <= 1 && CURRENCY_SIGNS.contains(&currency);
+        is_currency.then_some(Self { is_negative, number: text.get(start..end)?, currency })
+    }
+
+    /// Returns the value with nine decimals, or `None` if it is not a number with this decimal mark.
+    pub(crate) fn value(&self, mark: DecimalMark) -> Option<i128> {
+        let (mark, group) = if mark == DecimalMark::Point { ('.', ',') } else { (',', '.') };
+        let (number, exponent) = self.number.split_once(['e', 'E']).unwrap_or((self.number, "0"));
+        let (whole, fraction) = number.split_once(mark).unwrap_or((number, ""));
+        let groups: Vec<&str> =
+            whole.split(|c: char| c == group || c.is_whitespace() || "'\u{2019}".contains(c)).collect();
+        // Indian numbers have groups of two digits before the last group.
+        let is_grouped = match groups.as_slice() {
+            [first, middle @ .., last] => {
+                (1..=3).contains(&first.len())
+                    && !first.starts_with('0')
+                    && last.len() == 3
+                    && middle.iter().all(|group| matches!(group.len(), 2 | 3))
+            }
+            _ => true,
+        };
+        let whole = groups.concat();
+        let digits = format!("{whole}{fraction}");
+        let is_digits = !digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_digit());
+        // The number of digits up to the last decimal that is kept.
+        let kept = (whole.len() + DECIMALS).saturating_add_signed(exponent.parse::<i8>().ok()?.into());
+        if !is_grouped || !is_digits || kept > MAX_DIGITS + DECIMALS {
+            return None;
+        }
+        let value: i128 = format!("0{digits:0<kept$.kept$}").parse().ok()?;
+        Some(if self.is_negative { -value } else { value })
+    }
+}
+
+/// Parses a plain number with an optional sign and decimal point.
+pub(crate) fn plain(text: &str) -> Option<i128> {
+    let is_plain = text.bytes().all(|byte| byte.is_ascii_digit() || b".-".contains(&byte));
+    Written::of(text).filter(|_| is_plain)?.value(DecimalMark::Point)
+}
+
+/// The amount of money that earns one point.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Per(i128);
+
+impl FromStr for Per {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let is_exact = text.split_once('.').is_none_or(|(_, fraction)| fraction.len() <= DECIMALS);
+        let per = plain(text.trim()).filter(|per| *per > 0 && is_exact);
+        per.map(Self).ok_or_else(|| {
+            "write a number above 0 with a decimal point and no separators, such as 1.00".into()
+        })
+    }
+}
+
+impl Per {
+    /// Returns the whole points of an amount, negative for a refund.
+    pub(crate) fn points(self, amount: i128) -> Result<i64, String> {
+        let points =
+            i64::try_from(amount / self.0).ok().filter(|points| (-MAX_POINTS..=MAX_POINTS).contains(points));
+        points.ok_or_else(|| format!("the amount would move more than {MAX_POINTS} points"))
+    }
+}

@@ -1,0 +1,68 @@
+//! Keeps an export's rows in temporary files, and finds repeated keys among them without loading all rows.
+
+use std::fs::File;
+use std::io::{self, BufRead, BufReader, BufWriter, Seek};
+use std::marker::PhantomData;
+
+use bincode::{Decode, Encode};
+
+/// Number of files over which the keys are spread. Only one is in memory at a time.
+const PARTS: usize = 64;
+
+/// A list in a temporary file, which is deleted even if the process is killed.
+pub(crate) struct Spool<T>(BufWriter<File>, PhantomData<T>);
+
+impl<T: Encode + Decode<()>> Spool<T> {
+    pub(crate) fn new() -> io::Result<Self> {
+        let in_temporary = |error| io::Error::other(format!("cannot create a file in TMPDIR: {error}"));
+        Ok(Self(BufWriter::new(tempfile::tempfile().map_err(in_temporary)?), PhantomData))
+    }
+
+    pub(crate) fn push(&mut self, item: &T) -> io::Result<()> {
+        bincode::encode_into_std_write(item, &mut self.0, bincode::config::standard())
+            .map(drop)
+            .map_err(io::Error::other)
+    }
+
+    /// Reads the list from its start. Nothing may be pushed afterwards.
+    pub(crate) fn read(&mut self) -> io::Result<impl Iterator<Item = io::Result<T>> + use<T>> {
+        self.0.rewind()?;
+        let mut file = BufReader::new(self.0.get_ref().try_clone()?);
+        Ok(std::iter::from_fn(move || match file.fill_buf() {
+            Ok([]) => None,
+            Ok(_) => Some(
+                bincode::decode_from_std_read(&mut file, bincode::config::standard())
+                    .map_err(io::Error::other),
+            ),
+            Err(error) => Some(Err(error)),
+        }))
+    }
+}
+
+/// Values by key.
+pub(crate) struct Groups<V>(Vec<Spool<(u128, V)>>);
+
+impl<V: Encode + Decode<()> + Ord> Groups<V> {
+    pub(crate) fn new() -> io::Result<Self> {
+        (0..PARTS).map(|_| Spool::new()).collect::<Result<_, _>>().map(Self)
+    }
+
+    pub(crate) fn push(&mut self, key: &str, value: V) -> io::Result<()> {
+        let hash = hash(key.as_bytes());
+        self.0[hash as usize % PARTS].push(&(hash, value))
+    }
+
+    /// Calls `visit` with the values of each key, in ascending order.
+    pub(crate) fn for_each(self, mut visit: impl FnMut(&[(u128, V)])) -> io::Result<()> {
+        for mut part in self.0 {
+            let mut all = part.read()?.collect::<Result<Vec<_>, _>>()?;
+            all.sort_unstable();
+            all.chunk_by(|one, other| one.0 == other.0).for_each(&mut visit);
+        }
+        Ok(())
+    }
+}
+
+pub(crate) fn hash(bytes: &[u8]) -> u128 {
+    u128::from_le_bytes(blake3::hash(bytes).as_bytes().first_chunk().copied().unwrap_or_default())
+}

@@ -1,0 +1,109 @@
+//! Sets up the points business on a devnet's chain, with the transactions that a real consortium would send.
+
+use std::time::Duration;
+
+use wmall_chain_api::{KeyFile, MemberSecret};
+use wmall_chain_runtime::members::Role;
+use wmall_chain_runtime::{Sections, exchange, explain, members, points, reserve, settlement};
+use wmall_client::{ChainClient, ClientConfig};
+use wmall_ledger::{Body, FinalReceipt, MAX_LANES};
+
+use crate::error::{DevnetError, failed};
+use crate::layout::Layout;
+use crate::settings::Settings;
+
+/// The name, symbol and price of each merchant's points. A price of 1,000,000 is 0.01 POINT.
+const SHOPS: [(&str, &str, u64); 8] = [
+    ("Tea House", "TEA", 1_000_000),
+    ("Noodle Bar", "NOODLE", 4_000_000),
+    ("Bookshop", "BOOK", 2_000_000),
+    ("Cinema", "FILM", 5_000_000),
+    ("Bakery", "BREAD", 500_000),
+    ("Florist", "ROSE", 2_500_000),
+    ("Gym", "GYM", 10_000_000),
+    ("Taxi Rank", "TAXI", 3_000_000),
+];
+/// Maximum number of merchants of a devnet.
+pub const MAX_MERCHANTS: u8 = SHOPS.len() as u8;
+/// Each merchant deposits 10,000 POINT, and keeps as much in its account.
+const DEPOSIT: u64 = 100_000_000;
+const RATE_VALID_MS: u64 = 90 * 86_400_000;
+
+/// Returns the modules' sections of the devnet's genesis.
+pub(crate) fn sections(settings: &Settings) -> Sections {
+    let of = |period: Duration| ["period_s", "dispute_s"].map(|name| (name.into(), period.as_secs().into()));
+    settings
+        .settlement_period
+        .map(|period| ("settlement".into(), of(period).into_iter().collect()))
+        .into_iter()
+        .collect()
+}
+
+/// Connects to the devnet's chain.
+pub(crate) fn connect(layout: &Layout) -> Result<ChainClient, DevnetError> {
+    let config = ClientConfig::load(&layout.client()).map_err(failed)?;
+    ChainClient::new(&config.chain.ok_or_else(|| failed("the devnet has no chain"))?, Duration::from_secs(60))
+        .map_err(failed)
+}
+
+fn succeeded(proven: FinalReceipt) -> Result<(), DevnetError> {
+    match proven.receipt.code {
+        0 => Ok(()),
+        code => Err(failed(format!("a transaction failed: {}", explain(code)))),
+    }
+}
+
+/// Executes an action, which must succeed.
+pub(crate) async fn act(chain: &ChainClient, key: &KeyFile, body: Body) -> Result<(), DevnetError> {
+    succeeded(chain.act(key, body).await.map_err(failed)?)
+}
+
+/// Creates POINT, a gateway, an arbiter and `count` merchants, and saves their keys under `accounts`.
+pub(crate) async fn set_up(layout: &Layout, count: u8) -> Result<(), DevnetError> {
+    if count == 0 {
+        return Ok(());
+    }
+    let (chain, accounts) = (connect(layout)?, layout.root().join("accounts"));
+    let council = KeyFile::load(&accounts.join("operator.key")).map_err(failed)?;
+    let new_key = |name: &str| {
+        let key = KeyFile::generate().map_err(failed)?;
+        key.save(&accounts.join(format!("{name}.key"))).map_err(failed).map(|()| key)
+    };
+    let admit = |key: &KeyFile, name: &str, role: Role| {
+        let deposit = if role == Role::Merchant { DEPOSIT } else { 0 };
+        members::Act::Admit { account: key.account(), name: name.into(), roles: vec![role], deposit }.body()
+    };
+    let gateway = new_key("gateway")?;
+    let shops =
+        (1..=count).zip(SHOPS).map(|(number, shop)| Ok((new_key(&format!("merchant-{number}"))?, shop)));
+    let shops = shops.collect::<Result<Vec<_>, DevnetError>>()?;
+    let mut decisions = vec![
+        reserve::Act::Open { symbol: "POINT".into() }.body(),
+        admit(&gateway, "Gateway", Role::Gateway),
+        admit(&new_key("arbiter")?, "Arbiter", Role::Arbiter),
+    ];
+    decisions.extend(shops.iter().map(|(key, (name, ..))| admit(key, name, Role::Merchant)));
+    // Each decision has its own nonce lane, so a validator that lags cannot report a stale nonce.
+    for (lane, body) in (1..MAX_LANES as u8).zip(decisions) {
+        let mut decision = chain.draft_in_lane(body, lane).await.map_err(failed)?;
+        council.add_to(&mut decision);
+        succeeded(chain.send(&decision).await.map_err(failed)?)?;
+    }
+    for (key, (name, symbol, price)) in shops {
+        let (merchant, fingerprint) = (key.account(), MemberSecret::of(&key).fingerprint());
+        let money = reserve::Act::Attest {
+            to: merchant,
+            units: 2 * DEPOSIT,
+            reference: format!("funds of {symbol}"),
+        };
+        act(&chain, &gateway, money.body()).await?;
+        for body in [
+            settlement::Act::Deposit { merchant, units: DEPOSIT, reference: String::new() }.body(),
+            points::Act::Create { symbol: symbol.into(), name: name.into(), decimals: 0, fingerprint }.body(),
+            exchange::Act::SetRate { merchant, price, valid_for_ms: RATE_VALID_MS }.body(),
+        ] {
+            act(&chain, &key, body).await?;
+        }
+    }
+    Ok(())
+}
