@@ -147,6 +147,11 @@ impl Listing {
     }
 }
 
+/// Replaces control characters, so that text from users cannot control the terminal.
+pub(crate) fn printable(text: &str) -> String {
+    text.replace(char::is_control, "\u{fffd}")
+}
+
 /// Formats a byte count with a binary unit, such as MiB.
 pub(crate) fn bytes(n: u64) -> String {
     indicatif::BinaryBytes(n).to_string()

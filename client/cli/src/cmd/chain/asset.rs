@@ -17,7 +17,7 @@ use super::payment::{NoteArgs, pay};
 use super::transaction::{ExecuteArgs, execute};
 use crate::cmd::context::Context;
 use crate::exit::Failure;
-use crate::output::Listing;
+use crate::output::{Listing, printable};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum AssetCommand {
@@ -116,7 +116,7 @@ impl Shown {
         vec![
             self.id.to_string(),
             self.symbol.as_deref().unwrap_or("-").escape_debug().to_string(),
-            self.name.replace(char::is_control, "\u{fffd}"),
+            printable(&self.name),
             self.decimals.to_string(),
             show_amount(self.supply, self.decimals),
             self.cap.map_or("-".into(), |cap| show_amount(cap, self.decimals)),

@@ -140,10 +140,11 @@ pub(crate) async fn print(
         repeated,
     };
     let assets = receipt.ledger_events().filter(|_| matches!(context.format, Format::Table));
-    let of_debts = points::Event::of(receipt).filter_map(|event| match event {
-        points::Event::Recorded { asset, debt: 1.., .. } => Some(asset),
+    let debts = Vec::from_iter(points::Event::of(receipt).filter_map(|event| match event {
+        points::Event::Recorded { asset, debt: debt @ 1.., .. } => Some((asset, debt)),
         _ => None,
-    });
+    }));
+    let of_debts = debts.iter().map(|(asset, _)| *asset);
     let labels = Labels::of(chain, assets.filter_map(|event| event.asset()).chain(of_debts)).await;
     context.format.print(&done, |done| {
         let of_sender = unsigned.into_iter().flat_map(|unsigned| {
@@ -153,12 +154,7 @@ pub(crate) async fn print(
         let is_shown = |event: &&Event| {
             event.module == 0 || event.module < FIRST_POINTS_MODULE && done.repeats.is_none()
         };
-        let debts = points::Event::of(receipt).filter_map(|event| match event {
-            points::Event::Recorded { asset, debt: debt @ 1.., .. } => {
-                Some(("debt", labels.show(asset, debt)))
-            }
-            _ => None,
-        });
+        let debts = debts.iter().map(|(asset, debt)| ("debt", labels.show(*asset, *debt)));
         let events = receipt.events.iter().filter(is_shown).map(|event| describe_event(event, &labels));
         let events =
             done.repeats.map(|first| ("repeat", no_payment(first))).into_iter().chain(events).chain(debts);

@@ -14,7 +14,7 @@ use crate::cmd::chain::council::propose;
 use crate::cmd::chain::transaction::{ExecuteArgs, execute};
 use crate::cmd::context::Context;
 use crate::exit::Failure;
-use crate::output::{Listing, table};
+use crate::output::{Listing, printable, table};
 
 #[derive(Debug, Clone, Copy, ValueEnum)]
 pub(crate) enum RoleArg {
@@ -124,8 +124,7 @@ pub(crate) enum StaffCommand {
 const COLUMNS: &[&str] = &["id", "name", "roles", "status", "account"];
 
 fn row(member: &Member) -> Vec<String> {
-    let (name, roles) =
-        (member.name.replace(char::is_control, "\u{fffd}"), Vec::from_iter(member.roles.iter().map(name_of)));
+    let (name, roles) = (printable(&member.name), Vec::from_iter(member.roles.iter().map(name_of)));
     vec![member.id.to_string(), name, roles.join(","), name_of(member.status), member.account.address()]
 }
 

@@ -13,6 +13,7 @@ use crate::cmd::chain::account::{AccountOf, id_of, load, parse_account};
 use crate::cmd::chain::amount::{parse_amount, parse_symbol, show_amount};
 use crate::cmd::chain::transaction::ExecuteArgs;
 use crate::exit::Failure;
+use crate::output::printable;
 
 /// A merchant, given by the symbol of its points, or like any account.
 #[derive(Debug, Clone)]
@@ -152,7 +153,5 @@ pub(crate) fn name_of(variant: impl serde::Serialize) -> String {
 
 /// Formats one value per line, each after its name.
 pub(crate) fn fields<'a>(all: impl IntoIterator<Item = (&'a str, String)>) -> String {
-    all.into_iter()
-        .map(|(name, value)| format!("{name:<12}{}\n", value.replace(char::is_control, "\u{fffd}")))
-        .collect()
+    all.into_iter().map(|(name, value)| format!("{name:<12}{}\n", printable(&value))).collect()
 }

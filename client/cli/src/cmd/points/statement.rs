@@ -10,7 +10,7 @@ use wmall_chain_runtime::settlement::{LineKind, Period, Statement};
 use wmall_ledger::AccountId;
 
 use super::merchant::{fields, name_of, point};
-use crate::output::{table, time};
+use crate::output::{printable, table, time};
 
 /// The sum of a period's movements of one kind.
 #[derive(Serialize, JsonSchema)]
@@ -110,8 +110,7 @@ impl Shown {
     pub(crate) const COLUMNS: &[&str] = &["merchant", "period", "from", "until", "net", "state", "dispute"];
 
     pub(crate) fn row(&self) -> Vec<String> {
-        let [name, dispute] = [&self.name, self.dispute.as_deref().unwrap_or_default()]
-            .map(|text| text.replace(char::is_control, "\u{fffd}"));
+        let [name, dispute] = [&self.name, self.dispute.as_deref().unwrap_or_default()].map(printable);
         vec![
             name,
             self.period.to_string(),

@@ -10,7 +10,7 @@ use wmall_client::Progress;
 use crate::cmd::context::Context;
 use crate::exit::Failure;
 use crate::format::Format;
-use crate::output::{self, Listing};
+use crate::output::{self, Listing, printable};
 use crate::progress::Shown;
 
 /// Maximum number of failed files, and of skipped files, that a summary lists. Further ones are printed on stderr
@@ -253,7 +253,7 @@ impl State {
 
 fn print_changes(listing: &mut Listing, changes: &mut Vec<PlannedChange>) -> Result<(), Failure> {
     changes.sort_by(|a, b| a.name.cmp(&b.name));
-    let printable = |name: &str| name.replace(char::is_control, "\u{fffd}");
+
     listing.page(&std::mem::take(changes), |change| vec![change.action.into(), printable(&change.name)])
 }
 
